@@ -10,7 +10,7 @@ from collections.abc import Iterable
 
 from swimnomad.config.agent import AgentConfig
 from swimnomad.config.tags import parse_server
-from swimnomad.nomad.peers import ServerTables, servers_of
+from swimnomad.nomad.peers import ServerTables
 from swimnomad.serf.events import Member, MemberEvent
 from swimnomad.serf.inputs import SerfInput
 from swimnomad.serf.keys import KeepKeys
@@ -71,7 +71,7 @@ class NomadCore:
     def handle(self, incoming: SerfInput, now: float) -> list[Effect]:
         """Apply one input at `now` (seconds, monotonic); return the effects in order."""
         if type(incoming) is Converge:
-            self.servers.fill(servers_of(incoming.roster))
+            self.servers.fill(incoming.roster)
             return self.serf.handle(incoming, now)
         effects: list[Effect] = []
         for effect in self.serf.handle(incoming, now):

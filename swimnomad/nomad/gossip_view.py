@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import base64
 import hashlib
-from collections.abc import Iterable
+from collections.abc import Hashable, Iterable
 
 from swimnomad.names import host_of_ip
 from swimnomad.nomad.services import EventsLost
@@ -27,6 +27,7 @@ from swimnomad.serf.events import (
     QueryReplied,
     UserEventReceived,
 )
+from swimnomad.serf.members import SerfMemberTable
 from swimnomad.serf.node import SerfNode
 from swimnomad.swim.effects import Event
 from swimnomad.swim.events import HealthChanged, NodeRecovered, NodeSuspected, SelfRefuted
@@ -57,6 +58,24 @@ CHANGES: tuple[type[Event], ...] = (
 def membership_checksum(members: Iterable[Member]) -> str:
     """Digest of who is in the pool with which status: equal on agents that agree."""
     return checksum_of((member.name, member.status.text) for member in members)
+
+
+class Checksums:
+    """Membership checksums of one simulation, computed once for all nodes that agree."""
+
+    KEPT_MAX = 64
+
+    def __init__(self) -> None:
+        self._known: dict[Hashable, str] = {}
+
+    def of(self, table: SerfMemberTable) -> str:
+        """The `membership_checksum` of a table."""
+        key = table.status_key()
+        if key is None or key not in self._known:
+            if len(self._known) >= self.KEPT_MAX:
+                self._known.clear()
+            self._known[key] = membership_checksum(table.members.values())
+        return self._known[key]
 
 
 def checksum_of(statuses: Iterable[tuple[str, str]]) -> str:

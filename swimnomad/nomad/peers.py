@@ -9,12 +9,13 @@ Source: Nomad v1.0.4, nomad/serf.go: nodeJoin, nodeFailed.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, MutableMapping
 from functools import lru_cache
 from types import MappingProxyType
 
 from swimnomad.config.tags import Server, parse_server
 from swimnomad.names import Address
+from swimnomad.overlay import Overlay
 from swimnomad.serf.events import Member, MemberFailed, MemberJoined, MemberLeft, MemberUpdated
 from swimnomad.serf.membership import members_of
 from swimnomad.swim.effects import Event
@@ -40,7 +41,7 @@ class NonServerSeen(Event, frozen=True):
 
 
 @lru_cache(maxsize=4)
-def servers_of(roster: Roster) -> Mapping[str, Mapping[str, Server]]:
+def _servers_of(roster: Roster) -> Mapping[str, Mapping[str, Server]]:
     """The servers among a roster's members by region and name; the records are shared."""
     servers: dict[str, dict[str, Server]] = {}
     for member in members_of(roster).values():
@@ -50,13 +51,18 @@ def servers_of(roster: Roster) -> Mapping[str, Mapping[str, Server]]:
     return servers
 
 
+@lru_cache(maxsize=16)
+def _by_address(roster: Roster, region: str) -> Mapping[Address, Server]:
+    return {server.address: server for server in _servers_of(roster).get(region, {}).values()}
+
+
 class ServerTables:
     """Servers by region and name, and those of the own region by Raft address."""
 
     def __init__(self, region: str) -> None:
         self._region = region
-        self._peers: dict[str, dict[str, Server]] = {}
-        self._local: dict[Address, Server] = {}
+        self._peers: dict[str, MutableMapping[str, Server]] = {}
+        self._local: MutableMapping[Address, Server] = {}
 
     @property
     def peers(self) -> Mapping[str, Mapping[str, Server]]:
@@ -83,11 +89,10 @@ class ServerTables:
         """Regions with at least one server, sorted."""
         return sorted(self._peers)
 
-    def fill(self, servers: Mapping[str, Mapping[str, Server]]) -> None:
-        """Hold these servers, by region and name, in place of those that are here."""
-        self._peers = {region: dict(some) for region, some in servers.items()}
-        local = self._peers.get(self._region, {})
-        self._local = {server.address: server for server in local.values()}
+    def fill(self, roster: Roster) -> None:
+        """Hold the servers of a roster in place of those that are here."""
+        self._peers = {region: Overlay(some) for region, some in _servers_of(roster).items()}
+        self._local = Overlay(_by_address(roster, self._region))
 
     def apply(self, event: Event) -> Event | None:
         """Bring the tables up to date with an event; return what changed, None for nothing.

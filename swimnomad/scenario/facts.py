@@ -16,13 +16,23 @@ cluster, the members of its old one should in time see nothing but its death.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from collections.abc import (
+    Callable,
+    Container,
+    Hashable,
+    Iterable,
+    Iterator,
+    Mapping,
+    MutableMapping,
+)
 from contextlib import contextmanager
 from typing import Literal, TypeVar
 
 from swimnomad.names import Value
+from swimnomad.overlay import Overlay
 from swimnomad.scenario.close_calls import CloseCall, CloseCalls
 from swimnomad.scenario.outages import Cause, Outage, Outages
+from swimnomad.scenario.pair_watch import Allowed, KindOf, PairWatch
 from swimnomad.scenario.targets import OfStep
 from swimnomad.scenario.tokens import History
 from swimnomad.scenario.watching import NOBODY, Life, OnProgress, say_nothing
@@ -45,94 +55,6 @@ class Report(Value, frozen=True):
     seen: Seen
 
 
-Allowed = Callable[[str, str], Container[str] | None]
-"""What an observer may see a subject as; None if it does not matter."""
-
-
-class PairWatch:
-    """Counts the views that are not as they should be.
-
-    A report costs one comparison. A node whose life changes costs one for each pair it is part of,
-    and not one for each pair there is: a thousand nodes make a million pairs.
-    """
-
-    def __init__(
-        self, facts: Facts, allowed: Allowed, now: float, *, follows_steps: bool = False
-    ) -> None:
-        self._facts = facts
-        self._allowed = allowed
-        self.follows_steps = follows_steps
-        """Whether it is about nodes that steps act upon, so that it changes when one does."""
-        self.pairs = 0
-        """Pairs that matter at present; with none there is nothing to look at."""
-        self.wrong = 0
-        self.holds_since: float | None = now
-        """Since when no view is wrong; None while one is."""
-        self.first_wrong: float | None = None
-        self.recount(now)
-
-    def recount(self, now: float) -> None:
-        """Count all pairs anew."""
-        self.pairs = self.wrong = 0
-        self.add_pairs(now, self._count(self._facts.lives, self._facts.lives))
-
-    def count_pairs_of(self, names: Mapping[str, object]) -> tuple[int, int]:
-        """How many pairs with one of these nodes matter, and how many of those are wrong."""
-        others = {name: None for name in self._facts.lives if name not in names}
-        pairs, wrong = self._count(names, self._facts.lives)
-        pairs_back, wrong_back = self._count(others, names)
-        return pairs + pairs_back, wrong + wrong_back
-
-    def add_pairs(
-        self, now: float, after: tuple[int, int], before: tuple[int, int] = (0, 0)
-    ) -> None:
-        """Some pairs counted `before` and count `after`."""
-        self.pairs += after[0] - before[0]
-        self._set(now, self.wrong + after[1] - before[1])
-
-    def observe(self, report: Report, before: str) -> None:
-        """A view changed."""
-        allowed = self._allowed(report.observer, report.subject)
-        if allowed is not None:
-            was_wrong, is_wrong = before not in allowed, report.seen not in allowed
-            self._set(report.time, self.wrong + is_wrong - was_wrong)
-
-    def differences(self, names: Iterable[str]) -> Iterator[tuple[str, str, str]]:
-        """Observer, subject and view of every pair that is wrong."""
-        facts = self._facts
-        for observer in names:
-            views = facts.views.get(observer, {})
-            for subject in facts.lives:
-                allowed = self._allowed(observer, subject)
-                if allowed is not None and (seen := views.get(subject, "none")) not in allowed:
-                    yield observer, subject, seen
-
-    def _count(self, observers: Iterable[str], subjects: Iterable[str]) -> tuple[int, int]:
-        facts, allow = self._facts, self._allowed
-        pairs = wrong = 0
-        # A check may speak of a node that is not there yet: it makes no pair before it is.
-        subjects = [subject for subject in subjects if subject in facts.lives]
-        for observer in observers:
-            if observer not in facts.lives:
-                continue
-            views = facts.views.get(observer, {})
-            for subject in subjects:
-                allowed = allow(observer, subject)
-                if allowed is not None:
-                    pairs += 1
-                    wrong += views.get(subject, "none") not in allowed
-        return pairs, wrong
-
-    def _set(self, now: float, wrong: int) -> None:
-        self.wrong = wrong
-        if wrong:
-            self.holds_since = None
-            if self.first_wrong is None:
-                self.first_wrong = now
-        elif self.holds_since is None:
-            self.holds_since = now
-
-
 class Facts:
     """Lives, views, kills, false positives, user events and errors of one run.
 
@@ -151,7 +73,7 @@ class Facts:
         """Id of a step to the nodes it acted upon, when it was done last."""
         self.ended: set[str] = set()
         """Nodes whose process has ended at least once, even if they run again."""
-        self.views: dict[str, dict[str, Seen]] = {}
+        self.views: dict[str, MutableMapping[str, Seen]] = {}
         self.outages = Outages()
         """Kills, pauses and partitions, and who noticed."""
         self.detections: list[float] = []
@@ -178,8 +100,7 @@ class Facts:
         """What clients have written and read."""
         self._grace = excuse_grace
         self._excused: dict[str, float] = {}
-        self.converged = PairWatch(self, self.expected_view, 0.0)
-        self.watches.append(self.converged)
+        self.converged = self.watch(self.expected_view, 0.0, self.kind_of)
 
     @property
     def running(self) -> list[str]:
@@ -259,8 +180,12 @@ class Facts:
 
     def all_see_all(self, now: float) -> None:
         """The running nodes begin with views that are true."""
+        clusters: dict[str, dict[str, Seen]] = {}
         for observer in self.running:
-            self.views[observer] = dict.fromkeys(self.running_with(observer), "alive")
+            label = self.labels.get(observer, "")
+            if label not in clusters:
+                clusters[label] = dict.fromkeys(self.running_with(observer), "alive")
+            self.views[observer] = Overlay(clusters[label])
             del self.views[observer][observer]
         for watch in self.watches:
             watch.recount(now)
@@ -298,7 +223,7 @@ class Facts:
             self._on_failed(report)
         views[subject] = seen
         for watch in self.watches:
-            watch.observe(report, before)
+            watch.observe(now, observer, subject, before, seen)
         for listener in self.listeners:
             listener(report)
 
@@ -325,9 +250,18 @@ class Facts:
         if len(self.errors) < ERRORS_KEPT_MAX:
             self.errors.append((now, observer, text))
 
-    def watch(self, allowed: Allowed, now: float, *, follows_steps: bool = False) -> PairWatch:
+    def watch(
+        self,
+        allowed: Allowed,
+        now: float,
+        kind_of: KindOf | None = None,
+        *,
+        follows_steps: bool = False,
+    ) -> PairWatch:
         """Begin to count views that are not as allowed; see `PairWatch`."""
-        watch = PairWatch(self, allowed, now, follows_steps=follows_steps)
+        watch = PairWatch(
+            self.lives, self.views, allowed, now, kind_of, follows_steps=follows_steps
+        )
         self.watches.append(watch)
         return watch
 
@@ -367,6 +301,10 @@ class Facts:
         if self._excused and self.converged.holds_since is not None:
             self._excused = {one: end for one, end in self._excused.items() if end > now}
         return name in self._excused
+
+    def kind_of(self, subject: str) -> Hashable:
+        """All that `expected_view` asks about a subject."""
+        return self.lives.get(subject), self.labels.get(subject, "")
 
     def expected_view(self, observer: str, subject: str) -> Container[str] | None:
         """The views that would be correct now; a paused member may be seen as anything."""

@@ -18,7 +18,7 @@ from swimnomad.journal.writer import Journal
 from swimnomad.live.hosts.cpu_groups import quota_of
 from swimnomad.names import Address, Operation, Value
 from swimnomad.nomad.core import NomadCore
-from swimnomad.nomad.gossip_view import membership_checksum
+from swimnomad.nomad.gossip_view import Checksums
 from swimnomad.scenario.backend import (
     FIRST_KEY,
     OPERATION_TIMEOUT,
@@ -136,6 +136,7 @@ class SimBackend(Backend):
         self._spec = ScenarioCluster()
         self._junk_sender: JunkSender | None = None
         self._zero = 0.0
+        self._checksums = Checksums()
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
         """The observer of the run; None if there is none."""
@@ -168,8 +169,8 @@ class SimBackend(Backend):
             {f"{name}.{region}": name for name, region in cluster.node_regions.items()}
         )
         if cluster.start == "converged":
-            for name in cluster.node_regions:
-                self.cluster.start(self._node_spec(name))
+            for name, region in cluster.node_regions.items():
+                self.cluster.start(self._node_spec(name, region))
             clusters: dict[str, list[Host]] = {}
             for name, host in self.world.hosts.items():
                 clusters.setdefault(cluster.label_of(name), []).append(host)
@@ -179,8 +180,8 @@ class SimBackend(Backend):
             self._facts.all_see_all(0.0)
             return
         firsts: dict[str, str] = {}
-        for name in cluster.node_regions:
-            spec = self._node_spec(name)
+        for name, region in cluster.node_regions.items():
+            spec = self._node_spec(name, region)
             first = firsts.setdefault(cluster.label_of(name), name)
             self.cluster.start(spec, join=(first,) if name != first else ())
             await self._run_until(self.world.now + BOOT_SPACING)
@@ -196,10 +197,9 @@ class SimBackend(Backend):
             made.servers.report = self.invariants.report
         return made
 
-    def _node_spec(self, name: str) -> NodeSpec:
+    def _node_spec(self, name: str, region: str) -> NodeSpec:
         """What one of the nodes is that the cluster begins with."""
         cluster = self._spec
-        region = cluster.node_regions[name]
         expect = cluster.expected_servers(name) if cluster.raft else 0
         return NodeSpec(name, region, cluster.profile, cluster.scale, expect)
 
@@ -401,7 +401,7 @@ class SimBackend(Backend):
 
     async def checksum(self, name: str) -> str:
         """Digest of a node's member list."""
-        return membership_checksum(self.cluster.members(name).values())
+        return self._checksums.of(self._core(name).serf.table)
 
     async def health_score(self, name: str) -> int:
         """A node's local health."""

@@ -15,11 +15,12 @@ Source: serf v0.9.5, serf/serf.go, Member, memberState.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Hashable, Mapping, MutableMapping
 from types import MappingProxyType
 
 import msgspec
 
+from swimnomad.overlay import Overlay, flattened
 from swimnomad.serf.events import Member, Status
 
 replace = msgspec.structs.replace
@@ -33,7 +34,7 @@ class SerfMemberTable:
     """
 
     def __init__(self) -> None:
-        self._members: dict[str, Member] = {}
+        self._members: MutableMapping[str, Member] = {}
         self._view = MappingProxyType(self._members)
         # Dicts for their order: sets would make iteration depend on the hash seed.
         self._failed: dict[str, None] = {}
@@ -77,6 +78,28 @@ class SerfMemberTable:
         """Lamport time of the last status change of every member."""
         return {name: member.status_ltime for name, member in self._members.items()}
 
+    def not_covered(self, ltimes: Mapping[str, int]) -> list[str]:
+        """The names whose join at the given time may have an effect: unknown, newer, or leaving."""
+        members, leaving = flattened(self._members), Status.LEAVING
+        return [
+            name
+            for name, ltime in ltimes.items()
+            if (known := members.get(name)) is None
+            or ltime > known.status_ltime
+            or known.status is leaving
+        ]
+
+    def status_key(self) -> Hashable | None:
+        """Equal for tables that were filled together and still agree on every status.
+
+        None for a table that was not filled.
+        """
+        members = self._members
+        if not isinstance(members, Overlay):
+            return None
+        found = ((name, members.get(name)) for name in members.changed_keys())
+        return id(members.base), frozenset((name, one and one.status) for name, one in found)
+
     def has_alive_besides(self, name: str) -> bool:
         """Whether any other member than `name` is alive."""
         return any(
@@ -94,9 +117,9 @@ class SerfMemberTable:
         return member
 
     def fill(self, members: Mapping[str, Member]) -> None:
-        """Replace all members by these, all of them present."""
-        self._members.clear()
-        self._members.update(members)
+        """Replace all members by these, all of them present; other tables may share them."""
+        self._members = Overlay(members)
+        self._view = MappingProxyType(self._members)
         self.version += 1
 
     def refresh(self, member: Member) -> Member:

@@ -54,6 +54,7 @@ from swimnomad.serf.joins import SerfJoins
 from swimnomad.serf.keys import KeepKeys, KeyHolder, KeyManager
 from swimnomad.serf.lamport import Ltimes
 from swimnomad.serf.lifecycle import Lifecycle
+from swimnomad.serf.members import SerfMemberTable
 from swimnomad.serf.membership import ReapTimeout
 from swimnomad.serf.name_vote import NameVote
 from swimnomad.serf.positioning import Positioning
@@ -213,6 +214,11 @@ class SerfNode:
     def members(self) -> Mapping[str, Member]:
         """Every member by name, in order of appearance; a live view."""
         return self._context.table.members
+
+    @property
+    def table(self) -> SerfMemberTable:
+        """The table that holds them; never change it."""
+        return self._context.table
 
     @property
     def local_member(self) -> Member:
@@ -492,7 +498,7 @@ class SerfNode:
             self._context.emit(MessageDropped(str(error)))
             return
         witness_clocks(state, self._context.clocks)
-        for intent in implied_intents(state):
+        for intent in implied_intents(state, self._context.table):
             self._intents.on_implied(intent, now)
         buffer = self._events.buffer
         if event.is_join and self._joins.ignores_old_events:

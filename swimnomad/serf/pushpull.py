@@ -9,12 +9,14 @@ Source: serf v0.9.5, serf/delegate.go, LocalState, MergeRemoteState.
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from typing import Final
 
 from swimnomad.errors import MalformedMessage
 from swimnomad.serf.events import Member
 from swimnomad.serf.lamport import LTIME_MAX, Clocks
 from swimnomad.serf.members import SerfMemberTable
 from swimnomad.serf.user_events import RingSlot, UserEventBuffer
+from swimnomad.wire.cache import Cache
 from swimnomad.wire.serf_bodies import (
     BufferedEvent,
     EventSlot,
@@ -24,6 +26,10 @@ from swimnomad.wire.serf_bodies import (
     UserEvent,
 )
 from swimnomad.wire.serf_messages import decode_serf_untrusted, encode_serf
+
+_written: Final[Cache[tuple[bytes, MemberState]]] = Cache()
+"""States that this process has encoded. Nodes that say the same share the bytes, and a node that
+receives them need not decode them."""
 
 
 class StateWriter:
@@ -60,7 +66,10 @@ class StateWriter:
             self._events.version,
         )
         if at != self._written_at:
-            self._written = encode_serf(self._state())
+            state = self._state()
+            data = encode_serf(state)
+            self._written, _ = written = _written.get(data) or (data, state)
+            _written.put(self._written, written)
             self._written_at = at
         return self._written
 
@@ -89,6 +98,8 @@ def read_state_untrusted(data: bytes) -> MemberState:
     Raises:
         MalformedMessage: If it is anything else.
     """
+    if written := _written.get(data):
+        return written[1]
     message = decode_serf_untrusted(data)
     if not isinstance(message, MemberState):
         raise MalformedMessage(f"a push/pull carries a {type(message).__name__}, not a state")
@@ -109,8 +120,10 @@ def witness_clocks(state: MemberState, clocks: Clocks) -> None:
             clock.witness(ltime - 1)
 
 
-def implied_intents(state: MemberState) -> Iterator[LeaveIntent | JoinIntent]:
-    """The intents that a state stands for.
+def implied_intents(
+    state: MemberState, table: SerfMemberTable
+) -> Iterator[LeaveIntent | JoinIntent]:
+    """The intents that a state stands for, without the joins that `table` has seen.
 
     Members that left come first, with a time one later than their status time. A join derived from
     that status time would otherwise be as new as the leave, and hide it.
@@ -118,9 +131,9 @@ def implied_intents(state: MemberState) -> Iterator[LeaveIntent | JoinIntent]:
     left = dict.fromkeys(state.left_members)
     for name in left:
         yield LeaveIntent(min(state.status_ltimes.get(name, 0) + 1, LTIME_MAX), name)
-    for name, ltime in state.status_ltimes.items():
+    for name in table.not_covered(state.status_ltimes):
         if name not in left:
-            yield JoinIntent(ltime, name)
+            yield JoinIntent(state.status_ltimes[name], name)
 
 
 def buffered_events(state: MemberState) -> Iterator[UserEvent]:

@@ -24,7 +24,7 @@ from __future__ import annotations
 
 import enum
 import random
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, MutableMapping
 from copy import copy
 from functools import lru_cache
 from typing import NamedTuple
@@ -33,7 +33,9 @@ import msgspec
 
 from swimnomad.errors import UsageError
 from swimnomad.names import Address, host_of_ip
+from swimnomad.overlay import Overlay
 from swimnomad.swim.inputs import Roster
+from swimnomad.swim.shuffle import shuffle
 from swimnomad.swim.suspicion import Suspicion
 from swimnomad.wire.messages import Alive, Dead, NodeRecord, NodeState, Suspect
 
@@ -111,9 +113,10 @@ class TableRecords(NamedTuple):
     """Every entry of a table as a push/pull has it, sorted by name."""
 
     nodes: tuple[NodeRecord, ...]
-    is_settled: bool
-    """Whether a table learns nothing from one that says the same: all are alive, with versions that
-    fit together."""
+    not_alive: tuple[NodeRecord, ...]
+    """The only ones that can have an effect on a table that says the same."""
+    has_conflict: bool
+    """Whether some nodes have versions that others do not understand."""
 
 
 class MemberTable:
@@ -121,19 +124,22 @@ class MemberTable:
 
     Each node probes along its own order. If all had the same one, a pool would probe the same
     member at the same time and leave the others unwatched.
+
+    Tables that were filled from one roster share its entries, and each copies an entry when it
+    changes it (`edit`). Only the order takes memory for every pair of nodes, 8 bytes.
     """
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
         self.order: list[NodeEntry] = []
         """The entries in table order, only to be read."""
-        self._by_name: dict[str, NodeEntry] = {}
+        self._by_name: MutableMapping[str, NodeEntry] = {}
+        self._shared: Mapping[str, NodeEntry] = {}
+        self.get: Callable[[str], NodeEntry | None] = self._by_name.get
+        """The entry of a name, only to be read."""
         self.live_count = 0
         self.records: TableRecords | None = None
-        """The table as push/pulls have it; None if anything has changed since it was written down.
-
-        Code that changes an entry without `set_state` sets this to None.
-        """
+        """The table as push/pulls have it; None if it has changed since it was written down."""
 
     def __len__(self) -> int:
         """Number of entries in any state: memberlist's estimate of the cluster size."""
@@ -151,14 +157,18 @@ class MemberTable:
         """Whether a node of this name is known."""
         return name in self._by_name
 
-    def get(self, name: str) -> NodeEntry | None:
-        """The entry of a name."""
-        return self._by_name.get(name)
-
-    def in_order_of_names(self) -> list[NodeEntry]:
-        """Every entry, sorted by name."""
+    def changed_names(self) -> list[str]:
+        """Names whose entries are not the roster's any more; without a roster, all."""
         by_name = self._by_name
-        return [by_name[name] for name in sorted(by_name)]
+        return by_name.changed_keys() if isinstance(by_name, Overlay) else list(by_name)
+
+    def edit(self, entry: NodeEntry) -> NodeEntry:
+        """The entry to change in place of `entry`: itself, or a copy if other tables share it."""
+        self.records = None
+        if self._shared.get(entry.name) is not entry:
+            return entry
+        own = self._by_name[entry.name] = self.order[self.order.index(entry)] = copy(entry)
+        return own
 
     def insert(self, entry: NodeEntry) -> None:
         """Add a new entry at a random place, so that probe rounds differ from node to node."""
@@ -172,19 +182,21 @@ class MemberTable:
         self.live_count += entry.is_live
 
     def fill(self, entries: Mapping[str, NodeEntry]) -> None:
-        """Take copies of `entries`, all live; this node's own entry stays."""
+        """Share `entries`, all live, with other tables; this node's own entry stays."""
         (own,) = self.order
-        self._by_name = dict(zip(entries, map(copy, entries.values()), strict=True))
+        self._shared = entries
+        self._by_name = Overlay(entries)
+        self.get = self._by_name.get
         self._by_name[own.name] = own
         self.order = list(self._by_name.values())
-        self._rng.shuffle(self.order)
+        shuffle(self.order, self._rng)
         self.live_count = len(entries)
         self.records = None
 
     def set_state(self, entry: NodeEntry, state: NodeState, now: float) -> None:
         """Move an entry to another state."""
         self.live_count += (state <= _SUSPECT) - (entry.state <= _SUSPECT)
-        self.records = None
+        entry = self.edit(entry)
         entry.state = state
         entry.state_change = now
 
@@ -206,14 +218,14 @@ class MemberTable:
         forgotten = len(self.order) - len(kept)
         if forgotten:
             self.records = None
-        self._rng.shuffle(kept)
+        shuffle(kept, self._rng)
         self.order = kept
         return forgotten
 
 
 @lru_cache(maxsize=4)
 def entries_of(roster: Roster, now: float) -> Mapping[str, NodeEntry]:
-    """Entries by name for the members of a roster, alive since `now`: shared, to be copied.
+    """Entries by name for the members of a roster, alive since `now`: shared by their tables.
 
     Raises:
         UsageError: If a name stands in it twice.

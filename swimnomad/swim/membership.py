@@ -71,8 +71,7 @@ class Membership:
 
         Unlike claims of others it is not judged: a node has the last word about itself.
         """
-        own = self._context.own
-        self._context.table.records = None
+        own = self._context.table.edit(self._context.own)
         own.incarnation = incarnation
         own.meta = meta
         self._context.count("msg.alive")
@@ -154,7 +153,7 @@ class Membership:
         meta = claim.meta or b""
         has_new_meta = meta != entry.meta
         old_state = entry.state
-        context.table.records = None
+        entry = context.table.edit(entry)
         entry.versions = claim.versions[:VERSIONS_BYTES]
         entry.incarnation = claim.incarnation
         entry.meta = meta
@@ -218,6 +217,7 @@ class Membership:
         context = self._context
         context.queue.queue(encode(claim), name=claim.node)
         context.count("msg.suspect")
+        entry = context.table.edit(entry)
         entry.incarnation = claim.incarnation
         context.table.set_state(entry, NodeState.SUSPECT, context.now)
         accuser = self._accuser_of(claim)
@@ -283,6 +283,7 @@ class Membership:
         self._end_suspicion(entry, "left" if has_left else "failed")
         context.queue.queue(encode(claim), name=claim.node, notify=notify)
         context.count("msg.dead")
+        entry = context.table.edit(entry)
         entry.incarnation = claim.incarnation
         state = NodeState.LEFT if has_left else NodeState.DEAD
         context.table.set_state(entry, state, context.now)
@@ -306,8 +307,7 @@ class Membership:
                 context.drop(source, "incarnation", reason)
                 return
             incarnation &= INCARNATION_MAX
-        context.table.records = None
-        own.incarnation = incarnation
+        context.table.edit(own).incarnation = incarnation
         context.apply_health(1)
         context.count(f"msg.{claim}.refuted")
         self._broadcast_own_alive(None)

@@ -375,7 +375,7 @@ class SwimNode:
             raise UsageError(f"the roster does not name this node, {context.own.name!r}")
         context.table.fill(entries)
         context.queue.prune(0)
-        self._exchanger.settle(roster, entries[context.own.name])
+        self._exchanger.settle(roster)
 
     def _on_shutdown(self) -> None:
         context = self._context

@@ -175,7 +175,8 @@ class Prober:
             return
         context = self._context
         probe.is_indirect = True
-        own, target = context.own, probe.target
+        # Looked up again: an entry that has changed meanwhile may have been replaced by a copy.
+        own, target = context.own, context.table.get(probe.target.name) or probe.target
         helpers = select_random(
             context.table,
             context.config.indirect_checks,

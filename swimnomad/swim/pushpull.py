@@ -14,9 +14,9 @@ Source: memberlist v0.5.1, state.go, pushPullNode, verifyProtocol, mergeState.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Collection, Iterable
+from collections.abc import Callable, Collection, Iterable, Mapping
 from functools import lru_cache
-from operator import attrgetter
+from typing import Final
 
 from swimnomad.names import Address
 from swimnomad.swim.context import SwimContext
@@ -41,6 +41,8 @@ from swimnomad.wire.messages import (
 SCALE_THRESHOLD = 32
 """Nodes up to which the interval is not stretched."""
 _NO_VERSIONS = bytes(6)
+_ALIVE: Final = NodeState.ALIVE
+_NO_ROSTER: Final = Roster(())
 
 
 def push_pull_interval(interval: float, nodes: int) -> float:
@@ -98,30 +100,36 @@ def find_version_conflict(remote: Collection[NodeRecord], local: Iterable[NodeEn
 
 
 @lru_cache(maxsize=8)
-def _written_down(nodes: tuple[NodeRecord, ...]) -> TableRecords:
-    """What a table says, by its records; nodes of one process that know the same share it.
+def _written_down(
+    roster: Roster, changed: tuple[NodeRecord, ...], forgotten: tuple[str, ...]
+) -> TableRecords:
+    """What a table says, by its differences from a roster.
 
-    In a simulation those are thousands, and the records are then encoded and read once for all.
+    Nodes of one process that know the same share the result. In a simulation those are thousands,
+    and the records are then encoded and read once for all.
     """
-    is_settled = all(record.state == NodeState.ALIVE for record in nodes)
-    return TableRecords(nodes, is_settled and not find_version_conflict(nodes, ()))
+    records = {**_records_of_roster(roster), **{record.name: record for record in changed}}
+    for name in forgotten:
+        del records[name]
+    nodes = tuple([records[name] for name in sorted(records)])
+    not_alive = tuple([record for record in changed if record.state != _ALIVE])
+    return TableRecords(nodes, not_alive, bool(find_version_conflict(nodes, ())))
 
 
 @lru_cache(maxsize=4)
-def _records_of_roster(roster: Roster) -> TableRecords:
-    nodes = [
-        NodeRecord(
+def _records_of_roster(roster: Roster) -> Mapping[str, NodeRecord]:
+    return {
+        node.name: NodeRecord(
             node.name,
             node.incarnation,
             node.ip,
             node.port,
             node.meta or None,
             node.versions,
-            NodeState.ALIVE,
+            _ALIVE,
         )
         for node in roster.nodes
-    ]
-    return _written_down(tuple(sorted(nodes, key=attrgetter("name"))))
+    }
 
 
 def _is_consistent(versions: bytes | None) -> bool:
@@ -142,6 +150,7 @@ class Exchanger:
         self._membership = membership
         self._streams = streams
         self._has_waited = False
+        self._roster = _NO_ROSTER
 
     # --- schedule ---------------------------------------------------------------------------------
 
@@ -152,15 +161,10 @@ class Exchanger:
         if interval > 0:
             context.set_timer(PushPullTick(), context.now + context.rng.random() * interval)
 
-    def settle(self, roster: Roster, known: NodeEntry) -> None:
-        """Enter the schedule in the middle: the next tick exchanges, at a random time.
-
-        `known` is our own entry as `roster` has it, which is what the others know.
-        """
+    def settle(self, roster: Roster) -> None:
+        """Enter the schedule in the middle: the next tick exchanges, at a random time."""
         context = self._context
-        own = context.own
-        if own.record(is_own=True) == known.record():
-            context.table.records = _records_of_roster(roster)
+        self._roster = roster
         wait = push_pull_interval(context.config.push_pull_interval, len(context.table))
         if wait > 0:
             self._has_waited = True
@@ -226,7 +230,11 @@ class Exchanger:
         """The table in order of names, written down anew if it has changed."""
         table = self._context.table
         if table.records is None:
-            table.records = _written_down(self._records_of(table.in_order_of_names()))
+            first, names = _records_of_roster(self._roster), sorted(table.changed_names())
+            records = self._records_of(filter(None, map(table.get, names)))
+            changed = tuple([one for one in records if one != first.get(one.name)])
+            forgotten = tuple([name for name in names if name not in table])
+            table.records = _written_down(self._roster, changed, forgotten)
         return table.records
 
     def _records_of(self, entries: Iterable[NodeEntry]) -> tuple[NodeRecord, ...]:
@@ -237,41 +245,42 @@ class Exchanger:
 
     def _merge(self, remote: PushPull, is_join: bool, peer: Address) -> str:
         """Merge the peer's state, or refuse all of it and return why."""
-        context = self._context
-        known = context.table.records
-        if known is not None and known.nodes is remote.nodes and known.is_settled and not is_join:
+        known = self._context.table.records
+        if known and known.nodes is remote.nodes and not (known.has_conflict or is_join):
             # It says exactly what we know: usual among the nodes of one simulation.
-            self._pass_on_user_state(remote, is_join)
-            return ""
-        problem = find_version_conflict(remote.nodes, context.table)
-        if problem:
+            for record in known.not_alive:
+                self._merge_record(record, peer)
+        elif problem := self._find_problem(remote, is_join):
             return problem
-        if is_join:
-            views = [_view_of_record(record) for record in remote.nodes]
-            problem = context.delegate.refuse_merge(views, [r.state for r in remote.nodes])
-            if problem:
-                return problem
-        find, own = context.table.get, context.own
-        for record in remote.nodes:
+        else:
+            self._merge_records(remote.nodes, peer)
+        if remote.user_state:
+            self._context.emit(UserStateReceived(remote.user_state, is_join))
+        return ""
+
+    def _find_problem(self, remote: PushPull, is_join: bool) -> str:
+        problem = find_version_conflict(remote.nodes, self._context.table)
+        if problem or not is_join:
+            return problem
+        views = [_view_of_record(record) for record in remote.nodes]
+        return self._context.delegate.refuse_merge(views, [r.state for r in remote.nodes])
+
+    def _merge_records(self, records: tuple[NodeRecord, ...], peer: Address) -> None:
+        find, own = self._context.table.get, self._context.own
+        for record in records:
             entry = find(record.name)
             # Most records of most exchanges say nothing new: `members.judge` calls them stale.
             if (
                 entry is not None
                 and entry is not own
-                and entry.state is NodeState.ALIVE
-                and record.state == NodeState.ALIVE
+                and entry.state is _ALIVE
+                and record.state == _ALIVE
                 and record.incarnation <= entry.incarnation
                 and record.ip == entry.ip
                 and record.port == entry.port
             ):
                 continue
             self._merge_record(record, peer)
-        self._pass_on_user_state(remote, is_join)
-        return ""
-
-    def _pass_on_user_state(self, remote: PushPull, is_join: bool) -> None:
-        if remote.user_state:
-            self._context.emit(UserStateReceived(remote.user_state, is_join))
 
     def _merge_record(self, record: NodeRecord, peer: Address) -> None:
         name, incarnation = record.name, record.incarnation

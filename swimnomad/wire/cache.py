@@ -13,8 +13,8 @@ from typing import Generic, TypeVar
 T = TypeVar("T")
 
 COUNT_MAX = 8
-BYTES_MAX = 1 << 20
-"""Longer keys are not kept: an agent would hold their memory for nothing."""
+BYTES_MAX = 8 << 20
+"""Longer keys are not kept. This is the state of about 30,000 Nomad servers."""
 
 
 class Cache(Generic[T]):

@@ -14,6 +14,7 @@ Source: memberlist v0.5.1, net.go, readStream, rawSendMsgStream, readRemoteState
 
 from __future__ import annotations
 
+from collections import deque
 from collections.abc import Callable, Generator
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
@@ -21,7 +22,7 @@ from typing import Any, Final, NamedTuple
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.names import Value
 from swimnomad.wire import encryption
-from swimnomad.wire.cache import Cache
+from swimnomad.wire.cache import BYTES_MAX, COUNT_MAX, Cache
 from swimnomad.wire.codec import ACK, ERROR_REPLY, NODE_RECORD, PING
 from swimnomad.wire.compression import unwrap_untrusted, wrap
 from swimnomad.wire.dialect import BOOL, I64, Field, Schema, scan_untrusted
@@ -92,15 +93,21 @@ _USER_MESSAGE_HEADER: Final = Schema(
 # Most records are the same for every node, and in the next exchange.
 _encode_record = lru_cache(maxsize=8192)(NODE_RECORD.encode)
 _push_pulls: Final[Cache[PushPull]] = Cache()
-_last_nodes: tuple[tuple[NodeRecord, ...], bytes] = (), b""
-"""The records that were encoded last, and their bytes: a table that rests is sent again."""
+_written: Final[deque[tuple[PushPull, bytes]]] = deque(maxlen=COUNT_MAX)
+"""The states that were encoded last: nodes that know the same send the very same records."""
 
 
-def _encode_nodes(nodes: tuple[NodeRecord, ...]) -> bytes:
-    global _last_nodes
-    if nodes is not _last_nodes[0]:
-        _last_nodes = nodes, b"".join(map(_encode_record, nodes))
-    return _last_nodes[1]
+def _encode_push_pull(message: PushPull) -> bytes:
+    state = message.user_state
+    for known, data in tuple(_written):
+        if known.nodes is message.nodes and known == message:
+            return data
+    header = _PushPullHeader(len(message.nodes), len(state), message.is_join)
+    nodes = map(_encode_record, message.nodes)
+    data = b"".join((b"\x06", _PUSH_PULL_HEADER.encode(header), *nodes, state))
+    if len(data) <= BYTES_MAX:
+        _written.appendleft((message, data))
+    return data
 
 
 def encode_stream(message: StreamMessage) -> bytes:
@@ -115,10 +122,7 @@ def encode_stream(message: StreamMessage) -> bytes:
         case UserMessage(payload):
             return b"\x08" + _USER_MESSAGE_HEADER.encode(_UserMessageHeader(len(payload))) + payload
         case _:
-            state = message.user_state
-            header = _PushPullHeader(len(message.nodes), len(state), message.is_join)
-            nodes = _encode_nodes(message.nodes)
-            data = b"".join((b"\x06", _PUSH_PULL_HEADER.encode(header), nodes, state))
+            data = _encode_push_pull(message)
             _push_pulls.put(data, message)
             return data
 

@@ -112,7 +112,7 @@ def test_clocks_move_to_the_senders_and_never_back() -> None:
 
 def test_those_who_left_come_before_the_others() -> None:
     state = MemberState(1, {"a": 3, "gone": 5, "b": 4}, left_members=("gone", "unlisted", "gone"))
-    assert list(implied_intents(state)) == [
+    assert list(implied_intents(state, SerfMemberTable())) == [
         LeaveIntent(6, "gone"),
         LeaveIntent(1, "unlisted"),
         JoinIntent(3, "a"),
@@ -122,7 +122,7 @@ def test_those_who_left_come_before_the_others() -> None:
 
 def test_a_leave_at_the_end_of_time_still_fits_the_wire() -> None:
     state = MemberState(1, {"gone": LTIME_MAX}, left_members=("gone",))
-    assert list(implied_intents(state)) == [LeaveIntent(LTIME_MAX, "gone")]
+    assert list(implied_intents(state, SerfMemberTable())) == [LeaveIntent(LTIME_MAX, "gone")]
 
 
 def test_buffered_events_come_in_the_order_of_the_ring_and_cannot_be_coalesced() -> None:
@@ -131,3 +131,11 @@ def test_buffered_events_come_in_the_order_of_the_ring_and_cannot_be_coalesced()
         UserEvent(9, "a", b"1", coalesce=False),
         UserEvent(9, "b", None, coalesce=False),
     ]
+
+
+def test_joins_that_the_table_has_seen_are_left_out() -> None:
+    table = SerfMemberTable()
+    for name, status in (("same", Status.ALIVE), ("newer", Status.ALIVE), ("tie", Status.LEAVING)):
+        table.store(member(name, status, 4))
+    state = MemberState(9, {"same": 4, "newer": 5, "tie": 4, "unknown": 1})
+    assert [one.node for one in implied_intents(state, table)] == ["newer", "tie", "unknown"]

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import re
+import tracemalloc
 from collections.abc import Callable
 from pathlib import Path
 
@@ -13,6 +14,7 @@ from swimnomad.errors import UsageError
 from swimnomad.faults import Latency, LinkFault
 from swimnomad.journal.writer import Journal
 from swimnomad.nomad.core import NomadCore
+from swimnomad.nomad.gossip_view import Checksums, membership_checksum
 from swimnomad.serf.events import Status
 from swimnomad.serf.inputs import ForceLeave, SendUserEvent
 from swimnomad.sim.cluster import SimCluster
@@ -152,7 +154,7 @@ def test_what_nodes_tell_each_other_in_exchanges_is_what_they_know() -> None:
         for table, own in ((node.table, node.own) for node in nodes):
             if table.records is not None:
                 written += 1
-                entries = table.in_order_of_names()
+                entries = sorted(table, key=lambda entry: entry.name)
                 known = tuple(entry.record(is_own=entry is own) for entry in entries)
                 assert table.records.nodes == known
     assert written > 100
@@ -166,3 +168,33 @@ def test_a_run_leaves_the_threshold_of_the_garbage_collector_as_it_was() -> None
     world.run_for(2.0)
     assert gc.get_threshold() == before
     assert during[0][0] >= before[0]
+
+
+def test_a_pair_of_servers_takes_a_few_bytes() -> None:
+    def bytes_a_node(size: int) -> float:
+        tracemalloc.start()
+        try:
+            cluster = SimCluster(World(1))
+            cluster.build_converged({"global": size}, "lan")
+            return tracemalloc.get_traced_memory()[0] / size
+        finally:
+            tracemalloc.stop()
+
+    bytes_a_node(2)  # loads what is loaded once
+    assert (bytes_a_node(400) - bytes_a_node(100)) / 300 < 16  # copied tables took over 200
+
+
+def test_a_crash_changes_one_entry_of_each_table_and_checksums_follow() -> None:
+    cluster, checksums = SimCluster(World(1)), Checksums()
+    killed, *others = cluster.build_converged({"global": 20}, "local")
+    cluster.kill(killed)
+    nodes = [cluster.core(name).serf for name in others]
+    found = set()
+    for _ in range(200):
+        cluster.world.run_for(0.05)
+        for serf in nodes:
+            assert checksums.of(serf.table) == membership_checksum(serf.members.values())
+            found.add(checksums.of(serf.table))
+    assert len(found) == 2
+    for serf in nodes:
+        assert set(serf.swim.table.changed_names()) == {serf.name, f"{killed}.global"}

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from copy import copy
 from typing import ClassVar, Literal
 
 from swimnomad.scenario.cluster import Targets
-from swimnomad.scenario.facts import Facts, PairWatch, Report
+from swimnomad.scenario.facts import Facts, Report
 from swimnomad.scenario.model import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.pair_watch import PairWatch
 from swimnomad.scenario.problem import Problem, Problems
 from swimnomad.scenario.scene import Judgement, Scene, TargetNodes, grouped, named, see, some
 from swimnomad.scenario.targets import is_late, matching, of_step
@@ -31,7 +33,7 @@ class ConvergedCheck(CheckKind, tag="converged"):
     def begin(self, scene: Scene) -> None:
         """With a watch of its own: the moments before its step must not count as broken."""
         super().begin(scene)
-        self._watch = scene.facts.watch(scene.facts.expected_view, scene.start)
+        self._watch = scene.facts.watch(scene.facts.expected_view, scene.start, scene.facts.kind_of)
 
     async def judge(self) -> Judgement:
         """Compare, now."""
@@ -142,7 +144,7 @@ class StatusCheck(CheckKind, tag="status"):
             return allowed if is_meant else None
 
         follows_steps = of.follows_steps or by.follows_steps
-        self._watch = facts.watch(wanted, scene.start, follows_steps=follows_steps)
+        self._watch = facts.watch(wanted, scene.start, of.__contains__, follows_steps=follows_steps)
 
     async def judge(self) -> Judgement:
         """Compare, now."""
@@ -190,13 +192,14 @@ class TransitionsCheck(CheckKind, tag="transitions"):
         self._of, self._by = TargetNodes((self.of,), facts), TargetNodes(self.by, facts)
         self._since: float | None = None
         # The nodes a step acts on are known once it is done: until then any node may be meant.
-        self._seen: dict[Pair, list[str]] = {
-            (observer, subject): [view]
-            for observer in facts.running
-            for subject, view in facts.views.get(observer, {}).items()
-            if self._of.may_be(subject)
-        }
+        self._first = {name: copy(facts.views.get(name, {})) for name in facts.running}
+        self._later: dict[Pair, list[str]] = {}
         facts.listeners.append(self._listen)
+
+    def _story(self, observer: str, subject: str) -> list[str]:
+        first = self._first.get(observer, {}).get(subject)
+        later = self._later.get((observer, subject), [])
+        return later if first is None else [first, *later]
 
     def _pairs(self) -> list[Pair]:
         facts = self.scene.facts
@@ -207,20 +210,20 @@ class TransitionsCheck(CheckKind, tag="transitions"):
     async def judge(self) -> Judgement:
         """Compare, now."""
         pairs, wanted = self._pairs(), list(self.seen)
-        holds = bool(pairs) and all(self._seen.get(pair) == wanted for pair in pairs)
+        holds = bool(pairs) and all(self._story(*pair) == wanted for pair in pairs)
         return Judgement(holds, since=self._since, looked=bool(pairs))
 
     def measured(self) -> str:
         """Who has seen what: those whose story is another, if there are any."""
         pairs, wanted = self._pairs(), list(self.seen)
-        shown = [pair for pair in pairs if self._seen.get(pair) != wanted] or pairs
+        shown = [pair for pair in pairs if self._story(*pair) != wanted] or pairs
         # With a single subject it need not be named.
         gap = " " if len({subject for _, subject in pairs}) > 1 else ""
         stories = [
             (
                 observer,
                 subject if gap else "",
-                f"{gap}{_path(self._seen.get((observer, subject), ()))}",
+                f"{gap}{_path(self._story(observer, subject))}",
             )
             for observer, subject in shown
         ]
@@ -228,7 +231,7 @@ class TransitionsCheck(CheckKind, tag="transitions"):
 
     def _listen(self, report: Report) -> None:
         if self._of.may_be(report.subject):
-            self._seen.setdefault((report.observer, report.subject), []).append(report.seen)
+            self._later.setdefault((report.observer, report.subject), []).append(report.seen)
             if report.subject in self._of and report.observer in self._by:
                 self._since = report.time
 

@@ -11,6 +11,7 @@ from typing import Any
 
 import msgspec
 
+from swimnomad.journal.rendering import LINE_KEYS
 from swimnomad.journal.types import (
     EFFECTS,
     INPUTS,
@@ -20,7 +21,7 @@ from swimnomad.journal.types import (
     definitions,
     fields_schema,
 )
-from swimnomad.journal.writer import FORMAT, LINE_KEYS
+from swimnomad.journal.writer import FORMAT
 
 _START: Mapping[str, Json] = {
     "time": {"type": "number", "description": "seconds since the world began"},

@@ -10,26 +10,19 @@ killed, or the disk was full.
 
 from __future__ import annotations
 
-import enum
 import hashlib
 import os
 import stat
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Iterable
 from contextlib import suppress
 from io import FileIO
 from pathlib import Path
-from typing import Any
 
-import msgspec
-
-from swimnomad.faults import Latency, LinkFault
-from swimnomad.names import Address, Stream
+from swimnomad.journal.rendering import render, rest_of_line
 from swimnomad.swim.inputs import Converge, Roster
 
 FORMAT = 2
 """Raised when the lines change their meaning."""
-LINE_KEYS = ("time", "node", "clock")
-"""Keys of a line; a field of the same name has an underscore behind it there, as in `node_`."""
 FLUSH_LINES = 512
 
 
@@ -47,7 +40,8 @@ class Journal:
         self._file = _open_private(path) if path else None
         self._lines: list[str] = [f'{{"journal":{FORMAT},"seed":{render(seed)}}}\n']
         self._flushed = 0
-        self._names: dict[str, str] = {}
+        self._last_start = -1.0, "", ""
+        """Time, node and beginning of the last line: effects have those of their input."""
         self._rosters: dict[Roster, int] = {}
 
     def input(self, now: float, node: str, incoming: object, clock: float | None = None) -> None:
@@ -62,24 +56,22 @@ class Journal:
             number = self._roster_number(incoming.roster)
             self._add(f'{start}input":"Converge","roster":{number}}}\n')
         else:
-            self._add(f"{start}input{_members(incoming, _LINE_FIELDS)}")
+            self._add(f'{start}input":{rest_of_line(incoming)}')
 
     def effects(self, now: float, node: str, effects: Iterable[object]) -> None:
         """What a core asked for in answer to the last input."""
-        for effect in effects:
-            self._add(f"{self._start(now, node)}effect{_members(effect, _LINE_FIELDS)}")
+        self._add_each(self._start(now, node) + 'effect":', effects)
 
     def raft_input(self, now: float, node: str, incoming: object, clock: float | None) -> None:
         """The Raft core of a server is about to be given `incoming`; see `input`."""
         start = self._start(now, node)
         if clock is not None:
             start = f'{start}clock":{clock!r},"'
-        self._add(f"{start}raft_input{_members(incoming, _LINE_FIELDS)}")
+        self._add(f'{start}raft_input":{rest_of_line(incoming)}')
 
     def raft_effects(self, now: float, node: str, effects: Iterable[object]) -> None:
         """What a Raft core asked for in answer to the last input."""
-        for effect in effects:
-            self._add(f"{self._start(now, node)}raft_effect{_members(effect, _LINE_FIELDS)}")
+        self._add_each(self._start(now, node) + 'raft_effect":', effects)
 
     def step(self, now: float, node: str, incoming: object, effects: Iterable[object]) -> None:
         """An input and its effects in one call, for a driver whose clock is the core's."""
@@ -123,10 +115,18 @@ class Journal:
         return number
 
     def _start(self, now: float, node: str) -> str:
-        name = self._names.get(node)
-        if name is None:
-            name = self._names[node] = render(node)
-        return f'{{"time":{now!r},"node":{name},"'
+        last_time, last_node, start = self._last_start
+        if now != last_time or node != last_node:
+            start = f'{{"time":{now!r},"node":{render(node)},"'
+            self._last_start = now, node, start
+        return start
+
+    def _add_each(self, start: str, values: Iterable[object]) -> None:
+        lines = self._lines
+        for value in values:
+            lines.append(start + rest_of_line(value))
+        if len(lines) >= FLUSH_LINES:
+            self.flush()
 
     def _add(self, line: str) -> None:
         self._lines.append(line)
@@ -161,110 +161,9 @@ def _open_private(path: Path) -> FileIO:
 
 def line_of_effect(now: float, node: str, effect: object) -> str:
     """The line that a journal holds for an effect."""
-    return f'{{"time":{now!r},"node":{render(node)},"effect{_members(effect, _LINE_FIELDS)}'
+    return f'{{"time":{now!r},"node":{render(node)},"effect":{rest_of_line(effect)}'
 
 
 def line_of_raft_effect(now: float, node: str, effect: object) -> str:
     """The same for an effect of a Raft core."""
-    return f'{{"time":{now!r},"node":{render(node)},"raft_effect{_members(effect, _LINE_FIELDS)}'
-
-
-def render(value: object) -> str:
-    """A value as JSON text in ASCII; a struct becomes an object with its `type` first."""
-    how = _RENDERERS.get(type(value))
-    if how is not None:
-        return how(value)
-    if isinstance(value, msgspec.Struct):
-        return f'{{"type{_members(value)[:-1]}'
-    if isinstance(value, Mapping):
-        return _render_mapping(value)
-    if isinstance(value, int):  # enumerations
-        return repr(int(value))
-    if isinstance(value, enum.Enum):
-        return render(value.value)
-    if isinstance(value, frozenset):
-        return _render_sequence(sorted(value))
-    raise AssertionError(f"a journal cannot hold {type(value).__name__}")
-
-
-def _members(value: object, known: _Fields | None = None) -> str:
-    """The rest of an object's line after its opening key: name of the class, fields, newline."""
-    kind = type(value)
-    known = _FIELDS if known is None else known
-    fields = known.get(kind)
-    if fields is None:
-        assert isinstance(value, msgspec.Struct), f"{kind.__name__} is not a value"
-        taken = LINE_KEYS if known is _LINE_FIELDS else ()
-        fields = known[kind] = tuple(
-            (field, f',"{field}_":' if field in taken else f',"{field}":')
-            for field in value.__struct_fields__
-        )
-    parts = [f'":"{kind.__name__}"']
-    for field, prefix in fields:
-        parts.append(prefix)
-        parts.append(render(getattr(value, field)))
-    parts.append("}\n")
-    return "".join(parts)
-
-
-def _render_sparse(value: msgspec.Struct) -> str:
-    """A struct without the fields that are not set: journals from before these stay the same."""
-    fields = "".join(
-        f',"{field}":{render(found)}'
-        for field in value.__struct_fields__
-        if (found := getattr(value, field)) is not msgspec.UNSET
-    )
-    return f'{{"type":"{type(value).__name__}"{fields}}}'
-
-
-def _render_float(value: float) -> str:
-    # JSON has no infinity; a deadline that never comes is written as text.
-    return repr(value) if value - value == 0 else f'"{value!r}"'
-
-
-def _render_text(value: str) -> str:
-    return msgspec.json.encode(value).decode() if value.isascii() else _escaped(value)
-
-
-def _escaped(value: str) -> str:
-    """Text that is not ASCII; lone surrogates, which hostile names may hold, stay visible too."""
-    out = [
-        character
-        if 0x20 <= ord(character) < 0x7F and character not in '"\\'
-        else "".join(
-            f"\\u{unit:04x}"
-            for unit in memoryview(character.encode("utf-16-le", "surrogatepass")).cast("H")
-        )
-        for character in value
-    ]
-    return f'"{"".join(out)}"'
-
-
-def _render_sequence(value: Any) -> str:  # noqa: ANN401 - tuples and lists of anything
-    return f"[{','.join(map(render, value))}]"
-
-
-def _render_mapping(value: Mapping[Any, Any]) -> str:
-    fields = ",".join(f"{_render_text(str(key))}:{render(item)}" for key, item in value.items())
-    return f"{{{fields}}}"
-
-
-_Fields = dict[type, tuple[tuple[str, str], ...]]
-_FIELDS: _Fields = {}
-_LINE_FIELDS: _Fields = {}
-"""The same for what stands in a line itself, beside the line's own keys."""
-_RENDERERS: dict[type, Callable[[Any], str]] = {
-    int: repr,
-    float: _render_float,
-    str: _render_text,
-    bytes: lambda value: f'"{value.hex()}"',
-    bool: lambda value: "true" if value else "false",
-    type(None): lambda _: "null",
-    Address: lambda value: f'"{value}"',
-    Latency: _render_sparse,
-    LinkFault: _render_sparse,
-    Stream: lambda value: f'"{"in" if value.inbound else "out"}-{value.number}"',
-    tuple: _render_sequence,
-    list: _render_sequence,
-    dict: _render_mapping,
-}
+    return f'{{"time":{now!r},"node":{render(node)},"raft_effect":{rest_of_line(effect)}'

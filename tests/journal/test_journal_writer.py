@@ -14,7 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swimnomad.faults import Latency, LinkFault
-from swimnomad.journal.writer import Journal, render
+from swimnomad.journal.rendering import render
+from swimnomad.journal.writer import Journal
 from swimnomad.names import Address, Stream, Value
 from swimnomad.sim.world import World
 from swimnomad.swim.effects import Emit, SetTimer

@@ -1,0 +1,152 @@
+"""Values as the JSON text of a journal.
+
+A run renders a dozen lines for each ping, which can take longer than the protocol itself. So each
+class gets a template once, and the texts of names, addresses and timers are kept.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Callable, Mapping
+from functools import lru_cache
+from typing import Any, Final
+
+import msgspec
+
+from swimnomad.faults import Latency, LinkFault
+from swimnomad.names import MEMBERS_CACHED, Address, Stream
+from swimnomad.swim.effects import CancelTimer, SendDatagram, SetTimer
+from swimnomad.swim.inputs import DatagramReceived, TimerFired
+
+LINE_KEYS: Final = ("time", "node", "clock")
+"""Keys of a line; a field of the same name has an underscore behind it there, as in `node_`."""
+_KEPT_CHARS_MAX: Final = 128
+
+_astuple: Final = msgspec.structs.astuple
+_object_templates: Final[dict[type, str]] = {}
+_line_templates: Final[dict[type, str]] = {}
+
+
+def render(value: object) -> str:
+    """A value as JSON text in ASCII; a struct becomes an object with its `type` first."""
+    return _RENDERERS.get(type(value), _render_new)(value)
+
+
+def rest_of_line(value: Any) -> str:  # noqa: ANN401 - told apart by class
+    """A struct's line behind the key that says what it is: class, fields, end of the line."""
+    kind = type(value)
+    # Nine of ten lines are of these; they come out as their templates would have them.
+    if kind is SetTimer:
+        return f'"SetTimer","timer":{_render_timer(value.timer)},"at":{render(value.at)}}}\n'
+    if kind is SendDatagram:
+        return f'"SendDatagram","to":{_render_address(value.to)},"data":"{value.data.hex()}"}}\n'
+    if kind is DatagramReceived:
+        source = _render_address(value.source)
+        return f'"DatagramReceived","data":"{value.data.hex()}","source":{source}}}\n'
+    if kind is CancelTimer:
+        return f'"CancelTimer","timer":{_render_timer(value.timer)}}}\n'
+    if kind is TimerFired:
+        return f'"TimerFired","timer":{_render_timer(value.timer)}}}\n'
+    template = _line_templates.get(kind)
+    if template is None:
+        assert isinstance(value, msgspec.Struct), f"{kind.__name__} is not a value"
+        template = _line_templates[kind] = _template(value, LINE_KEYS) + "\n"
+    return _filled(template, value)
+
+
+def _template(value: msgspec.Struct, taken: tuple[str, ...] = ()) -> str:
+    keys = [f"{field}_" if field in taken else field for field in value.__struct_fields__]
+    fields = "".join([f',"{key}":%s' for key in keys])
+    return f'"{type(value).__name__}"{fields}}}'
+
+
+def _filled(template: str, value: Any) -> str:  # noqa: ANN401 - any struct
+    fields = _astuple(value)
+    return template % tuple([_RENDERERS.get(type(one), _render_new)(one) for one in fields])
+
+
+def _render_new(value: object) -> str:
+    """Find the way to render a class that has not occurred before, and use it."""
+    kind = type(value)
+    if isinstance(value, msgspec.Struct):
+        _object_templates[kind] = '{"type":' + _template(value)
+        _RENDERERS[kind] = _render_struct
+    elif isinstance(value, Mapping):
+        _RENDERERS[kind] = _render_mapping
+    elif issubclass(kind, int):  # enumerations
+        _RENDERERS[kind] = int.__repr__
+    elif isinstance(value, enum.Enum):
+        _RENDERERS[kind] = lambda member: render(member.value)
+    else:
+        raise AssertionError(f"a journal cannot hold {kind.__name__}")
+    return render(value)
+
+
+def _render_struct(value: object) -> str:
+    return _filled(_object_templates[type(value)], value)
+
+
+def _render_sparse(value: msgspec.Struct) -> str:
+    """A struct without the fields that are not set: journals from before these stay the same."""
+    fields = "".join(
+        f',"{field}":{render(found)}'
+        for field in value.__struct_fields__
+        if (found := getattr(value, field)) is not msgspec.UNSET
+    )
+    return f'{{"type":"{type(value).__name__}"{fields}}}'
+
+
+def _render_float(value: float) -> str:
+    # JSON has no infinity; a deadline that never comes is written as text.
+    return repr(value) if value - value == 0 else f'"{value!r}"'
+
+
+def _render_text(value: str) -> str:
+    return _quoted_name(value) if len(value) <= _KEPT_CHARS_MAX else _quoted(value)
+
+
+def _quoted(value: str) -> str:
+    return msgspec.json.encode(value).decode() if value.isascii() else _escaped(value)
+
+
+def _escaped(value: str) -> str:
+    """Text that is not ASCII; lone surrogates, which hostile names may hold, stay visible too."""
+    out = [
+        character
+        if 0x20 <= ord(character) < 0x7F and character not in '"\\'
+        else "".join(
+            f"\\u{unit:04x}"
+            for unit in memoryview(character.encode("utf-16-le", "surrogatepass")).cast("H")
+        )
+        for character in value
+    ]
+    return f'"{"".join(out)}"'
+
+
+def _render_sequence(value: Any) -> str:  # noqa: ANN401 - tuples and lists of anything
+    return f"[{','.join(map(render, value))}]"
+
+
+def _render_mapping(value: Mapping[Any, Any]) -> str:
+    fields = ",".join(f"{_render_text(str(key))}:{render(item)}" for key, item in value.items())
+    return f"{{{fields}}}"
+
+
+_quoted_name: Final = lru_cache(maxsize=2 * MEMBERS_CACHED)(_quoted)
+_render_address: Final = lru_cache(maxsize=MEMBERS_CACHED)(lambda address: f'"{address}"')
+_render_timer: Final = lru_cache(maxsize=1024)(render)
+_RENDERERS: Final[dict[type, Callable[[Any], str]]] = {
+    int: repr,
+    float: _render_float,
+    str: _render_text,
+    bytes: lambda value: f'"{value.hex()}"',
+    bool: lambda value: "true" if value else "false",
+    type(None): lambda _: "null",
+    Address: _render_address,
+    Latency: _render_sparse,
+    LinkFault: _render_sparse,
+    Stream: lambda value: f'"{"in" if value.inbound else "out"}-{value.number}"',
+    tuple: _render_sequence,
+    list: _render_sequence,
+    frozenset: lambda value: _render_sequence(sorted(value)),
+}

@@ -11,6 +11,9 @@ import msgspec
 from swimnomad.errors import UsageError
 
 PORT_MAX = 65_535
+MEMBERS_CACHED = 16_384
+"""Size of caches with an entry for each member. Members take turns, so in a larger cluster an entry
+is gone before it is needed again."""
 
 
 class Value(msgspec.Struct, frozen=True):
@@ -58,7 +61,7 @@ class Address(NamedTuple):
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
-@lru_cache(maxsize=4096)
+@lru_cache(maxsize=MEMBERS_CACHED)
 def host_of_ip(ip: bytes) -> str:
     """Text of a 4-byte or 16-byte IP address as it stands in a message.
 
@@ -73,7 +76,7 @@ def host_of_ip(ip: bytes) -> str:
     return str(v6.ipv4_mapped or v6)
 
 
-@lru_cache(maxsize=4096)
+@lru_cache(maxsize=MEMBERS_CACHED)
 def ip_of_host(host: str) -> bytes:
     """The 4 or 16 bytes of an IP address given as text.
 
@@ -84,6 +87,12 @@ def ip_of_host(host: str) -> bytes:
         return ipaddress.ip_address(host).packed
     except ValueError:
         raise UsageError(f"{host!r} is not an IP address") from None
+
+
+@lru_cache(maxsize=MEMBERS_CACHED)
+def address_at(ip: bytes, port: int) -> Address:
+    """The address for an IP address and a port as they stand in a message; see `host_of_ip`."""
+    return Address(host_of_ip(ip), port)
 
 
 def address_of(name: tuple[str, int] | tuple[str, int, int, int]) -> Address:

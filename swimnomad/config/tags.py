@@ -6,6 +6,7 @@ Source: Nomad v1.0.4, nomad/util.go: isNomadServer.
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 
 from swimnomad.errors import UsageError
 from swimnomad.names import Address, Value, host_of_ip, ip_of_host
@@ -45,6 +46,24 @@ def parse_server(member: Member) -> Server | None:
 
     Tags come from peers: whatever they hold, nothing is raised.
     """
+    if len(member.name) > _CACHED_NAME_MAX:
+        return _parse(member)
+    key = member.name, member.ip, member.status
+    known = _parsed.get(key)
+    if known is None or known[0] is not member.tags:
+        if len(_parsed) >= _CACHED_MAX:
+            _parsed.clear()
+        known = _parsed[key] = member.tags, _parse(member)
+    return known[1]
+
+
+_CACHED_NAME_MAX = 256
+_CACHED_MAX = 4096
+_parsed: dict[tuple[str, bytes, Status], tuple[Mapping[str, str], Server | None]] = {}
+"""The last result for each member: all nodes of a simulation read the very same tags."""
+
+
+def _parse(member: Member) -> Server | None:
     tags = member.tags
     port, major = _integer(tags.get("port")), _integer(tags.get("vsn"))
     expect, raft = _integer(tags.get("expect", "0")), _integer(tags.get("raft_vsn", "0"))

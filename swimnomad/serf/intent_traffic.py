@@ -9,7 +9,7 @@ Source: serf v0.9.5, serf/serf.go, handleNodeJoinIntent, handleNodeLeaveIntent, 
 
 from __future__ import annotations
 
-from swimnomad.names import Address, host_of_ip
+from swimnomad.names import address_at
 from swimnomad.serf.context import SerfContext
 from swimnomad.serf.events import Status
 from swimnomad.serf.lamport import LTIME_MAX
@@ -65,7 +65,7 @@ class IntentTraffic:
         """
         member = self._context.membership.find_tied(intent.node, intent.ltime)
         if member is not None:
-            to = Address(host_of_ip(member.ip), member.port)
+            to = address_at(member.ip, member.port)
             ltime = min(member.status_ltime + 1, LTIME_MAX)
             payload = encode_serf(LeaveIntent(ltime, member.name))
             self._context.orders.append(SendUserMessage(to, payload, member.name))

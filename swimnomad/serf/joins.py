@@ -16,7 +16,7 @@ import random
 from collections import deque
 from collections.abc import Sequence
 
-from swimnomad.names import Address, Operation, host_of_ip
+from swimnomad.names import Operation, address_at
 from swimnomad.serf.context import SerfContext
 from swimnomad.serf.events import Member, RejoinFinished
 from swimnomad.serf.intent_traffic import IntentTraffic
@@ -118,5 +118,5 @@ class SerfJoins:
         context = self._context
         member = pick_reconnect(context.table, self._rng) if context.is_alive else None
         if member is not None:
-            target = JoinTarget(Address(host_of_ip(member.ip), member.port), member.name)
+            target = JoinTarget(address_at(member.ip, member.port), member.name)
             context.orders.append(Join(context.own_operation(), (target,)))

@@ -20,7 +20,7 @@ from typing import Any
 import msgspec
 
 from swimnomad.errors import MalformedMessage, UsageError
-from swimnomad.names import Address, host_of_ip
+from swimnomad.names import address_at
 from swimnomad.serf.config import SerfConfig
 from swimnomad.serf.context import SerfContext
 from swimnomad.serf.coordinates import Coordinate
@@ -488,7 +488,7 @@ class SerfNode:
             reason = "a relay without a destination or without a message"
             self._context.emit(MessageDropped(reason))
             return
-        to = Address(host_of_ip(ip), relay.port)
+        to = address_at(ip, relay.port)
         self._context.orders.append(SendUserMessage(to, relay.inner, relay.node))
 
     def _on_user_state(self, event: UserStateReceived, now: float) -> None:
@@ -518,4 +518,4 @@ def _gossip_config(config: SerfConfig) -> SwimConfig:
 
 
 def _address(node: NodeView) -> str:
-    return str(Address(host_of_ip(node.ip), node.port))
+    return str(address_at(node.ip, node.port))

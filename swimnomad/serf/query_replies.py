@@ -11,7 +11,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 
-from swimnomad.names import Address, host_of_ip
+from swimnomad.names import address_at
 from swimnomad.serf.context import SerfContext
 from swimnomad.serf.events import AnswerFinished, MessageDropped, Status
 from swimnomad.serf.inputs import AnswerQuery
@@ -107,7 +107,7 @@ class QueryReplier:
             reason = f"query {query.name!r} names no address to answer to"
             self._context.emit(MessageDropped(reason))
             return
-        to = Address(host_of_ip(query.ip), query.port)
+        to = address_at(query.ip, query.port)
         self._context.orders.append(SendUserMessage(to, message, query.source_node))
         if query.relay_factor:
             self._relay(query, message)
@@ -129,5 +129,5 @@ class QueryReplier:
             >= bytes((RELAYS_SINCE_PROTOCOL,))
         ]
         for member in self._rng.sample(able, min(query.relay_factor, len(able))):
-            to = Address(host_of_ip(member.ip), member.port)
+            to = address_at(member.ip, member.port)
             context.orders.append(SendUserMessage(to, relay, member.name))

@@ -13,7 +13,7 @@ import ipaddress
 from collections.abc import Iterable
 from typing import Final
 
-from swimnomad.names import PORT_MAX, Address, host_of_ip
+from swimnomad.names import PORT_MAX, Address, address_at
 from swimnomad.serf.events import Member, Status
 from swimnomad.serf.inputs import Rejoin
 from swimnomad.serf.lamport import LTIME_MAX, Ltimes
@@ -89,7 +89,7 @@ class PoolSnapshot:
         lines = []
         for member in members:
             if member.status in _PRESENT:
-                address = Address(host_of_ip(member.ip), member.port)
+                address = address_at(member.ip, member.port)
                 if self.nodes.get(member.name) != address and "\n" not in member.name:
                     self.nodes[member.name] = address
                     lines.append(_alive(member.name, address))
@@ -132,4 +132,4 @@ def _read_address(text: str) -> Address | None:
         return None
     if not (port.isascii() and port.isdecimal() and 0 < int(port) <= PORT_MAX):
         return None
-    return Address(host_of_ip(ip.packed), int(port))
+    return address_at(ip.packed, int(port))

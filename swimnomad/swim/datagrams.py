@@ -35,7 +35,13 @@ class Sender:
         self._codec = codec
         self._plain_codec = plain_codec
 
-    def send(self, to: Address, message: bytes, entry: NodeEntry | None = None) -> None:
+    def send(
+        self,
+        to: Address,
+        message: bytes,
+        entry: NodeEntry | None = None,
+        parts: list[bytes] | None = None,
+    ) -> None:
         """Send one message alone.
 
         Args:
@@ -43,11 +49,12 @@ class Sender:
             message: Its bytes; may be a compound.
             entry: The receiver if it is known. Older members cannot read a checksum, so an unknown
                 receiver gets none.
+            parts: The messages in it, if the caller has them.
         """
         with_crc = entry is not None and entry.protocol_max >= PROTOCOL_CRC
         context = self._context
         codec = self._codec if context.is_compressing else self._plain_codec
-        data = codec.pack(message, with_crc)
+        data = codec.pack(message, with_crc, parts)
         counters = context.counters
         try:
             counters["udp.sent"] += len(data)
@@ -95,4 +102,4 @@ class Sender:
         # Rarely more than one datagram: only if the application has many tiny messages.
         for start in range(0, len(parts), PARTS_MAX):
             chunk = parts[start : start + PARTS_MAX]
-            self.send(to, chunk[0] if len(chunk) == 1 else make_compound(chunk), entry)
+            self.send(to, chunk[0] if len(chunk) == 1 else make_compound(chunk), entry, chunk)

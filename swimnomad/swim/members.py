@@ -32,7 +32,7 @@ from typing import NamedTuple
 import msgspec
 
 from swimnomad.errors import UsageError
-from swimnomad.names import Address, host_of_ip
+from swimnomad.names import Address, address_at
 from swimnomad.overlay import Overlay
 from swimnomad.swim.inputs import Roster
 from swimnomad.swim.shuffle import shuffle
@@ -73,7 +73,7 @@ class NodeEntry(msgspec.Struct, eq=False, gc=False):
 
     def __post_init__(self) -> None:
         """Derive the address from `ip` and `port`."""
-        self.address = Address(host_of_ip(self.ip), self.port)
+        self.address = address_at(self.ip, self.port)
 
     def record(self, *, is_own: bool = False) -> NodeRecord:
         """The entry in a push/pull; an empty `meta` is nil in those about others."""
@@ -92,7 +92,7 @@ class NodeEntry(msgspec.Struct, eq=False, gc=False):
         if ip != self.ip or port != self.port:
             self.ip = ip
             self.port = port
-            self.address = Address(host_of_ip(ip), port)
+            self.address = address_at(ip, port)
 
     def __repr__(self) -> str:
         """For failing tests."""

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from typing import Literal, TypeVar
 
-from swimnomad.names import Address, host_of_ip
+from swimnomad.names import Address, address_at
 from swimnomad.swim.config import META_BYTES_MAX
 from swimnomad.swim.context import SwimContext
 from swimnomad.swim.datagrams import Sender
@@ -186,7 +186,7 @@ class Membership:
             what = Dead(entry.name, entry.incarnation, accuser)
         assert claim.ip is not None
         self._context.count("reminders")
-        self._sender.send(Address(host_of_ip(claim.ip), claim.port), encode(what), entry)
+        self._sender.send(address_at(claim.ip, claim.port), encode(what), entry)
 
     # --- suspect ----------------------------------------------------------------------------------
 

@@ -8,7 +8,7 @@ Source: memberlist v0.5.1, net.go, handleIndirectPing.
 
 from __future__ import annotations
 
-from swimnomad.names import Address, host_of_ip
+from swimnomad.names import Address, address_at
 from swimnomad.swim.context import SwimContext
 from swimnomad.swim.datagrams import Sender
 from swimnomad.swim.timers import RelayTimeout
@@ -36,7 +36,7 @@ def reply_address(ip: bytes | None, port: int, source: Address) -> Address:
     The source can be another interface, or the address of a router in between.
     """
     if ip is not None and port and len(ip) in (4, 16):
-        return Address(host_of_ip(ip), port)
+        return address_at(ip, port)
     return source
 
 
@@ -71,7 +71,7 @@ class Relays:
         context.set_timer(RelayTimeout(sequence), nack_at if request.wants_nack else deadline)
         own = context.own
         ping = Ping(sequence, request.node, own.ip, own.port, own.name)
-        target = Address(host_of_ip(request.target_ip), context.port_of(request.target_port))
+        target = address_at(request.target_ip, context.port_of(request.target_port))
         self._sender.send_piggybacked(target, encode(ping))
 
     def on_ack(self, sequence: int) -> None:

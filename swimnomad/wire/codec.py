@@ -9,9 +9,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import lru_cache
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
 
 from swimnomad.errors import MalformedMessage
+from swimnomad.names import MEMBERS_CACHED
 from swimnomad.wire.dialect import BOOL, BYTES, I64, TEXT, U16, U32, Field, Schema, pack
 from swimnomad.wire.messages import (
     Ack,
@@ -141,25 +142,32 @@ def encode(message: PacketMessage) -> bytes:
         return _encode_ack(message.sequence)
     if type(message) is UserMessage:
         return b"\x08" + message.payload
+    is_claim = type(message) in _CLAIMS
+    if is_claim and (known := _written_claims.get(message)):
+        return known
     prefix, encode_body = _ENCODERS[type(message)]
-    return prefix + encode_body(message)
+    data = prefix + encode_body(message)
+    if is_claim and len(data) <= _REPEATED_BYTES_MAX:
+        if len(_written_claims) >= _WRITTEN_MAX:
+            _written_claims.clear()
+        _written_claims[message] = data
+    return data
+
+
+_CLAIMS: Final = (Alive, Suspect, Dead)
+_written_claims: Final[dict[PacketMessage, bytes]] = {}
+"""Each node of a simulation passes on the same claims, and their queues then share the bytes."""
 
 
 # Pings and acks are nearly everything that a quiet pool sends. Only their sequence numbers are new
 # each time, so they are put together from parts that were encoded before.
 
 
-class WrittenPing(NamedTuple):
-    """A ping that was encoded, and the bytes before and behind its sequence number."""
+written_pings: Final[dict[bytes, tuple[Ping, bytes, bytes]]] = {}
+"""Pings by their bytes, each with the bytes before and behind its sequence number.
 
-    ping: Ping
-    head: bytes
-    tail: bytes
-
-
-written_pings: Final[dict[bytes, WrittenPing]] = {}
-"""Pings by their bytes: in a simulation, another node of this process reads them next."""
-_WRITTEN_MAX = 1024
+In a simulation, another node of this process reads them next."""
+_WRITTEN_MAX: Final = 2048
 
 
 def _encode_ping(ping: Ping) -> bytes:
@@ -172,17 +180,17 @@ def _encode_ping(ping: Ping) -> bytes:
     data = head + pack(ping.sequence) + tail
     if len(written_pings) >= _WRITTEN_MAX:
         written_pings.clear()  # of a live agent, whose peers are elsewhere
-    written_pings[data] = WrittenPing(ping, head, tail)
+    written_pings[data] = ping, head, tail
     return data
 
 
-@lru_cache(maxsize=8192)
+@lru_cache(maxsize=MEMBERS_CACHED)
 def _ping_head(node: str) -> bytes:
     ping = PING.encode(Ping(0, node, b"ip", 1, "source"))
     return b"\x00" + ping[: ping.rindex(NUMBER_KEY) + len(NUMBER_KEY)]
 
 
-@lru_cache(maxsize=8192)
+@lru_cache(maxsize=MEMBERS_CACHED)
 def _ping_tail(ip: bytes, port: int, node: str) -> bytes:
     return PING.encode(Ping(0, "", ip, port, node)).partition(NUMBER_KEY + b"\x00")[2]
 
@@ -203,7 +211,7 @@ def decode_untrusted(data: bytes) -> PacketMessage:
     number = data[0]
     if number == _PING:
         written = written_pings.pop(data, None)
-        return _decode(data) if written is None else written.ping
+        return _decode(data) if written is None else written[0]
     if number == _ACK and data.startswith(ACK_START):
         return _decode_ack(data)
     if number in _REPEATED and len(data) <= _REPEATED_BYTES_MAX:

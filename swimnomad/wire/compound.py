@@ -29,7 +29,7 @@ def make_compound(parts: Sequence[bytes]) -> bytes:
     """
     if not 0 < len(parts) <= PARTS_MAX:
         raise UsageError(f"a compound has 1 to {PARTS_MAX} parts, not {len(parts)}")
-    lengths = [len(part) for part in parts]
+    lengths = list(map(len, parts))
     if not (min(lengths) and max(lengths) <= PART_BYTES_MAX):
         raise UsageError(f"a part of a compound has 1 to {PART_BYTES_MAX} bytes")
     head = struct.pack(f">BB{len(parts)}H", MessageType.COMPOUND, len(parts), *lengths)

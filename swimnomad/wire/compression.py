@@ -16,7 +16,7 @@ from swimnomad.errors import MalformedMessage
 from swimnomad.wire import estimate, lzw
 from swimnomad.wire.cache import Cache
 from swimnomad.wire.codec import ACK_START, written_pings
-from swimnomad.wire.dialect import BYTES, U8, Field, Schema
+from swimnomad.wire.dialect import BYTES, U8, Field, Schema, pack
 from swimnomad.wire.lzw import ExpandsTooFar
 from swimnomad.wire.messages import MessageType
 
@@ -37,13 +37,10 @@ COMPRESSED: Final = Schema(
     Field("Buf", "data", BYTES),
 )
 
-_TYPE = bytes((MessageType.COMPRESS,))
-
 _PING = int(MessageType.PING)
 
-# The type byte adds one, the length of the empty stream takes one away.
-_HEAD_BYTES = len(COMPRESSED.encode(Compressed(ALGORITHM_LZW, b"")))
-"""Bytes of a compress message besides the stream and its length."""
+_HEAD = bytes((MessageType.COMPRESS,)) + COMPRESSED.encode(Compressed(ALGORITHM_LZW, b""))[:-1]
+"""A compress message up to the length of its stream."""
 
 _SHORT_BYTES_MAX = 200
 """Longest message that is estimated first: longer ones nearly always become shorter."""
@@ -58,8 +55,6 @@ _REPEATED_COUNT = 256
 
 _streams: Final[Cache[bytes]] = Cache()
 _messages: Final[Cache[bytes]] = Cache()
-_datagrams: Final[Cache[bytes]] = Cache(1024)
-"""Datagrams that this process has compressed, by their streams. Many, since some arrive late."""
 _REMEMBERED_BYTES_MAX = 16_384
 
 
@@ -96,11 +91,7 @@ def _needs_more_codes(message: bytes, codes_max: int) -> bool:
 
 def _try_to_wrap(message: bytes) -> bytes:
     stream = lzw.compress_within(message, _stream_bytes_max(len(message)))
-    if stream is None:
-        return message
-    if len(message) <= _REPEATED_BYTES_MAX:
-        _datagrams.put(stream, message)
-    return _wrapped(stream)
+    return message if stream is None else _wrapped(stream)
 
 
 # Gossip sends the same datagram to several nodes within a tick.
@@ -108,12 +99,12 @@ _wrap_repeated = lru_cache(maxsize=_REPEATED_COUNT)(_try_to_wrap)
 
 
 def _wrapped(stream: bytes) -> bytes:
-    return _TYPE + COMPRESSED.encode(Compressed(ALGORITHM_LZW, stream))
+    return _HEAD + pack(stream)
 
 
 def _stream_bytes_max(length: int) -> int:
     """Longest stream with which a compress message is shorter than `length` bytes."""
-    room = length - 1 - _HEAD_BYTES  # for the stream and its length
+    room = length - 1 - len(_HEAD)  # for the stream and its length
     # The length of the stream takes 1, 3 or 5 bytes, by its size.
     return max(min(room - 1, 31), min(room - 3, 0xFFFF), room - 5)
 
@@ -142,7 +133,7 @@ def unwrap_untrusted(body: bytes, limit: int) -> bytes:
 
 def _decompress_untrusted(data: bytes, limit: int) -> bytes:
     """`lzw.decompress_untrusted` with a cache for small results."""
-    message = _datagrams.get(data) or _messages.get(data)
+    message = _messages.get(data)
     if message is not None and len(message) <= limit:
         return message
     if len(data) > _REPEATED_BYTES_MAX or limit < _REMEMBERED_BYTES_MAX:

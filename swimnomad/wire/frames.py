@@ -20,7 +20,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from swimnomad.errors import MalformedMessage, UsageError
-from swimnomad.names import Value
+from swimnomad.names import MEMBERS_CACHED, Value
 from swimnomad.wire import encryption
 from swimnomad.wire.cache import BYTES_MAX, COUNT_MAX, Cache
 from swimnomad.wire.codec import ACK, ERROR_REPLY, NODE_RECORD, PING
@@ -91,7 +91,7 @@ _USER_MESSAGE_HEADER: Final = Schema(
 
 
 # Most records are the same for every node, and in the next exchange.
-_encode_record = lru_cache(maxsize=8192)(NODE_RECORD.encode)
+_encode_record = lru_cache(maxsize=MEMBERS_CACHED)(NODE_RECORD.encode)
 _push_pulls: Final[Cache[PushPull]] = Cache()
 _written: Final[deque[tuple[PushPull, bytes]]] = deque(maxlen=COUNT_MAX)
 """The states that were encoded last: nodes that know the same send the very same records."""

@@ -50,6 +50,8 @@ class Keyring:
         if others and not primary:
             raise KeyringError("a keyring with keys needs a primary key")
         self._keys: tuple[bytes, ...] = ()
+        self.primary: bytes | None = None
+        """The key that encrypts, None if the ring is empty. Change it with `use`."""
         for key in (primary, *others) if primary else ():
             self.add(key)
 
@@ -57,11 +59,6 @@ class Keyring:
     def keys(self) -> tuple[bytes, ...]:
         """All keys, the primary first."""
         return self._keys
-
-    @property
-    def primary(self) -> bytes | None:
-        """The key that encrypts, None if the ring is empty."""
-        return self._keys[0] if self._keys else None
 
     @property
     def enabled(self) -> bool:
@@ -77,6 +74,7 @@ class Keyring:
         check_key(key)
         if key not in self._keys:
             self._keys += (key,)
+            self.primary = self._keys[0]
 
     def use(self, key: bytes) -> None:
         """Make a known key the primary; the order of the others stays.
@@ -87,6 +85,7 @@ class Keyring:
         if key not in self._keys:
             raise KeyringError("Requested key is not in the keyring")
         self._keys = (key, *(other for other in self._keys if other != key))
+        self.primary = key
 
     def remove(self, key: bytes) -> None:
         """Forget a key; an unknown one changes nothing.

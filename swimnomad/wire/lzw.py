@@ -5,12 +5,16 @@ table of such bytes, 257 ends the data. The encoder gives exactly Go's bytes, an
 accepts exactly what Go accepts. Bytes behind the end code are ignored.
 
 Python's standard library has no LZW. Both directions are written for speed: they work on large
-integers and on strings of digits, not bit by bit.
+integers, not bit by bit, and the encoder does two list lookups for each byte.
 
 Source: Go's compress/lzw, writer.go, reader.go.
 """
 
 from __future__ import annotations
+
+import struct
+from functools import cache
+from typing import Final
 
 from swimnomad.errors import MalformedMessage
 
@@ -19,17 +23,17 @@ class ExpandsTooFar(MalformedMessage):
     """Compressed data expands to more than is allowed."""
 
 
-_CLEAR = 256
-_END = 257
-_WIDTH_MIN = 9
-_WIDTH_MAX = 12
-_CODE_LAST = 4095
+_CLEAR: Final = 256
+_END: Final = 257
+_WIDTH_MIN: Final = 9
+_WIDTH_MAX: Final = 12
+_CODE_LAST: Final = 4095
 """When the counter of codes reaches this the encoder clears the table instead of using it."""
 
-_CODES_PER_TABLE = _CODE_LAST - _END
+_CODES_PER_TABLE: Final = _CODE_LAST - _END
 """Codes written from one clear to the next."""
 
-_WIDTH_ENDS = tuple((width, (1 << width) - _END) for width in range(_WIDTH_MIN, _WIDTH_MAX))
+_WIDTH_ENDS = tuple((width, (1 << width) - _END) for width in range(_WIDTH_MIN, _WIDTH_MAX + 1))
 """Width, and how many codes after a clear are written in it or a smaller one.
 
 The counter stands at 257 after a clear and grows by one with each code; the width grows when the
@@ -37,14 +41,18 @@ counter reaches the next power of two, that is, after the code that made it so.
 """
 
 _LITERALS: tuple[bytes | None, ...] = (*(bytes((byte,)) for byte in range(256)), None, None)
-_CHUNK_BYTES = 12
+_CHUNK_BYTES: Final = 12
 """Input read at a time: few steps, and the integer stays small."""
 
-_BITS = {
-    width: tuple(format(code, f"0{width}b") for code in range(1 << width))
-    for width in range(_WIDTH_MIN, _WIDTH_MAX + 1)
-}
-"""Binary digits of each code in each width."""
+_LANE_BITS: Final = 16
+"""Bits that a code takes before it is packed."""
+
+_Table = list[list[int]]
+"""By a byte, then by the code of the bytes before it: the code of both together, or 0."""
+_TABLE_STEP: Final = 512
+_spare_tables: Final[list[_Table]] = []
+"""Empty tables. A full one takes 8 MB and long to make, so it grows as needed and is used again. A
+call takes its table out of this list, so threads never share one."""
 
 
 def compress(data: bytes) -> bytes:
@@ -70,77 +78,99 @@ def code_count_max(size: int) -> int:
 
 
 def _codes(data: bytes, codes_max: int) -> list[list[int]]:
-    """The codes of each table, from one clear to the next, each code times 256.
+    """The codes of each table, from one clear to the next.
 
     If more than `codes_max` are needed the search may end early, with more than that.
     """
-    tables: list[list[int]] = [[]]
-    if not data:
-        return tables
-    # Codes are kept times 256: adding the next byte gives the key of the table at once. One call
-    # both looks for a longer piece and adds it if it is new.
-    table: dict[int, int] = {}
-    codes = tables[0]
-    free = (_END + 1) << 8  # the code that the next new piece gets
-    stop = (_END + min(codes_max, _CODES_PER_TABLE)) << 8
-    rest = iter(data)
-    current = next(rest) << 8
-    for byte in rest:
-        code = table.setdefault(current | byte, free)
-        if code != free:
-            current = code
-            continue
-        codes.append(current)
-        if free != stop:
-            free += 256
-        elif codes_max < _CODES_PER_TABLE:
-            break  # what was not looked at needs one code more at least
-        else:
-            codes = []
-            tables.append(codes)
-            table = {}
-            free = (_END + 1) << 8
-        current = byte << 8
-    codes.append(current)
-    if len(codes) == _CODES_PER_TABLE:
+    try:
+        table = _spare_tables.pop()
+    except IndexError:
+        table = [[0] * _TABLE_STEP for _ in range(256)]
+    tables = _search(data, codes_max, table) if data else [[]]
+    _spare_tables.append(table)
+    if len(tables[-1]) == _CODES_PER_TABLE:
         tables.append([])
     return tables
 
 
+def _search(data: bytes, codes_max: int, table: _Table) -> list[list[int]]:
+    """Cut `data` into the longest known pieces; each becomes known with the byte behind it."""
+    codes: list[int] = []
+    tables = [codes]
+    rows: _Table = []  # where each of the codes has an entry
+    free = _END + 1  # the code that the next new piece gets
+    last = _END + min(codes_max, _CODES_PER_TABLE)
+    stop = min(last, len(table[0]))
+    current = data[0]
+    for byte in data[1:]:
+        longer = table[byte][current]
+        if longer:
+            current = longer
+            continue
+        row = table[byte]
+        row[current] = free
+        rows.append(row)
+        codes.append(current)
+        current = byte
+        if free == stop:
+            if free < last:
+                for row in table:
+                    row.extend([0] * _TABLE_STEP)
+                stop = min(last, stop + _TABLE_STEP)
+            elif codes_max < _CODES_PER_TABLE:
+                break  # what was not looked at needs one code more at least
+            else:
+                _clear(rows, codes)
+                codes, rows, free = [], [], _END
+                tables.append(codes)
+        free += 1
+    _clear(rows, codes)
+    codes.append(current)
+    return tables
+
+
+def _clear(rows: _Table, codes: list[int]) -> None:
+    for row, code in zip(rows, codes):  # noqa: B905 - mypyc makes a plain loop of this form only
+        row[code] = 0
+
+
 def _pack(tables: list[list[int]]) -> bytes:
     """The codes as bits, with a clear before each table and the end code after the last."""
-    digits: list[str] = [_BITS[_WIDTH_MIN][_CLEAR]]
-    for table in tables[:-1]:
-        digits += _table_digits(table)
-        digits.append(_BITS[_WIDTH_MAX][_CLEAR])
-    digits += _table_digits(tables[-1])
-    digits.append(_BITS[_width_after(len(tables[-1]))][_END])
-    # The first code stands in the lowest bits, so it comes last in a number written as usual.
-    # Powers of two are converted in linear time.
-    digits.reverse()
-    text = "".join(digits)
-    return int(text, 2).to_bytes((len(text) + 7) // 8, "little")
+    packed: list[bytes] = []
+    bits, length = _CLEAR, _WIDTH_MIN
+    for table in tables:
+        codes = [*table, _END if table is tables[-1] else _CLEAR]
+        start = 0
+        for width, end in _WIDTH_ENDS:
+            if part := codes[start:end]:
+                bits |= _side_by_side(part, width) << length
+                length += width * len(part)
+            start = end
+        whole = bits.to_bytes(length // 8 + 1, "little")
+        packed.append(whole[:-1])
+        bits, length = whole[-1], length % 8
+    if length:
+        packed.append(bytes((bits,)))
+    return b"".join(packed)
 
 
-def _table_digits(codes: list[int]) -> list[str]:
-    """Binary digits of the codes from one clear to the next."""
-    digits: list[str] = []
-    start = 0
-    for width, end in _WIDTH_ENDS:
-        bits = _BITS[width]
-        digits += [bits[code >> 8] for code in codes[start:end]]
-        start = end
-    bits = _BITS[_WIDTH_MAX]
-    digits += [bits[code >> 8] for code in codes[start:]]
-    return digits
+def _side_by_side(codes: list[int], width: int) -> int:
+    """Codes of `width` bits as one number, the first in its lowest bits.
+
+    They begin 16 bits apart. Each round closes every second gap, all with one shift.
+    """
+    number = int.from_bytes(struct.pack(f"<{len(codes)}H", *codes), "little")
+    for level in range((len(codes) - 1).bit_length()):
+        staying = number & _even_lanes(level)
+        number = staying | (number ^ staying) >> ((_LANE_BITS - width) << level)
+    return number
 
 
-def _width_after(written: int) -> int:
-    """Width of the code that follows `written` ones since the last clear."""
-    for width, end in _WIDTH_ENDS:
-        if written < end:
-            return width
-    return _WIDTH_MAX
+@cache
+def _even_lanes(level: int) -> int:
+    """A mask for every second group of 2 ** `level` codes."""
+    size = _LANE_BITS // 8 << level
+    return int.from_bytes((b"\xff" * size + bytes(size)) * (1 << _WIDTH_MAX - 1 - level), "little")
 
 
 def decompress_untrusted(data: bytes, limit: int) -> bytes:

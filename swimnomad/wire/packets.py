@@ -97,14 +97,20 @@ class PacketCodec:
     def overhead(self) -> int:
         """Bytes to leave free for label and encryption when a datagram is filled to a budget."""
         overhead = len(self._label_header)
-        if self._settings.verify_outgoing and self._keyring.enabled:
+        if self._settings.verify_outgoing and self._keyring.primary is not None:
             overhead += encryption.OVERHEAD_BYTES[self._settings.encryption_version]
         return overhead
 
-    def pack(self, message: bytes, crc: bool = False) -> bytes:
-        """The datagram for one message (which may be a compound); never pass an empty one."""
+    def pack(self, message: bytes, crc: bool = False, parts: list[bytes] | None = None) -> bytes:
+        """The datagram for one message; never pass an empty one.
+
+        `parts` may name the bare messages in it; a receiver in this process then need not unpack
+        it.
+        """
         assert message
         data = wrap_if_shorter(message) if self._compression else message
+        if parts is not None and len(data) + len(message) <= _REMEMBERED_BYTES_MAX:
+            _packets.put(data, Packet(tuple(parts)))
         if crc:
             data = add_crc(data)
         primary = self._keyring.primary
@@ -125,7 +131,7 @@ class PacketCodec:
         if self._must_check_label or data[0] == _HAS_LABEL:
             label, data = strip_label_untrusted(data)
             check_label_untrusted(label, self._label, self._settings.skip_inbound_label_check)
-        if self._keyring.enabled:
+        if self._keyring.primary is not None:
             data = self._decrypt_untrusted(data)
         if data and data[0] == _HAS_CRC:
             data = strip_crc_untrusted(data)
@@ -152,7 +158,7 @@ class PacketCodec:
 
 
 # Gossip sends the same datagram to several nodes, and many may live in this process.
-_packets: Final[Cache[Packet]] = Cache(256)
+_packets: Final[Cache[Packet]] = Cache(1024)
 """Contents of the last datagrams, read with the default limits."""
 _REMEMBERED_BYTES_MAX = 16_384
 

@@ -123,8 +123,8 @@ def ping(sequence: int, node: str = "server-2.global", source: str = "server-1.g
 
 def known_codes(message: bytes) -> int:
     """What is known without compressing the message."""
-    written = written_pings[message]
-    return estimate.ping_codes(written.head, written.ping.sequence, written.tail)
+    written, head, tail = written_pings[message]
+    return estimate.ping_codes(head, written.sequence, tail)
 
 
 def count_codes(message: bytes) -> int:

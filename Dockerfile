@@ -18,6 +18,7 @@ RUN python3 -m venv --without-pip /opt/build && python3 -m venv --without-pip /o
 COPY pyproject.toml README.md LICENSE ./
 COPY swimnomad swimnomad
 COPY scenarios scenarios
+COPY scripts/build_hook.py scripts/compile_core.py scripts/
 COPY docs/scenario.schema.json docs/
 RUN /opt/build/bin/hatchling build -t wheel -d /tmp/wheels \
  && pip --python /opt/swimnomad/bin/python install --no-cache-dir --no-deps --no-index /tmp/wheels/*.whl

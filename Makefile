@@ -38,8 +38,9 @@ $(RUNTIME): requirements/runtime.txt
 	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || { echo "$(PYTHON) cannot make virtual environments: on Debian and Ubuntu, apt-get install python3-venv"; exit 1; }
 	$(call install,runtime,34)
 
-$(CHECKOUT): $(RUNTIME) pyproject.toml scripts/link_checkout.py
+$(CHECKOUT): $(RUNTIME) pyproject.toml scripts/link_checkout.py swimnomad/wire/_lzw.c
 	@$(BIN)/python scripts/link_checkout.py
+	@$(BIN)/python scripts/compile_core.py
 	@touch $@
 
 $(DEV): requirements/dev.txt $(RUNTIME) | $(CHECKOUT)
@@ -83,4 +84,4 @@ lock:  ## renew the locks; needs uv on PATH
 	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header --group go -o requirements/go.txt
 
 clean:
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis
+	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis swimnomad/wire/*.so

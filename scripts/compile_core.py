@@ -1,49 +1,103 @@
-"""Compiles the protocol core to C with mypyc, into a copy of the package.
+"""Compiles the parts of the program in which simulations spend their time; see docs/speed.md.
 
-    python scripts/compile_core.py FOLDER
+    python scripts/compile_core.py           the LZW encoder, in this checkout; `make` does that
+    python scripts/compile_core.py FOLDER    also the protocol core, into a copy of the package
     PYTHONPATH=FOLDER swimnomad sweep …
 
-Simulations then take less time and give the same results. It needs a C compiler, the development
-environment, and some minutes. The checkout itself is not changed, so it never runs outdated code.
+The core is never compiled in the checkout itself, where it would hide later changes of the source.
 """
 
 from __future__ import annotations
 
+import os
+import shlex
 import shutil
 import subprocess
 import sys
+import sysconfig
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
+ENCODER = Path("swimnomad/wire/_lzw.abi3.so")
 COMPILED = {
-    "wire": "cache codec compound compression dialect estimate lzw packets",
-    "swim": "awareness broadcasts context datagrams gossip membership node probe relays selection "
-    "ticker",
+    "wire": "cache codec compound compression crc dialect keyring packets",
+    "swim": "addresses awareness broadcasts context datagrams gossip members membership node probe "
+    "pushpull relays selection shuffle suspicion ticker",
+    "serf": "context delegate filter intent_traffic intents lamport members membership node "
+    "positioning queues",
+    "sim": "host network schedule traffic",
+    "journal": "rendering writer",
 }
-"""Modules in which simulations spend their time, by room."""
+"""Modules for mypyc, by room."""
 
 
-def main() -> None:
-    """Copy the package and compile the modules there."""
-    if len(sys.argv) != 2 or sys.argv[1].startswith("-"):
-        sys.exit("usage: python scripts/compile_core.py FOLDER")
-    folder = Path(sys.argv[1])
-    if folder.exists():
-        sys.exit(f"{folder} exists already: name a new folder")
+class CompileError(Exception):
+    """A compiler is missing or has failed."""
+
+
+def compile_encoder(folder: Path) -> None:
+    """Make the LZW encoder for the package in `folder`.
+
+    Raises:
+        CompileError: If that is not possible here.
+    """
+    target = folder / ENCODER
+    target.parent.mkdir(parents=True, exist_ok=True)
+    target.unlink(missing_ok=True)
+    compiler = shlex.split(os.environ.get("CC") or "cc")
+    flags = ["-O2", "-shared", "-fPIC", "-I", sysconfig.get_path("include")]
+    _run([*compiler, *flags, str(ROOT / ENCODER.with_name("_lzw.c")), "-o", str(ENCODER)], folder)
+
+
+def compile_copy(folder: Path) -> None:
+    """Copy the package into `folder`, and compile the encoder and the core there.
+
+    Raises:
+        CompileError: If that is not possible here.
+    """
     leave_out = shutil.ignore_patterns("__pycache__", "*.so")
     shutil.copytree(ROOT / "swimnomad", folder / "swimnomad", ignore=leave_out)
     # Where a checkout has them, see `scenario/shipped.py`.
     shutil.copytree(ROOT / "scenarios", folder / "scenarios")
     (folder / "docs").mkdir()
     shutil.copy(ROOT / "docs" / "scenario.schema.json", folder / "docs")
+    compile_encoder(folder)
     files = [
         f"swimnomad/{room}/{name}.py" for room, names in COMPILED.items() for name in names.split()
     ]
-    command = [sys.executable, "-m", "mypyc", "--ignore-missing-imports", *files]
-    done = subprocess.run(command, cwd=folder, check=False)
-    shutil.rmtree(folder / "build", ignore_errors=True)
+    _run([sys.executable, "-m", "mypyc", "--ignore-missing-imports", *files], folder)
+    for leftover in ("build", ".mypy_cache"):
+        shutil.rmtree(folder / leftover, ignore_errors=True)
+
+
+def _run(command: list[str], folder: Path) -> None:
+    environment = {"MYPYC_DEBUG_LEVEL": "0", **os.environ}
+    try:
+        done = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True)
+    except OSError as error:
+        raise CompileError(f"{command[0]}: {error.strerror}") from None
     if done.returncode:
-        sys.exit("mypyc failed, see above")
+        raise CompileError((done.stdout + done.stderr).strip() or f"{command[0]} failed")
+
+
+def main() -> None:
+    """Compile what the arguments ask for."""
+    match sys.argv[1:]:
+        case []:
+            try:
+                compile_encoder(ROOT)
+            except CompileError as error:
+                reason = str(error).splitlines()[0]
+                print(f"== compression stays in Python, which is slower ({reason})")
+        case [name] if not name.startswith("-"):
+            if Path(name).exists():
+                sys.exit(f"{name} exists already: name a new folder")
+            try:
+                compile_copy(Path(name))
+            except CompileError as error:
+                sys.exit(str(error))
+        case _:
+            sys.exit("usage: python scripts/compile_core.py [FOLDER]")
 
 
 if __name__ == "__main__":

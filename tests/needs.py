@@ -8,7 +8,9 @@ from __future__ import annotations
 
 import os
 import shutil
+import sysconfig
 from functools import cache
+from pathlib import Path
 
 import pytest
 
@@ -63,7 +65,14 @@ def _without_cpu_groups() -> str:
         return str(error)
 
 
+def _without_compiler() -> str:
+    if shutil.which("cc") and Path(sysconfig.get_path("include"), "Python.h").exists():
+        return ""
+    return "no C compiler for Python modules: install the Debian packages gcc and python3-dev"
+
+
 FEATURES = {
+    "compiler": _without_compiler,
     "cpu groups": _without_cpu_groups,
     "namespaces": _without_namespaces,
     "tun": _without_tun,

@@ -17,6 +17,7 @@ from urllib.request import urlopen
 
 import pytest
 
+from swimnomad.scenario.run import run_file
 from swimnomad.scenario.shipped import scenario_names
 
 ROOT = Path(__file__).resolve().parent.parent
@@ -113,3 +114,28 @@ def test_the_command_that_make_installs_runs_on_all_cores(tmp_path: Path) -> Non
     subprocess.run(linked, check=True)
     program = Installed(tmp_path)
     assert "passed: 2 of 2 seeds" in program("run", "kill-one", "--seeds", "1..2", "--jobs", "2")
+
+
+def compiled_files(installed: Installed) -> list[str]:
+    return [path.name.split(".")[0] for path in (installed.home / "venv" / "lib").rglob("*.so")]
+
+
+def assert_same_journals(installed: Installed, *names: str) -> None:
+    for name in names:
+        found = json.loads(installed("run", name, "--json", "-"))["journal_sha256"]
+        assert found == run_file(ROOT / "scenarios" / f"{name}.yaml").journal_sha256, name
+
+
+@pytest.mark.needs("compiler")
+def test_the_encoder_is_compiled_where_that_is_possible(swimnomad: Installed) -> None:
+    assert compiled_files(swimnomad) == ["_lzw"]
+
+
+@pytest.mark.parametrize("setting", [("CC", "no-such-compiler"), ("SWIMNOMAD_COMPILE", "none")])
+def test_a_wheel_in_pure_python_gives_the_same_journals(tmp_path, monkeypatch, setting) -> None:
+    monkeypatch.setenv(*setting)
+    installed = install(tmp_path, "--no-index", str(ROOT))
+    assert compiled_files(installed) == []
+    (wheel,) = (tmp_path / "venv" / "lib").rglob("WHEEL")
+    assert "py3-none-any" in wheel.read_text()
+    assert_same_journals(installed, "kill-one")

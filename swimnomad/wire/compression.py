@@ -1,8 +1,8 @@
 """The compress message: an LZW stream of a whole message, its type byte included.
 
 memberlist compresses each datagram and each state, and sends a datagram as it is if that does not
-make it shorter. In Python this would be the most expensive part of sending. So results are kept for
-a moment, and short messages are estimated first (`estimate`).
+make it shorter. Without the encoder in C this would be the most expensive part of sending. So
+results are kept for a moment, and short messages are estimated first (`estimate`).
 
 Source: memberlist v0.5.1, util.go, compressPayload, decompressBuffer.
 """
@@ -20,7 +20,7 @@ from swimnomad.wire.dialect import BYTES, U8, Field, Schema, pack
 from swimnomad.wire.lzw import ExpandsTooFar
 from swimnomad.wire.messages import MessageType
 
-ALGORITHM_LZW = 0
+ALGORITHM_LZW: Final = 0
 
 
 class Compressed(NamedTuple):
@@ -37,25 +37,27 @@ COMPRESSED: Final = Schema(
     Field("Buf", "data", BYTES),
 )
 
-_PING = int(MessageType.PING)
+_PING: Final = int(MessageType.PING)
 
-_HEAD = bytes((MessageType.COMPRESS,)) + COMPRESSED.encode(Compressed(ALGORITHM_LZW, b""))[:-1]
+_HEAD: Final = (
+    bytes((MessageType.COMPRESS,)) + COMPRESSED.encode(Compressed(ALGORITHM_LZW, b""))[:-1]
+)
 """A compress message up to the length of its stream."""
 
-_SHORT_BYTES_MAX = 200
+_SHORT_BYTES_MAX: Final = 200
 """Longest message that is estimated first: longer ones nearly always become shorter."""
 
-_ACK_BYTES_MAX = len(ACK_START) + 5
+_ACK_BYTES_MAX: Final = len(ACK_START) + 5
 """Longest ack without a payload, which has hardly any byte twice."""
 
-_REPEATED_BYTES_MAX = 2048
+_REPEATED_BYTES_MAX: Final = 2048
 """Longest datagram whose compressed form is kept."""
 
-_REPEATED_COUNT = 256
+_REPEATED_COUNT: Final = 256
 
 _streams: Final[Cache[bytes]] = Cache()
 _messages: Final[Cache[bytes]] = Cache()
-_REMEMBERED_BYTES_MAX = 16_384
+_REMEMBERED_BYTES_MAX: Final = 16_384
 
 
 def wrap(message: bytes) -> bytes:
@@ -72,6 +74,11 @@ def wrap_if_shorter(message: bytes) -> bytes:
     """A compress message around `message` if that is shorter, else `message` itself."""
     length = len(message)
     if length <= _ACK_BYTES_MAX and message.startswith(ACK_START):
+        return message
+    if (compress := lzw.native_compress) is not None:  # quicker than any estimate
+        stream = compress(message)
+        if len(stream) + len(_HEAD) < length and len(wrapped := _wrapped(stream)) < length:
+            return wrapped
         return message
     if length <= _SHORT_BYTES_MAX:
         codes_max = _CODES_MAX[length]
@@ -109,7 +116,7 @@ def _stream_bytes_max(length: int) -> int:
     return max(min(room - 1, 31), min(room - 3, 0xFFFF), room - 5)
 
 
-_CODES_MAX = tuple(
+_CODES_MAX: Final = tuple(
     lzw.code_count_max(_stream_bytes_max(length)) for length in range(_SHORT_BYTES_MAX + 1)
 )
 """By the length of a message: most codes its stream may have so that compression pays."""

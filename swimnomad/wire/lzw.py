@@ -13,7 +13,9 @@ Source: Go's compress/lzw, writer.go, reader.go.
 from __future__ import annotations
 
 import struct
+from collections.abc import Callable
 from functools import cache
+from importlib import import_module
 from typing import Final
 
 from swimnomad.errors import MalformedMessage
@@ -55,8 +57,22 @@ _spare_tables: Final[list[_Table]] = []
 call takes its table out of this list, so threads never share one."""
 
 
+def _find_native() -> Callable[[bytes], bytes] | None:
+    try:
+        found: Callable[[bytes], bytes] = import_module("swimnomad.wire._lzw").compress
+    except ImportError:
+        return None
+    return found
+
+
+native_compress = _find_native()
+"""`compress` in C, from `_lzw.c`; None where that was not built."""
+
+
 def compress(data: bytes) -> bytes:
     """`data` compressed, with the same bytes as Go gives."""
+    if native_compress is not None:
+        return native_compress(data)
     return _pack(_codes(data, _CODES_PER_TABLE))
 
 

@@ -16,6 +16,12 @@ from swimnomad.wire.messages import Ping
 MIB = 1024 * 1024
 
 
+@pytest.fixture(autouse=True)
+def in_python(monkeypatch):
+    """The encoder in C is compared with this one in `test_native_lzw.py`."""
+    monkeypatch.setattr(lzw, "native_compress", None)
+
+
 def bits(*codes: tuple[int, int]) -> bytes:
     """A stream of codes given with their widths."""
     number = shift = 0

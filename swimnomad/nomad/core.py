@@ -76,7 +76,7 @@ class NomadCore:
         effects: list[Effect] = []
         for effect in self.serf.handle(incoming, now):
             effects.append(effect)
-            if isinstance(effect, Emit) and isinstance(effect.event, MemberEvent):
+            if type(effect) is Emit and isinstance(effect.event, MemberEvent):
                 change = self.servers.apply(effect.event)
                 if change is not None:
                     effects.append(Emit(change))

@@ -100,15 +100,13 @@ class ServerTables:
         Updates count if a server of another region changes that, as former guests of real Nomad
         servers do. No other tag changes while a server runs.
         """
-        match event:
-            case MemberJoined(member=member):
-                return self._add(member)
-            case MemberUpdated(member=member) if self._changes_region(member):
-                return self._add(member)
-            case MemberLeft(member=member) | MemberFailed(member=member):
-                return self._remove(member)
-            case _:
-                return None
+        if isinstance(event, MemberJoined):
+            return self._add(event.member)
+        if isinstance(event, MemberUpdated) and self._changes_region(event.member):
+            return self._add(event.member)
+        if isinstance(event, MemberLeft | MemberFailed):
+            return self._remove(event.member)
+        return None
 
     def _changes_region(self, member: Member) -> bool:
         found = (each for each, servers in self._peers.items() if member.name in servers)
@@ -130,7 +128,7 @@ class ServerTables:
         return None if known is None else ServerRemoved(known)
 
     def _forget(self, name: str) -> Server | None:
-        for region, servers in list(self._peers.items()):
+        for region, servers in self._peers.items():
             server = servers.pop(name, None)
             if server is None:
                 continue

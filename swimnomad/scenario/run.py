@@ -18,6 +18,7 @@ from swimnomad.scenario.model import Scenario
 from swimnomad.scenario.result import Result
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.watching import NOBODY, OnProgress, RunObserver, say_nothing
+from swimnomad.sim.collector import collected_rarely
 
 if TYPE_CHECKING:
     from swimnomad.scenario.sim_backend import Observe
@@ -80,7 +81,8 @@ def run_scenario(
     watched_by.begin(scenario, on, seed)
     try:
         if on == "sim":
-            result = _run_simulated(scenario, facts, seed, journal_path, observe, has_journal)
+            with collected_rarely():
+                result = _run_simulated(scenario, facts, seed, journal_path, observe, has_journal)
         else:
             result = _runner_on(on, base)(scenario, facts, seed, keep_in)
         result = msgspec.structs.replace(result, wall_seconds=round(perf_counter() - start, 3))

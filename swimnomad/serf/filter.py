@@ -90,11 +90,4 @@ class AdmissionControl:
 
 
 def _member_of(node: NodeView, status: Status) -> Member:
-    return Member(
-        name=node.name,
-        ip=node.ip,
-        port=node.port,
-        tags=tags_of_meta(node.meta),
-        status=status,
-        versions=node.versions,
-    )
+    return Member(node.name, node.ip, node.port, tags_of_meta(node.meta), status, node.versions)

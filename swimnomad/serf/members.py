@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Hashable, Mapping, MutableMapping
 from types import MappingProxyType
+from typing import Final
 
 import msgspec
 
@@ -24,6 +25,7 @@ from swimnomad.overlay import Overlay, flattened
 from swimnomad.serf.events import Member, Status
 
 replace = msgspec.structs.replace
+_ALIVE: Final = Status.ALIVE
 
 
 class SerfMemberTable:
@@ -111,7 +113,7 @@ class SerfMemberTable:
         """Add or replace a record and move its name to the side list of its status."""
         known = self._members.get(member.name)
         self._members[member.name] = member
-        if known is None or known.status is not member.status:
+        if member.status is not (_ALIVE if known is None else known.status):
             self._file(member)
         self.version += 1
         return member

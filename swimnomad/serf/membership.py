@@ -17,7 +17,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from functools import lru_cache
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from swimnomad.serf.config import SerfConfig
 from swimnomad.serf.events import (
@@ -36,6 +36,9 @@ from swimnomad.serf.members import SerfMemberTable, replace
 from swimnomad.serf.tags import tags_of_meta
 from swimnomad.swim.events import NodeView
 from swimnomad.swim.inputs import Roster
+
+_ALIVE: Final = Status.ALIVE
+_LEAVING: Final = Status.LEAVING
 
 ReapTimeout = Callable[[Member, float], float]
 """Seconds to keep one gone member, given the usual limit; the application decides."""
@@ -65,7 +68,7 @@ def members_of(roster: Roster) -> Mapping[str, Member]:
             ip=node.ip,
             port=node.port,
             tags=tags_of_meta(node.meta),
-            status=Status.ALIVE,
+            status=_ALIVE,
             versions=node.versions,
             status_ltime=JOINED_AT,
         )
@@ -111,22 +114,15 @@ class SerfMembership:
             events += self._make_room()
             status, ltime = self._status_by_buffered_intent(node.name)
         else:
-            status, ltime = Status.ALIVE, known.status_ltime
+            status, ltime = _ALIVE, known.status_ltime
             if (
                 known.status is Status.FAILED
                 and known.leave_time is not None
                 and now - known.leave_time < self._config.flap_timeout
             ):
                 self.flaps += 1
-        member = Member(
-            name=node.name,
-            ip=node.ip,
-            port=node.port,
-            tags=tags_of_meta(node.meta),
-            status=status,
-            versions=node.versions,
-            status_ltime=ltime,
-        )
+        tags = tags_of_meta(node.meta)
+        member = Member(node.name, node.ip, node.port, tags, status, node.versions, ltime)
         events.append(MemberJoined(self.table.store(member)))
         return events
 
@@ -140,9 +136,9 @@ class SerfMembership:
         self.ghosts.pop(node.name, None)
         if known is None:
             return None
-        if known.status is Status.LEAVING:
+        if known.status is _LEAVING:
             return MemberLeft(self.table.store(replace(known, status=Status.LEFT, leave_time=now)))
-        if known.status is Status.ALIVE:
+        if known.status is _ALIVE:
             return MemberFailed(
                 self.table.store(replace(known, status=Status.FAILED, leave_time=now))
             )
@@ -172,11 +168,10 @@ class SerfMembership:
             is_news = self.intents.upsert(name, IntentKind.JOIN, ltime, now)
             return PASS_ON if is_news else IGNORE
         if ltime <= known.status_ltime and not (
-            known.status is Status.LEAVING
-            and self._ends_leaving(known, ltime, is_implied=is_implied)
+            known.status is _LEAVING and self._ends_leaving(known, ltime, is_implied=is_implied)
         ):
             return IGNORE
-        status = Status.ALIVE if known.status is Status.LEAVING else known.status
+        status = _ALIVE if known.status is _LEAVING else known.status
         self.table.store(replace(known, status=status, status_ltime=ltime))
         return PASS_ON
 
@@ -204,7 +199,7 @@ class SerfMembership:
             left = replace(known, status=Status.LEFT, status_ltime=ltime)
             event = MemberLeft(self.table.store(left), forced=True)
         else:
-            status = Status.LEAVING if known.status is Status.ALIVE else known.status
+            status = _LEAVING if known.status is _ALIVE else known.status
             self.table.store(replace(known, status=status, status_ltime=ltime))
         # No other node can make this one prune its own record.
         return IntentVerdict(rebroadcast=True, event=event, prune=prune and name != self._name)
@@ -222,7 +217,7 @@ class SerfMembership:
     def find_tied(self, name: str, ltime: int) -> Member | None:
         """The member if it is leaving, erased or not, by a leave of exactly that time."""
         member = self.table.get(name) or self.ghosts.get(name)
-        if member is None or member.status is not Status.LEAVING or member.status_ltime != ltime:
+        if member is None or member.status is not _LEAVING or member.status_ltime != ltime:
             return None
         return member
 
@@ -235,9 +230,9 @@ class SerfMembership:
         loses it. Here its contradiction brings it back at any time.
         """
         known = self.table.get(name)
-        if known is None or (known.status is Status.ALIVE and self._is_safe):
+        if known is None or (known.status is _ALIVE and self._is_safe):
             return None
-        if known.status is Status.LEAVING and self._is_safe:
+        if known.status is _LEAVING and self._is_safe:
             self.ghosts[name] = known
         return self._erase(known)
 
@@ -273,7 +268,7 @@ class SerfMembership:
     def _revive(self, ghost: Member, ltime: int) -> IntentVerdict:
         """Restore a pruned member that has shown to be alive."""
         del self.ghosts[ghost.name]
-        member = self.table.store(replace(ghost, status=Status.ALIVE, status_ltime=ltime))
+        member = self.table.store(replace(ghost, status=_ALIVE, status_ltime=ltime))
         return IntentVerdict(rebroadcast=True, event=MemberJoined(member))
 
     def _make_room(self) -> list[MemberEvent]:
@@ -289,11 +284,11 @@ class SerfMembership:
     def _status_by_buffered_intent(self, name: str) -> tuple[Status, int]:
         joined = self.intents.find(name, IntentKind.JOIN)
         if joined is not None:
-            return Status.ALIVE, joined
+            return _ALIVE, joined
         left = self.intents.find(name, IntentKind.LEAVE)
         if left is not None:
-            return Status.LEAVING, left
-        return Status.ALIVE, 0
+            return _LEAVING, left
+        return _ALIVE, 0
 
 
 def _updated(member: Member, node: NodeView) -> Member:

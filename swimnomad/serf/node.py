@@ -15,7 +15,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Mapping
 from types import MappingProxyType
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -121,6 +121,8 @@ from swimnomad.wire.serf_bodies import (
     UserEvent,
 )
 from swimnomad.wire.serf_messages import decode_serf_untrusted
+
+_SHUTDOWN: Final = Lifecycle.SHUTDOWN  # looking it up for each input would take time
 
 
 class SerfNode:
@@ -285,7 +287,7 @@ class SerfNode:
         Raises:
             UsageError: If a command comes before the start, or a second start.
         """
-        if self._context.lifecycle is Lifecycle.SHUTDOWN:
+        if self._context.lifecycle is _SHUTDOWN:
             self._refuse(incoming)
         elif isinstance(incoming, DatagramReceived) or (
             isinstance(incoming, TimerFired) and not isinstance(incoming.timer, SerfTimer)

@@ -54,7 +54,7 @@ class BroadcastQueues:
         """Messages for a datagram with `limit` bytes left, each `overhead` longer than itself."""
         messages: list[bytes] = []
         for _, queue in self._in_order:
-            if not len(queue):
+            if not queue.count:
                 continue
             taken = queue.fetch(overhead, limit, members)
             limit -= sum(map(len, taken)) + overhead * len(taken)

@@ -19,6 +19,7 @@ from swimnomad.serf.events import Member
 from swimnomad.serf.inputs import ForceLeave
 from swimnomad.serf.node import SerfNode
 from swimnomad.serf.snapshot import PoolSnapshot
+from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.leaving import leave_raft_and_gossip
@@ -145,6 +146,7 @@ class SimCluster:
         self._waiting: dict[Operation, Callable[[Event], None] | None] = {}
         world.observers.append(self._on_event)
 
+    @collected_rarely()
     def build(self, sizes: Mapping[str, int], profile: str, scale: float = 1.0) -> list[str]:
         """Boot nodes a moment apart and let each join the first of all.
 

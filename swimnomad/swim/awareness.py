@@ -27,8 +27,6 @@ class Awareness:
 
     def apply_delta(self, delta: int) -> bool:
         """Add `delta`, clamped; return whether the score changed."""
-        if not self.score and delta < 0:
-            return False  # as after nearly every probe
         score = min(max(self.score + delta, 0), self._max - 1)
         has_changed = score != self.score
         self.score = score

@@ -20,6 +20,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, insort
 from functools import lru_cache
+from typing import Final
 
 
 @lru_cache(maxsize=4096)
@@ -34,21 +35,9 @@ def retransmit_limit(multiplier: int, nodes: int) -> int:
     return multiplier * math.ceil(math.log10(nodes + 1))
 
 
-class _Item:
-    """A queued message. `key` sorts it within its tier: longer first, then newer."""
-
-    __slots__ = ("key", "message", "name", "notify", "transmits")
-
-    def __init__(self, message: bytes, number: int, name: str | None, notify: object) -> None:
-        self.message = message
-        self.key = (-len(message), -number)
-        self.name = name
-        self.notify = notify
-        self.transmits = 0
-
-
-_Slot = tuple[int, int, _Item]
-"""An item as it stands in a tier: its key, which is unique, then itself."""
+_NUMBER_BITS: Final = 44
+"""An item's key is its length above a running number of so many bits, negated: so keys sort longer
+first, then newer. A join storm queues millions, and integers are small and quick to compare."""
 
 
 class TransmitLimitedQueue:
@@ -62,8 +51,12 @@ class TransmitLimitedQueue:
     def __init__(self, multiplier: int, items_max: int) -> None:
         self._multiplier = multiplier
         self._items_max = items_max
-        self._tiers: list[list[_Slot]] = []
-        self._by_name: dict[str, _Item] = {}
+        self._tiers: list[list[int]] = [[]]
+        """Sorted keys, by the number of transmissions."""
+        self._messages: dict[int, bytes] = {}
+        self._names: dict[int, str] = {}
+        self._tokens: dict[int, object] = {}
+        self._by_name: dict[str, int] = {}
         self.count = 0
         """Items waiting."""
         self._bytes = 0
@@ -87,17 +80,19 @@ class TransmitLimitedQueue:
                 sent often enough, replaced or pruned.
         """
         assert message
-        if name is not None:
-            older = self._by_name.get(name)
-            if older is not None:
-                self._remove(older)
-                self._finish(older)
         self._numbers += 1
-        self._bytes += len(message)
-        item = _Item(message, self._numbers, name, notify)
+        key = -((len(message) << _NUMBER_BITS) + self._numbers)
         if name is not None:
-            self._by_name[name] = item
-        self._insert((*item.key, item))
+            if name in self._by_name:
+                self._remove(self._by_name[name])
+            self._by_name[name] = key
+            self._names[key] = name
+        if notify is not None:
+            self._tokens[key] = notify
+        self._messages[key] = message
+        insort(self._tiers[0], key)
+        self._bytes += len(message)
+        self.count += 1
         if self.count > self._items_max:
             self._dropped += self.count - self._items_max
             self.prune(self._items_max)
@@ -112,48 +107,43 @@ class TransmitLimitedQueue:
         """
         if not self.count:
             return []
-        limit = retransmit_limit(self._multiplier, nodes)
+        limit = max(retransmit_limit(self._multiplier, nodes), 1)
         if self._bytes + overhead * self.count <= budget:
             return self._fetch_all(limit)
+        tiers, messages = self._tiers, self._messages
+        if tiers[-1] and len(tiers) < limit:
+            tiers.append([])
         taken: list[bytes] = []
-        again: list[_Slot] = []  # Put back at the end, so no item is sent twice in one fetch.
+        sent: list[tuple[int, int]] = []  # Moved at the end, so no item is sent twice in one fetch.
         free = budget - overhead
-        for tier in self._tiers:
+        for transmits, tier in enumerate(tiers):
             # Within a tier lengths fall from left to right, so what was skipped as too long stays
             # too long and the search can go on from `at`.
             at = 0
-            while tier and free > 0:
-                at = bisect_left(tier, (-free,), at)
-                if at == len(tier):
-                    break
-                slot = tier.pop(at)
-                item = slot[2]
-                taken.append(item.message)
-                free -= overhead - slot[0]
-                item.transmits += 1
-                if item.transmits >= limit:
-                    self.count -= 1
-                    self._finish(item)
-                else:
-                    again.append(slot)
-        self.count -= len(again)
-        for slot in again:
-            self._insert(slot)
+            while at < len(tier):
+                message = messages[tier[at]]
+                if len(message) > free:
+                    at = bisect_left(tier, -(free + 1 << _NUMBER_BITS), at)
+                    continue
+                taken.append(message)
+                sent.append((transmits + 1, tier.pop(at)))
+                free -= overhead + len(message)
+        for transmits, key in sent:
+            if transmits < limit:
+                insort(tiers[transmits], key)
+            else:
+                self._finish(key)
         return taken
 
     def _fetch_all(self, limit: int) -> list[bytes]:
         """`fetch` if there is room for everything, as nearly always: each tier moves up by one."""
-        taken: list[bytes] = []
-        for tier in self._tiers:
-            for _, _, item in tier:
-                item.transmits += 1
-                taken.append(item.message)
-        self._tiers.insert(0, [])
-        for tier in self._tiers[limit:]:
-            self.count -= len(tier)
-            for _, _, item in tier:
-                self._finish(item)
-        del self._tiers[limit:]
+        tiers, messages = self._tiers, self._messages
+        taken = [messages[key] for tier in tiers if tier for key in tier]
+        tiers.insert(0, [])
+        for tier in tiers[limit:]:
+            for key in tier:
+                self._finish(key)
+        del tiers[limit:]
         return taken
 
     def prune(self, keep: int) -> None:
@@ -163,9 +153,7 @@ class TransmitLimitedQueue:
         """
         for tier in reversed(self._tiers):
             while tier and self.count > keep:
-                item = tier.pop()[2]
-                self.count -= 1
-                self._finish(item)
+                self._finish(tier.pop())
 
     def take_finished(self) -> list[object]:
         """The `notify` tokens of items finished since the last call, in order."""
@@ -179,21 +167,18 @@ class TransmitLimitedQueue:
         dropped, self._dropped = self._dropped, 0
         return dropped
 
-    def _insert(self, slot: _Slot) -> None:
-        transmits = slot[2].transmits
-        while len(self._tiers) <= transmits:
-            self._tiers.append([])
-        insort(self._tiers[transmits], slot)
-        self.count += 1
+    def _remove(self, key: int) -> None:
+        for tier in self._tiers:
+            at = bisect_left(tier, key)
+            if at < len(tier) and tier[at] == key:
+                self._finish(tier.pop(at))
+                return
 
-    def _remove(self, item: _Item) -> None:
-        tier = self._tiers[item.transmits]
-        del tier[bisect_left(tier, item.key)]
+    def _finish(self, key: int) -> None:
+        """Forget an item that was taken out of its tier."""
         self.count -= 1
-
-    def _finish(self, item: _Item) -> None:
-        self._bytes -= len(item.message)
-        if item.name is not None and self._by_name.get(item.name) is item:
-            del self._by_name[item.name]
-        if item.notify is not None:
-            self.finished.append(item.notify)
+        self._bytes -= len(self._messages.pop(key))
+        if key in self._names:
+            del self._by_name[self._names.pop(key)]
+        if key in self._tokens:
+            self.finished.append(self._tokens.pop(key))

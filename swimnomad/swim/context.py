@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import random
 from collections.abc import Callable
+from typing import Final
 
 from swimnomad.names import Address
 from swimnomad.swim.addresses import AllowedNetworks
@@ -22,8 +23,8 @@ from swimnomad.swim.inputs import Timer
 from swimnomad.swim.members import MemberTable, NodeEntry, Rules
 from swimnomad.swim.remarks import NoteRemark, Remark
 
-SEQUENCE_MASK = 0xFFFF_FFFF
-REASON_CHARS_MAX = 400
+SEQUENCE_MASK: Final = 0xFFFF_FFFF
+REASON_CHARS_MAX: Final = 400
 """A reason may quote what a peer sent; logs must not grow with it."""
 
 
@@ -76,7 +77,7 @@ class SwimContext:
         self.note_remark: NoteRemark | None = None
         self.sent: dict[str, int] | None = None
         self.note_datagram: NoteDatagram | None = None
-        self.timers: dict[Timer, None] = {}
+        self.timers: dict[Timer, bool] = {}
         self.is_stopped = False
         self.is_compressing = config.compression
         self.now = 0.0
@@ -89,13 +90,12 @@ class SwimContext:
 
     def set_timer(self, timer: Timer, at: float) -> None:
         """Arm a timer."""
-        self.timers[timer] = None
+        self.timers[timer] = True
         self.effects.append(SetTimer(timer, at))
 
     def cancel_timer(self, timer: Timer) -> None:
         """Disarm a timer."""
-        if timer in self.timers:
-            del self.timers[timer]
+        if self.timers.pop(timer, False):
             self.effects.append(CancelTimer(timer))
 
     def count(self, counter: str, by: int = 1) -> None:

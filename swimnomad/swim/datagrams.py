@@ -10,6 +10,8 @@ Source: memberlist v0.5.1, net.go, sendMsg, rawSendMsgPacket; broadcast.go, getB
 
 from __future__ import annotations
 
+from typing import Final
+
 from swimnomad.names import Address
 from swimnomad.swim.context import SwimContext
 from swimnomad.swim.effects import SendDatagram
@@ -23,8 +25,8 @@ from swimnomad.wire.compound import (
 from swimnomad.wire.messages import MessageType
 from swimnomad.wire.packets import PacketCodec
 
-USER_PREFIX = bytes((MessageType.USER,))
-_USER_OVERHEAD = PART_OVERHEAD_BYTES + len(USER_PREFIX)
+USER_PREFIX: Final = bytes((MessageType.USER,))
+_USER_OVERHEAD: Final = PART_OVERHEAD_BYTES + len(USER_PREFIX)
 
 
 class Sender:

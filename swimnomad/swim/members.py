@@ -25,55 +25,66 @@ from __future__ import annotations
 import enum
 import random
 from collections.abc import Callable, Iterator, Mapping, MutableMapping
-from copy import copy
 from functools import lru_cache
-from typing import NamedTuple
-
-import msgspec
+from typing import Final, NamedTuple
 
 from swimnomad.errors import UsageError
-from swimnomad.names import Address, address_at
+from swimnomad.names import address_at
 from swimnomad.overlay import Overlay
-from swimnomad.swim.inputs import Roster
+from swimnomad.swim.inputs import KnownNode, Roster
 from swimnomad.swim.shuffle import shuffle
 from swimnomad.swim.suspicion import Suspicion
 from swimnomad.wire.messages import Alive, Dead, NodeRecord, NodeState, Suspect
 
-_ALIVE = NodeState.ALIVE
-_SUSPECT = NodeState.SUSPECT
+_ALIVE: Final = NodeState.ALIVE
+_SUSPECT: Final = NodeState.SUSPECT
 
-PROTOCOL_STREAM_PING = 3
-PROTOCOL_NACK = 4
-PROTOCOL_CRC = 5
-
-
-_NOWHERE = Address("", 0)
+PROTOCOL_STREAM_PING: Final = 3
+PROTOCOL_NACK: Final = 4
+PROTOCOL_CRC: Final = 5
 
 
-class NodeEntry(msgspec.Struct, eq=False, gc=False):
+class NodeEntry:
     """What we hold about one node. Only the room `swim` writes to it.
 
     `ip` is 4 or 16 bytes exactly as received and is never normalised; `versions` is PMin PMax
     PCur DMin DMax DCur; `state_change` is the node's clock (seconds) at the last change of state.
-
-    A struct, because a simulation holds millions of them: it is copied cheaply, and as nothing in
-    it ever refers back to it, the garbage collector need not look.
     """
 
-    name: str
-    ip: bytes
-    port: int
-    meta: bytes
-    versions: bytes
-    incarnation: int
-    state: NodeState
-    state_change: float
-    suspicion: Suspicion | None = None
-    address: Address = _NOWHERE
+    __slots__ = (
+        "address",
+        "incarnation",
+        "ip",
+        "meta",
+        "name",
+        "port",
+        "state",
+        "state_change",
+        "suspicion",
+        "versions",
+    )
 
-    def __post_init__(self) -> None:
-        """Derive the address from `ip` and `port`."""
-        self.address = address_at(self.ip, self.port)
+    def __init__(
+        self,
+        name: str,
+        ip: bytes,
+        port: int,
+        meta: bytes,
+        versions: bytes,
+        incarnation: int,
+        state: NodeState,
+        state_change: float,
+    ) -> None:
+        self.name = name
+        self.ip = ip
+        self.port = port
+        self.meta = meta
+        self.versions = versions
+        self.incarnation = incarnation
+        self.state = state
+        self.state_change = state_change
+        self.suspicion: Suspicion | None = None
+        self.address = address_at(ip, port)
 
     def record(self, *, is_own: bool = False) -> NodeRecord:
         """The entry in a push/pull; an empty `meta` is nil in those about others."""
@@ -167,7 +178,8 @@ class MemberTable:
         self.records = None
         if self._shared.get(entry.name) is not entry:
             return entry
-        own = self._by_name[entry.name] = self.order[self.order.index(entry)] = copy(entry)
+        own = _alive_entry(entry, entry.state_change)
+        self._by_name[entry.name] = self.order[self.order.index(entry)] = own
         return own
 
     def insert(self, entry: NodeEntry) -> None:
@@ -223,6 +235,12 @@ class MemberTable:
         return forgotten
 
 
+def _alive_entry(node: KnownNode | NodeEntry, since: float) -> NodeEntry:
+    return NodeEntry(
+        node.name, node.ip, node.port, node.meta, node.versions, node.incarnation, _ALIVE, since
+    )
+
+
 @lru_cache(maxsize=4)
 def entries_of(roster: Roster, now: float) -> Mapping[str, NodeEntry]:
     """Entries by name for the members of a roster, alive since `now`: shared by their tables.
@@ -230,19 +248,7 @@ def entries_of(roster: Roster, now: float) -> Mapping[str, NodeEntry]:
     Raises:
         UsageError: If a name stands in it twice.
     """
-    entries = {
-        node.name: NodeEntry(
-            node.name,
-            node.ip,
-            node.port,
-            node.meta,
-            node.versions,
-            node.incarnation,
-            NodeState.ALIVE,
-            now,
-        )
-        for node in roster.nodes
-    }
+    entries = {node.name: _alive_entry(node, now) for node in roster.nodes}
     if len(entries) != len(roster.nodes):
         raise UsageError("a roster names each node once")
     return entries
@@ -273,6 +279,11 @@ class ClaimVerdict(enum.Enum):
     member can refute."""
 
 
+# Nearly all verdicts are these, and a member of an enumeration is slow to look up.
+STALE: Final = ClaimVerdict.STALE
+ADD: Final = ClaimVerdict.ADD
+
+
 class Rules:
     """What `judge` needs to know about this node."""
 
@@ -299,16 +310,16 @@ def judge(entry: NodeEntry | None, claim: Claim, rules: Rules, now: float) -> Cl
     if entry is None:
         return ClaimVerdict.UNKNOWN
     if claim.incarnation < entry.incarnation:
-        return ClaimVerdict.STALE
+        return STALE
     if isinstance(claim, Suspect):
         if entry.suspicion is not None:
             return ClaimVerdict.CONFIRM
         if entry.state is not _ALIVE:
-            return ClaimVerdict.STALE
+            return STALE
         return ClaimVerdict.REFUTE if claim.node == rules.own_name else ClaimVerdict.ACCEPT
     # Dead never becomes left, or left dead, without an alive in between: the first claim stays.
     if not entry.is_live:
-        return ClaimVerdict.STALE
+        return STALE
     if claim.node == rules.own_name and not rules.has_left:
         return ClaimVerdict.REFUTE
     return ClaimVerdict.ACCEPT
@@ -317,11 +328,11 @@ def judge(entry: NodeEntry | None, claim: Claim, rules: Rules, now: float) -> Cl
 def _judge_alive(entry: NodeEntry | None, claim: Alive, rules: Rules, now: float) -> ClaimVerdict:
     if entry is None:
         if claim.incarnation > 0:
-            return ClaimVerdict.ADD
-        return ClaimVerdict.STALE if rules.is_safe else ClaimVerdict.PLACEHOLDER
+            return ADD
+        return STALE if rules.is_safe else ClaimVerdict.PLACEHOLDER
     is_self = claim.node == rules.own_name
     if is_self and rules.has_left:
-        return ClaimVerdict.STALE
+        return STALE
     has_moved = claim.ip != entry.ip or claim.port != entry.port
     if has_moved and not _is_reclaimable(entry, rules, now):
         return ClaimVerdict.CONFLICT
@@ -331,7 +342,7 @@ def _judge_alive(entry: NodeEntry | None, claim: Alive, rules: Rules, now: float
         return ClaimVerdict.ACCEPT
     if rules.is_safe and entry.state is not _ALIVE:
         return ClaimVerdict.REMIND
-    return ClaimVerdict.STALE
+    return STALE
 
 
 def _judge_own_alive(entry: NodeEntry, claim: Alive) -> ClaimVerdict:
@@ -341,13 +352,13 @@ def _judge_own_alive(entry: NodeEntry, claim: Alive) -> ClaimVerdict:
     refuted, or others would go on with its metadata and address.
     """
     if claim.incarnation < entry.incarnation:
-        return ClaimVerdict.STALE
+        return STALE
     is_echo = (
         claim.incarnation == entry.incarnation
         and (claim.meta or b"") == entry.meta
         and claim.versions == entry.versions
     )
-    return ClaimVerdict.STALE if is_echo else ClaimVerdict.REFUTE
+    return STALE if is_echo else ClaimVerdict.REFUTE
 
 
 def _is_reclaimable(entry: NodeEntry, rules: Rules, now: float) -> bool:

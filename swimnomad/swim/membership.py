@@ -8,7 +8,9 @@ Source: memberlist v0.5.1, state.go, aliveNode, suspectNode, deadNode, refute.
 
 from __future__ import annotations
 
-from typing import Literal, TypeVar
+from typing import Final, Literal, TypeVar
+
+from msgspec.structs import replace
 
 from swimnomad.names import Address, address_at
 from swimnomad.swim.config import META_BYTES_MAX
@@ -24,16 +26,18 @@ from swimnomad.swim.events import (
     NodeView,
     SelfRefuted,
 )
-from swimnomad.swim.members import ClaimVerdict, NodeEntry, judge
+from swimnomad.swim.members import ADD, STALE, ClaimVerdict, NodeEntry, judge
 from swimnomad.swim.remarks import SuspicionEnded
 from swimnomad.swim.suspicion import Suspicion
 from swimnomad.swim.timers import SuspicionTimeout
 from swimnomad.wire.codec import encode
 from swimnomad.wire.messages import Alive, Dead, NodeState, Suspect
 
-INCARNATION_MAX = 0xFFFF_FFFF
-VERSIONS_BYTES = 6
-_NEVER = float("-inf")
+INCARNATION_MAX: Final = 0xFFFF_FFFF
+VERSIONS_BYTES: Final = 6
+_ALIVE: Final = NodeState.ALIVE
+_DEAD: Final = NodeState.DEAD
+_NEVER: Final = float("-inf")
 
 _View = TypeVar("_View", bound=NodeView)
 
@@ -85,7 +89,7 @@ class Membership:
             claim = Alive(claim.node, claim.incarnation, claim.ip, port, claim.meta, claim.versions)
         entry = context.table.get(claim.node)
         verdict = judge(entry, claim, context.rules, context.now)
-        if verdict is ClaimVerdict.STALE:
+        if verdict is STALE:
             return
         if verdict is ClaimVerdict.REFUTE and len(claim.versions or b"") < 3:
             # We cannot use it, but others store it as ours and then refuse every push/pull. Only a
@@ -94,9 +98,10 @@ class Membership:
             return
         if self._is_refused(claim, entry, source):
             return
+        if verdict is ADD:
+            self._accept_alive(self._add(claim), claim)
+            return
         match verdict:
-            case ClaimVerdict.ADD:
-                self._accept_alive(self._add(claim), claim)
             case ClaimVerdict.PLACEHOLDER:
                 self._add(claim)
             case ClaimVerdict.ACCEPT:
@@ -134,8 +139,7 @@ class Membership:
         assert claim.ip is not None
         assert claim.versions is not None
         versions = claim.versions[:VERSIONS_BYTES]
-        dead = NodeState.DEAD
-        entry = NodeEntry(claim.node, claim.ip, claim.port, b"", versions, 0, dead, _NEVER)
+        entry = NodeEntry(claim.node, claim.ip, claim.port, b"", versions, 0, _DEAD, _NEVER)
         self._context.table.insert(entry)
         return entry
 
@@ -145,9 +149,7 @@ class Membership:
         assert claim.versions is not None
         self._end_suspicion(entry, "refuted")
         # A received empty meta goes on as nil, as the reference passes it on; the rest as it came.
-        relayed = Alive(
-            claim.node, claim.incarnation, claim.ip, claim.port, claim.meta or None, claim.versions
-        )
+        relayed = replace(claim, meta=None) if claim.meta == b"" else claim
         context.queue.queue(encode(relayed), name=claim.node)
         context.count("msg.alive")
         meta = claim.meta or b""
@@ -158,9 +160,9 @@ class Membership:
         entry.incarnation = claim.incarnation
         entry.meta = meta
         entry.move(claim.ip, claim.port)
-        if old_state is not NodeState.ALIVE:
-            context.table.set_state(entry, NodeState.ALIVE, context.now)
-        if old_state is NodeState.DEAD or old_state is NodeState.LEFT:
+        if old_state is not _ALIVE:
+            context.table.set_state(entry, _ALIVE, context.now)
+        if old_state is _DEAD or old_state is NodeState.LEFT:
             context.emit(view_of(entry, NodeJoined))
             return
         if old_state is NodeState.SUSPECT:
@@ -195,7 +197,7 @@ class Membership:
         context = self._context
         entry = context.table.get(claim.node)
         verdict = judge(entry, claim, context.rules, context.now)
-        if verdict is ClaimVerdict.STALE or verdict is ClaimVerdict.UNKNOWN:
+        if verdict is STALE or verdict is ClaimVerdict.UNKNOWN:
             return
         assert entry is not None
         match verdict:
@@ -285,7 +287,7 @@ class Membership:
         context.count("msg.dead")
         entry = context.table.edit(entry)
         entry.incarnation = claim.incarnation
-        state = NodeState.LEFT if has_left else NodeState.DEAD
+        state = NodeState.LEFT if has_left else _DEAD
         context.table.set_state(entry, state, context.now)
         context.emit(view_of(entry, NodeLeft, on_purpose=has_left))
 

@@ -280,7 +280,9 @@ class SwimNode:
         elif isinstance(incoming, DatagramReceived):
             self._on_datagram(incoming.data, incoming.source)
         elif isinstance(incoming, TimerFired):
-            self._on_timer_fired(incoming.timer)
+            timer = incoming.timer
+            context.timers.pop(timer, False)
+            self._on_timer.get(type(timer), _refuse_timer)(timer)
         else:
             self._on_other(incoming)
         if context.queue.finished:
@@ -391,15 +393,6 @@ class SwimNode:
             raise UsageError("a user message must not be empty")
         self._sender.send(to, USER_PREFIX + payload, self._context.table.get(node))
 
-    # --- timers -----------------------------------------------------------------------------------
-
-    def _on_timer_fired(self, timer: Timer) -> None:
-        handler = self._on_timer.get(type(timer))
-        if handler is None:
-            raise UsageError(f"the gossip layer has no timer {timer!r}")
-        self._context.timers.pop(timer, None)
-        handler(timer)
-
     # --- datagrams --------------------------------------------------------------------------------
 
     def _on_datagram(self, data: bytes, source: Address) -> None:
@@ -425,7 +418,8 @@ class SwimNode:
             context.drop(source, "message", problem)
 
     def _on_alive(self, alive: Alive, source: Address) -> None:
-        if self._context.allowed.allow_host(source.host):
+        allowed = self._context.allowed
+        if not allowed.is_restricted or allowed.allow_host(source.host):
             self._membership.apply_alive(alive, source)
         else:
             reason = f"alive of {alive.node!r} from outside the allowed networks"
@@ -468,3 +462,7 @@ class SwimNode:
             case _:
                 assert isinstance(message, UserMessage)  # The reader takes nothing else.
                 self._on_user_message(message.payload, peer, True)
+
+
+def _refuse_timer(timer: Timer) -> None:
+    raise UsageError(f"the gossip layer has no timer {timer!r}")

@@ -19,9 +19,9 @@ section 3.1.
 
 from __future__ import annotations
 
-import msgspec
+from typing import Final
 
-from swimnomad.names import Address, Stream
+from swimnomad.names import Stream
 from swimnomad.swim.context import SwimContext
 from swimnomad.swim.datagrams import Sender
 from swimnomad.swim.events import PingCompleted
@@ -32,34 +32,36 @@ from swimnomad.swim.selection import select_random
 from swimnomad.swim.streams import Streams
 from swimnomad.swim.ticker import Ticker
 from swimnomad.swim.timers import ProbeDeadline, ProbeTick, ProbeTimeout
-from swimnomad.wire.codec import encode
+from swimnomad.wire.codec import encode, encode_ping
 from swimnomad.wire.compound import make_compound
 from swimnomad.wire.messages import Ack, IndirectPing, NodeState, Ping, StreamMessage, Suspect
 
-_SUSPECT = NodeState.SUSPECT
-_TICK = ProbeTick()
+_SUSPECT: Final = NodeState.SUSPECT
+_TICK: Final = ProbeTick()
 
 
-class ProbeRound(msgspec.Struct, eq=False):
+class ProbeRound:
     """One round as plain data.
 
     Address and incarnation are those of the target when the round began. If the target refutes
     meanwhile, this round's suspicion is about an old incarnation and has no effect.
     """
 
-    sequence: int
-    target: NodeEntry
-    address: Address
-    incarnation: int
-    started: float
-    deadline: float
-    timers: tuple[ProbeTimeout, ProbeDeadline]
-    is_indirect: bool = False
-    expected_nacks: int = 0
-    nacks: int = 0
-    stream: Stream | None = None
-    has_contact: bool = False
-    """Whether the stream ping was answered: the target lives, though datagrams fail."""
+    def __init__(self, sequence: int, target: NodeEntry, started: float, deadline: float) -> None:
+        self.sequence = sequence
+        self.target = target
+        self.address = target.address
+        self.incarnation = target.incarnation
+        self.started = started
+        self.deadline = deadline
+        self.timeout_timer = ProbeTimeout(sequence)
+        self.deadline_timer = ProbeDeadline(sequence)
+        self.is_indirect = False
+        self.expected_nacks = 0
+        self.nacks = 0
+        self.stream: Stream | None = None
+        self.has_contact = False
+        """Whether the stream ping was answered: the target lives, though datagrams fail."""
 
 
 class Prober:
@@ -137,31 +139,27 @@ class Prober:
         config = context.config
         interval = config.probe_interval
         timeout = config.probe_timeout
-        if config.lha_probe:
-            interval = context.awareness.scale(interval)
-            if interval > config.probe_interval:
+        if context.awareness.score:
+            if config.lha_probe:
+                interval = context.awareness.scale(interval)
                 context.count("degraded.probe")
-        if config.lha_probe_timeout:
-            timeout = context.awareness.scale(timeout)
-        sequence = context.next_sequence()
-        deadline = context.now + interval
-        timers = ProbeTimeout(sequence), ProbeDeadline(sequence)
-        self._round = ProbeRound(
-            sequence, target, target.address, target.incarnation, context.now, deadline, timers
-        )
-        self._send_ping(self._round)
+            if config.lha_probe_timeout:
+                timeout = context.awareness.scale(timeout)
+        now = context.now
+        probe = self._round = ProbeRound(context.next_sequence(), target, now, now + interval)
+        self._send_ping(probe)
         if timeout < interval:
-            context.set_timer(timers[0], context.now + timeout)
-        context.set_timer(timers[1], deadline)
+            context.set_timer(probe.timeout_timer, now + timeout)
+        context.set_timer(probe.deadline_timer, probe.deadline)
 
     def _ping(self, probe: ProbeRound) -> Ping:
         own = self._context.own
         return Ping(probe.sequence, probe.target.name, own.ip, own.port, own.name)
 
     def _send_ping(self, probe: ProbeRound) -> None:
-        ping = encode(self._ping(probe))
+        ping = encode_ping(self._ping(probe))
         target = probe.target
-        if target.state is NodeState.SUSPECT and self._context.config.buddy:
+        if target.state is _SUSPECT and self._context.config.buddy:
             # Gossip may not have reached the accused. It can refute as soon as it gets the ping.
             suspect = Suspect(target.name, target.incarnation, self._context.own.name)
             self._sender.send(probe.address, make_compound([ping, encode(suspect)]), target)
@@ -255,14 +253,15 @@ class Prober:
         self._start_missed_round()
 
     def _succeed(self, probe: ProbeRound) -> None:
-        self._context.apply_health(-1)
+        if self._context.awareness.score:
+            self._context.apply_health(-1)
         self._end(probe)
         self._start_missed_round()
 
     def _end(self, probe: ProbeRound) -> None:
         self._context.measure("memberlist.probeNode", probe.started)
-        for timer in probe.timers:
-            self._context.cancel_timer(timer)
+        self._context.cancel_timer(probe.timeout_timer)
+        self._context.cancel_timer(probe.deadline_timer)
         if probe.stream is not None:
             self._streams.abandon(probe.stream)
         self._round = None

@@ -19,7 +19,8 @@ def select_random(
     All of them if the table is small. In a large table drawing gives up after three draws for each
     entry, so that a tick stays cheap when hardly any entry is acceptable.
     """
-    size = len(table)
+    order = table.order
+    size = len(order)
     chosen: list[NodeEntry] = []
     # Small pools are shuffled instead. With three members and one possible helper, nine draws would
     # miss it once in forty times (memberlist, pull request 350).
@@ -37,7 +38,7 @@ def select_random(
         if len(chosen) == count:
             break
         # Much cheaper than randrange, whose lack of bias does not matter at these sizes.
-        entry = table[int(random_float() * size)]
+        entry = order[int(random_float() * size)]
         if accept(entry) and entry not in chosen:
             chosen.append(entry)
     return chosen

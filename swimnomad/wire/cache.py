@@ -8,12 +8,12 @@ bit is decoded as usual, and a cache can never change a result.
 
 from __future__ import annotations
 
-from typing import Generic, TypeVar
+from typing import Final, Generic, TypeVar
 
 T = TypeVar("T")
 
-COUNT_MAX = 8
-BYTES_MAX = 8 << 20
+COUNT_MAX: Final = 8
+BYTES_MAX: Final = 8 << 20
 """Longer keys are not kept. This is the state of about 30,000 Nomad servers."""
 
 

@@ -129,15 +129,15 @@ _DECODERS: Final[dict[int, Callable[[bytes], Any]]] = {
 }
 
 _REPEATED: Final = frozenset(
-    (MessageType.SUSPECT, MessageType.ALIVE, MessageType.DEAD, MessageType.USER)
+    map(int, (MessageType.SUSPECT, MessageType.ALIVE, MessageType.DEAD, MessageType.USER))
 )
-_REPEATED_BYTES_MAX = 1024
+_REPEATED_BYTES_MAX: Final = 1024
 
 
 def encode(message: PacketMessage) -> bytes:
     """The packet form of a message, type byte first."""
     if type(message) is Ping:
-        return _encode_ping(message)
+        return encode_ping(message)
     if type(message) is Ack and message.payload is None:
         return _encode_ack(message.sequence)
     if type(message) is UserMessage:
@@ -170,7 +170,8 @@ In a simulation, another node of this process reads them next."""
 _WRITTEN_MAX: Final = 2048
 
 
-def _encode_ping(ping: Ping) -> bytes:
+def encode_ping(ping: Ping) -> bytes:
+    """`encode` for a ping."""
     if not (ping.source_ip and ping.source_port and ping.source_node):
         return b"\x00" + PING.encode(ping)
     head, tail = (

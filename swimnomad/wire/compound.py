@@ -9,16 +9,18 @@ from __future__ import annotations
 
 import struct
 from collections.abc import Sequence
+from typing import Final
 
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.wire.messages import MessageType
 
-PARTS_MAX = 127
+PARTS_MAX: Final = 127
 """Most parts that we send: memberlist up to 0.2.3 misreads 128 and more."""
 
-HEADER_BYTES = 2
-PART_OVERHEAD_BYTES = 2
-PART_BYTES_MAX = 65_535
+HEADER_BYTES: Final = 2
+PART_OVERHEAD_BYTES: Final = 2
+PART_BYTES_MAX: Final = 65_535
+_TYPE: Final = int(MessageType.COMPOUND)
 
 
 def make_compound(parts: Sequence[bytes]) -> bytes:
@@ -32,7 +34,7 @@ def make_compound(parts: Sequence[bytes]) -> bytes:
     lengths = list(map(len, parts))
     if not (min(lengths) and max(lengths) <= PART_BYTES_MAX):
         raise UsageError(f"a part of a compound has 1 to {PART_BYTES_MAX} bytes")
-    head = struct.pack(f">BB{len(parts)}H", MessageType.COMPOUND, len(parts), *lengths)
+    head = struct.pack(f">BB{len(parts)}H", _TYPE, len(parts), *lengths)
     return head + b"".join(parts)
 
 

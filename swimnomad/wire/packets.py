@@ -29,10 +29,10 @@ from swimnomad.wire.labels import (
 )
 from swimnomad.wire.messages import MessageType
 
-_COMPOUND = int(MessageType.COMPOUND)
-_COMPRESS = int(MessageType.COMPRESS)
-_HAS_CRC = int(MessageType.HAS_CRC)
-_HAS_LABEL = int(MessageType.HAS_LABEL)
+_COMPOUND: Final = int(MessageType.COMPOUND)
+_COMPRESS: Final = int(MessageType.COMPRESS)
+_HAS_CRC: Final = int(MessageType.HAS_CRC)
+_HAS_LABEL: Final = int(MessageType.HAS_LABEL)
 
 
 class PacketSettings(Value, frozen=True):
@@ -160,7 +160,7 @@ class PacketCodec:
 # Gossip sends the same datagram to several nodes, and many may live in this process.
 _packets: Final[Cache[Packet]] = Cache(1024)
 """Contents of the last datagrams, read with the default limits."""
-_REMEMBERED_BYTES_MAX = 16_384
+_REMEMBERED_BYTES_MAX: Final = 16_384
 
 
 def _limits_of(settings: PacketSettings) -> tuple[int, int, int]:

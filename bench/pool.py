@@ -1,9 +1,12 @@
 """Many nodes in one process over real UDP: how soon all see all, and whether it stays so.
 
-    python -m bench pool --nodes 200 300 --watch 60
+    python -m bench pool --nodes 300 600 --watch 60
 
 Every node has its own loopback address and sockets; all join the first one at the same time. Then
 the pool is watched for suspicions and failures, of which there must be none: nothing is broken.
+
+Gossip misses about one pair of nodes in 100,000, and those wait minutes for a push/pull. With
+`--introduce`, nodes that lack a member join the first one again, as in `swimnomad cluster up`.
 """
 
 from __future__ import annotations
@@ -25,7 +28,7 @@ from swimnomad.live.endpoint import GossipEndpoint
 from swimnomad.live.program import GC_THRESHOLDS
 from swimnomad.names import Address
 from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.events import MemberFailed, Status
+from swimnomad.serf.events import MemberFailed
 from swimnomad.serf.node import SerfNode
 from swimnomad.swim.config import SwimConfig, profile_settings
 from swimnomad.swim.effects import Event
@@ -33,9 +36,14 @@ from swimnomad.swim.events import NodeSuspected
 from swimnomad.swim.inputs import Join, JoinTarget
 
 GOSSIP_PORT = 7946
-LOOK_INTERVAL = 0.5
-"""Seconds between two looks at all tables, which at 300 nodes hold 90,000 entries."""
-WANTED_SECONDS = 20.0
+LOOK_INTERVAL = 0.1
+NEARLY_ALL = 0.999
+INTRODUCED_AT_ONCE = 8
+
+
+def wanted_seconds(nodes: int) -> float:
+    """Until all see all."""
+    return 10.0 if nodes <= 300 else 60.0
 
 
 @dataclass
@@ -44,6 +52,7 @@ class Figures:
 
     nodes: int
     all_see_all: float | None = None
+    nearly_all: float | None = None
     joining_suspicions: int = 0
     suspicions: int = 0
     failures: int = 0
@@ -53,7 +62,7 @@ class Figures:
     @property
     def is_as_wanted(self) -> bool:
         """All saw all in time, and nobody was wrongly suspected since."""
-        in_time = self.all_see_all is not None and self.all_see_all <= WANTED_SECONDS
+        in_time = self.all_see_all is not None and self.all_see_all <= wanted_seconds(self.nodes)
         return in_time and not self.suspicions and not self.failures
 
 
@@ -85,14 +94,29 @@ class Pool:
         elif isinstance(event, MemberFailed):
             self.failures += 1
 
-    def share_known(self) -> float:
-        """Share of the pairs (who, whom) in which the one sees the other alive."""
-        known = sum(
-            member.status == Status.ALIVE
-            for node, _ in self.nodes
-            for member in node.members.values()
-        )
-        return known / len(self.nodes) ** 2
+    def missing(self, node: SerfNode) -> int:
+        """How many nodes this one does not see as alive."""
+        return len(self.nodes) - len(node.table) + node.table.failed_count + node.table.left_count
+
+    async def join(self, endpoint: GossipEndpoint) -> None:
+        """Let a node join the first one."""
+        target = (JoinTarget(self.nodes[0][1].address),)
+        await endpoint.execute(lambda operation: Join(operation, target))
+
+    async def introduce(self) -> None:
+        """Let nodes that know less than the first one join it again, a few at a time."""
+        first, turns = self.nodes[0][0], trio.CapacityLimiter(INTRODUCED_AT_ONCE)
+
+        async def catch_up(node: SerfNode, endpoint: GossipEndpoint) -> None:
+            async with turns:
+                while self.missing(node):
+                    await self.join(endpoint)
+
+        while self.missing(first):  # noqa: ASYNC110 - an event a change costs more
+            await trio.sleep(LOOK_INTERVAL)
+        async with trio.open_nursery() as joins:
+            for node, endpoint in self.nodes:
+                joins.start_soon(catch_up, node, endpoint)
 
 
 class Usage:
@@ -113,14 +137,17 @@ class Usage:
         return wall, 100 * cpu / wall, self._process.memory_info().rss / 2**20
 
 
-async def converge(pool: Pool, limit: float) -> float | None:
-    """Seconds until all see all; None if that takes more than `limit`."""
+async def converge(pool: Pool, limit: float, figures: Figures) -> None:
+    """Note the seconds until nearly all, and all, see all; give up after `limit`."""
     begin = trio.current_time()
     with trio.move_on_after(limit):
-        while pool.share_known() < 1:  # noqa: ASYNC110 - an event a change costs more
+        while figures.all_see_all is None:
             await trio.sleep(LOOK_INTERVAL)
-        return trio.current_time() - begin
-    return None
+            missing = sum(pool.missing(node) for node, _ in pool.nodes)
+            if figures.nearly_all is None and missing <= (1 - NEARLY_ALL) * len(pool.nodes) ** 2:
+                figures.nearly_all = trio.current_time() - begin
+            if not missing:
+                figures.all_see_all = trio.current_time() - begin
 
 
 async def measure(given: argparse.Namespace, nodes: int) -> Figures:
@@ -130,17 +157,17 @@ async def measure(given: argparse.Namespace, nodes: int) -> Figures:
     async with trio.open_nursery() as tasks:
         for number in range(nodes):
             await tasks.start(pool.add(number).serve)
-        target = (JoinTarget(pool.nodes[0][1].address),)
         for _, endpoint in pool.nodes[1:]:
-            tasks.start_soon(endpoint.execute, lambda operation: Join(operation, target))
-        figures.all_see_all = await converge(pool, given.limit)
+            tasks.start_soon(pool.join, endpoint)
+        if given.introduce:
+            tasks.start_soon(pool.introduce)
+        await converge(pool, given.limit, figures)
         figures.joining_suspicions, failures = pool.suspicions, pool.failures
-        if figures.all_see_all is not None:
-            usage = Usage()
-            await trio.sleep(given.watch)
-            _, figures.cpu_percent, figures.rss_mib = usage.take()
-            figures.suspicions = pool.suspicions - figures.joining_suspicions
-            figures.failures = pool.failures - failures
+        usage = Usage()
+        await trio.sleep(given.watch)
+        _, figures.cpu_percent, figures.rss_mib = usage.take()
+        figures.suspicions = pool.suspicions - figures.joining_suspicions
+        figures.failures = pool.failures - failures
         tasks.cancel_scope.cancel()
     return figures
 
@@ -156,12 +183,12 @@ def show(pools: list[Figures], watch: float) -> None:
     def row(label: str, cells: list[str], wanted: str = "") -> None:
         table.add_row(label, *cells, wanted)
 
-    seconds = [figures.all_see_all for figures in pools]
-    row(
-        "all see all, s",
-        ["not in time" if value is None else f"{value:.1f}" for value in seconds],
-        f"≤ {WANTED_SECONDS:g}",
-    )
+    def seconds(value: float | None) -> str:
+        return "not in time" if value is None else f"{value:.1f}"
+
+    row(f"{NEARLY_ALL:.1%} of the pairs see each other, s", [seconds(f.nearly_all) for f in pools])
+    wanted = ", ".join(f"≤ {wanted_seconds(f.nodes):g}" for f in pools)
+    row("all see all, s", [seconds(f.all_see_all) for f in pools], wanted)
     row("reports of a suspicion until then", [str(f.joining_suspicions) for f in pools])
     row(f"reports of a suspicion in {watch:g} s after", [str(f.suspicions) for f in pools], "0")
     row("reports of a failure after", [str(f.failures) for f in pools], "0")
@@ -173,13 +200,14 @@ def show(pools: list[Figures], watch: float) -> None:
 def main() -> int:
     """Read the arguments and run; 0 if every pool did what is wanted."""
     parser = argparse.ArgumentParser(prog="python -m bench pool")
-    parser.add_argument("--nodes", type=int, nargs="+", default=[200, 300])
+    parser.add_argument("--nodes", type=int, nargs="+", default=[300, 600])
     parser.add_argument("--watch", type=float, default=60.0, help="seconds to watch afterwards")
     parser.add_argument("--profile", default="lan")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--limit", type=float, default=120.0, help="seconds to converge in")
     parser.add_argument("--net", default="127.20", help="first half of the addresses")
     parser.add_argument("--no-compression", action="store_true")
+    parser.add_argument("--introduce", action="store_true", help="do not wait for gossip alone")
     given = parser.parse_args()
     pools = [trio.run(measure, given, nodes) for nodes in given.nodes]
     show(pools, given.watch)

@@ -30,7 +30,7 @@ from swimnomad.serf.timers import SerfTimer
 from swimnomad.swim import events as _events
 from swimnomad.swim import timers as _timers
 from swimnomad.swim.effects import Effect, Event
-from swimnomad.swim.inputs import Converge, SwimInput, Timer
+from swimnomad.swim.inputs import Converge, DeferrableTimer, SwimInput, Timer
 
 Json = dict[str, Any]
 
@@ -49,7 +49,7 @@ RAFT_INPUTS: Mapping[str, type[msgspec.Struct]] = {
 RAFT_EFFECTS: Mapping[str, type[msgspec.Struct]] = {
     kind.__name__: kind for kind in typing.get_args(RaftEffect)
 }
-_BASES = (Event, Timer, SerfTimer, MemberEvent, RaftEvent, _raft_timers.Timer)
+_BASES = (Event, Timer, DeferrableTimer, SerfTimer, MemberEvent, RaftEvent, _raft_timers.Timer)
 _RAFT = "swimnomad.raft."
 _CORE = (
     "swimnomad.swim.",

@@ -4,12 +4,18 @@ A trio deadline costs several times what a core needs to handle a timer, and hun
 in one process have thousands of timers a second. So deadlines are rounded up to a grid, and one
 task sleeps for all of them: it wakes everybody whose moment has come at once. Timers may be late
 by the width of the grid; they are never early.
+
+Some timers can wait, and the clock rations them. If 300 nodes that have just joined all gossip in
+one round of trio's loop, that round takes a second. A ping and its ack need four rounds, so probes
+fail, and the suspicions make more gossip. With a few gossip ticks in each round, gossip takes the
+time that is left, and probes are answered in time.
 """
 
 from __future__ import annotations
 
 import heapq
 import math
+from collections import deque
 from collections.abc import Callable
 
 import trio
@@ -19,6 +25,9 @@ Ring = Callable[[float], None]
 
 TICK = 0.005
 """Width of the grid, in seconds: 40 times below the shortest timeout of any profile."""
+DEFERRED_PER_ROUND = 8
+"""Deferrable alarms that ring in one round of the loop; after a long round, one."""
+LONG_ROUND = 0.03
 
 
 class AlarmClock:
@@ -26,6 +35,7 @@ class AlarmClock:
 
     def __init__(self) -> None:
         self._alarms: list[tuple[float, int, Ring]] = []
+        self._deferred: deque[Callable[[], None]] = deque()
         self._sequence = 0
         self._sleeping_until = -math.inf
         self._earlier = trio.Event()
@@ -56,17 +66,33 @@ class AlarmClock:
             self._earlier.set()
         return tick
 
+    def set_deferrable(self, at: float, ring: Callable[[], None]) -> None:
+        """As `set`, but later if the process is busy. Those that are due ring in turn."""
+        self.set(at, lambda _: self._deferred.append(ring))
+
+    async def _sleep(self) -> None:
+        self._earlier = trio.Event()
+        self._sleeping_until = self._alarms[0][0] if self._alarms else math.inf
+        with trio.move_on_at(self._sleeping_until):
+            await self._earlier.wait()
+        self._sleeping_until = -math.inf
+
     async def _run(self) -> None:
         while True:
-            self._earlier = trio.Event()
-            self._sleeping_until = self._alarms[0][0] if self._alarms else math.inf
-            with trio.move_on_at(self._sleeping_until):
-                await self._earlier.wait()
-            self._sleeping_until = -math.inf
+            ration = DEFERRED_PER_ROUND
+            if self._deferred:
+                began = trio.current_time()
+                await trio.lowlevel.checkpoint()
+                if trio.current_time() - began > LONG_ROUND:
+                    ration = 1
+            else:
+                await self._sleep()
             now = trio.current_time()
             while self._alarms and self._alarms[0][0] <= now:
                 tick, _, ring = heapq.heappop(self._alarms)
                 ring(tick)
+            for _ in range(min(ration, len(self._deferred))):
+                self._deferred.popleft()()
 
 
 _current: trio.lowlevel.RunVar[AlarmClock] = trio.lowlevel.RunVar("swimnomad alarm clock")

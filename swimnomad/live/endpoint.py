@@ -9,6 +9,7 @@ inbox. So the core needs no lock, and the order of its inputs is the order of th
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Any
 
 import trio
@@ -42,6 +43,7 @@ from swimnomad.swim.effects import (
 from swimnomad.swim.events import InputDropped
 from swimnomad.swim.inputs import (
     DatagramReceived,
+    DeferrableTimer,
     Shutdown,
     Start,
     StreamEnded,
@@ -108,6 +110,8 @@ class GossipEndpoint:
         self._journal = journal
         self._inbox = Inbox(self._limits.inbox_items, self._limits.inbox_bytes)
         self._timers = TimerHeap()
+        self._deferred: dict[Timer, SetTimer] = {}
+        """Deferrable timers that wait for their turn; then they go to `_timers`."""
         self._operations = Operations()
         self._udp = DatagramPort(
             sockets.udp, self.counters, self._limits.datagrams_per_wake, self._remark
@@ -121,8 +125,8 @@ class GossipEndpoint:
             self._send, self._deliver = shim.wrap_datagrams(self._udp.send, self._take_datagram)
         self._carry_out: dict[type[Effect], Callable[[Any], None]] = {
             SendDatagram: lambda effect: self._send(effect.data, effect.to),
-            SetTimer: lambda effect: self._timers.set(effect.timer, effect.at),
-            CancelTimer: lambda effect: self._timers.cancel(effect.timer),
+            SetTimer: self._set_timer,
+            CancelTimer: self._cancel_timer,
             Emit: self._emit,
             OpenStream: self._open_stream,
             WriteStream: lambda effect: self._streams.write(effect.stream, effect.data),
@@ -157,7 +161,7 @@ class GossipEndpoint:
     @property
     def timer_count(self) -> int:
         """Timers armed."""
-        return len(self._timers)
+        return len(self._timers) + len(self._deferred)
 
     @property
     def inbox_length(self) -> int:
@@ -269,11 +273,30 @@ class GossipEndpoint:
         self._nursery = None
         self._feed(Shutdown(), trio.current_time())
         self._timers.clear()
+        self._deferred.clear()
         self._operations.stop()
         self.hub.close()
         self._sockets.close()
 
     # Effects.
+
+    def _set_timer(self, effect: SetTimer) -> None:
+        if isinstance(effect.timer, DeferrableTimer):
+            self._timers.cancel(effect.timer)
+            self._deferred[effect.timer] = effect
+            AlarmClock.current().set_deferrable(effect.at, partial(self._take_turn, effect))
+        else:
+            self._timers.set(effect.timer, effect.at)
+
+    def _take_turn(self, effect: SetTimer) -> None:
+        if self._deferred.get(effect.timer) is effect:
+            del self._deferred[effect.timer]
+            self._timers.set(effect.timer, effect.at)
+            self._inbox.wake()
+
+    def _cancel_timer(self, effect: CancelTimer) -> None:
+        self._timers.cancel(effect.timer)
+        self._deferred.pop(effect.timer, None)
 
     def _emit(self, effect: Emit) -> None:
         event = effect.event

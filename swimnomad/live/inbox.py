@@ -44,8 +44,7 @@ class Inbox:
             return False
         self._items.append((incoming, size))
         self._bytes += size
-        if self._taker is not None:
-            self._wake()
+        self.wake()
         return True
 
     async def put(self, incoming: Any, size: int = 0) -> None:  # noqa: ANN401 - as above
@@ -61,8 +60,7 @@ class Inbox:
     def post(self, incoming: Any) -> None:  # noqa: ANN401 - as above
         """Add an input even if the queue is full."""
         self._items.append((incoming, 0))
-        if self._taker is not None:
-            self._wake()
+        self.wake()
 
     def take(self) -> Any | None:  # noqa: ANN401 - as above
         """The oldest input, or None."""
@@ -96,15 +94,15 @@ class Inbox:
         if moment != self._alarm_at:
             return  # An earlier alarm was set since; this one counts no more.
         self._alarm_at = math.inf
-        if self._taker is not None:
-            self._wake()
+        self.wake()
 
     def _give_up_waiting(self, _: Any) -> trio.lowlevel.Abort:  # noqa: ANN401 - trio's, unused
         # From here on trio wakes the task; a second wake-up for it would be an error.
         self._taker = None
         return trio.lowlevel.Abort.SUCCEEDED
 
-    def _wake(self) -> None:
-        assert self._taker is not None
-        trio.lowlevel.reschedule(self._taker)
-        self._taker = None
+    def wake(self) -> None:
+        """If somebody is in `wait`, let it return now."""
+        if self._taker is not None:
+            trio.lowlevel.reschedule(self._taker)
+            self._taker = None

@@ -18,7 +18,8 @@ from swimnomad.swim.remarks import NoteRemark
 
 ACCEPT_PAUSE_MIN = 0.005
 ACCEPT_PAUSE_MAX = 1.0
-_ACCEPTS_PER_WAKE = 16
+_ACCEPTS_PER_WAKE = 4
+"""Each may be a join, with a whole table to write and to merge. Probes must not wait for many."""
 
 
 class StreamTable:

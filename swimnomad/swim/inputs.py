@@ -102,6 +102,10 @@ class StreamFailed(Value, frozen=True):
     reason: str
 
 
+class DeferrableTimer(Timer, frozen=True):
+    """A timer for work that no peer waits for. A busy driver does everything else first."""
+
+
 class TimerFired(Value, frozen=True):
     """A deadline set by `SetTimer` has come. May be late; never early, twice or lost."""
 

@@ -7,14 +7,14 @@ fires after its reason has passed finds nothing and does no harm.
 from __future__ import annotations
 
 from swimnomad.names import Operation, Stream
-from swimnomad.swim.inputs import Timer
+from swimnomad.swim.inputs import DeferrableTimer, Timer
 
 
 class ProbeTick(Timer, frozen=True):
     """The next probe round is due."""
 
 
-class GossipTick(Timer, frozen=True):
+class GossipTick(DeferrableTimer, frozen=True):
     """The next gossip tick is due."""
 
 

@@ -1,9 +1,11 @@
 from __future__ import annotations
 
+from functools import partial
+
 import trio
 import trio.testing
 
-from swimnomad.live.alarm import TICK, AlarmClock
+from swimnomad.live.alarm import DEFERRED_PER_ROUND, TICK, AlarmClock
 from swimnomad.live.inbox import Inbox
 
 
@@ -54,3 +56,20 @@ async def test_a_cancelled_wait_and_an_input_at_the_same_moment_wake_the_owner_o
         nursery.cancel_scope.cancel()
         assert inbox.offer("too late", 1)
     assert inbox.take() == "too late"
+
+
+async def test_a_crowd_of_deferrable_alarms_does_not_hold_up_another(autojump_clock) -> None:
+    clock, start, rung = AlarmClock.current(), trio.current_time(), []
+
+    def work(name) -> None:
+        rung.append(name)
+        autojump_clock.jump(0.01)
+
+    for number in range(300):
+        clock.set_deferrable(start + 1, partial(work, number))
+    clock.set(start + 1.05, lambda _: work("probe"))
+    await trio.sleep(0.99)
+    assert not rung
+    await trio.sleep(10)
+    assert rung.index("probe") <= DEFERRED_PER_ROUND
+    assert [name for name in rung if name != "probe"] == list(range(300))

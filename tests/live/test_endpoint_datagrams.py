@@ -13,7 +13,7 @@ from swimnomad.live.endpoint import EndpointLimits, GossipEndpoint
 from swimnomad.live.trouble import DatagramDropped, SendFailed
 from swimnomad.names import Address
 from swimnomad.swim.effects import CancelTimer, Emit, SendDatagram, SetTimer
-from swimnomad.swim.inputs import DatagramReceived, Shutdown, Start, TimerFired
+from swimnomad.swim.inputs import DatagramReceived, DeferrableTimer, Shutdown, Start, TimerFired
 from swimnomad.swim.remarks import Remark
 from tests.live.live_support import Alarm, Answered, Ask, Noted, Toy, fresh_address, open_endpoint
 
@@ -241,3 +241,27 @@ async def test_the_journal_holds_every_input_the_core_got() -> None:
                 peer.sendto(b"hello", tuple(endpoint.address))
             await core.wait_for(DatagramReceived)
     assert journal == list(zip(core.times, core.inputs, strict=True))
+
+
+class Chore(DeferrableTimer, frozen=True):
+    name: str
+
+
+async def test_deferrable_timers_are_replaced_and_cancelled_as_others() -> None:
+    done = trio.Event()
+
+    def on_start(_, now):
+        timers = [SetTimer(Chore(name), now) for name in ("replaced", "cancelled", "kept")]
+        return [*timers, CancelTimer(Chore("cancelled")), SetTimer(Chore("replaced"), now + 0.05)]
+
+    def on_fired(fired, _):
+        if fired.timer.name == "replaced":
+            done.set()
+        return []
+
+    core = Toy({Start: on_start, TimerFired: on_fired})
+    with trio.fail_after(10):
+        async with open_endpoint(core, fresh_address()) as endpoint:
+            await done.wait()
+            assert endpoint.timer_count == 0
+    assert [one.timer.name for one in core.seen(TimerFired)] == ["kept", "replaced"]

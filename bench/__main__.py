@@ -19,11 +19,17 @@ BENCHMARKS = (
     "monitors",
     "records",
 )
+BY_NAME_ONLY = ("large",)
+"""These take too long to run with the others."""
 
 if __name__ == "__main__":
-    wanted = sys.argv[1:2] or list(BENCHMARKS)
-    for name in wanted:
-        if name not in BENCHMARKS:
-            sys.exit(f"unknown benchmark {name!r}: allowed are {', '.join(BENCHMARKS)}")
+    names, status = (*BENCHMARKS, *BY_NAME_ONLY), None
+    for name in sys.argv[1:2] or BENCHMARKS:
+        if name not in names:
+            sys.exit(f"unknown benchmark {name!r}: allowed are {', '.join(names)}")
         sys.argv = [f"bench.{name}", *sys.argv[2:]]
-        runpy.run_module(f"bench.{name}", run_name="__main__")
+        try:
+            runpy.run_module(f"bench.{name}", run_name="__main__")
+        except SystemExit as end:  # the others still run
+            status = status or end.code
+    sys.exit(status)

@@ -9,7 +9,7 @@ import re
 from collections.abc import Mapping
 
 from swimnomad.errors import UsageError
-from swimnomad.names import Address, Value, host_of_ip, ip_of_host
+from swimnomad.names import MEMBERS_CACHED, Address, Value, host_of_ip, ip_of_host
 from swimnomad.serf.events import Member, Status
 
 NOMAD_VERSION = "1.0.4"
@@ -51,14 +51,13 @@ def parse_server(member: Member) -> Server | None:
     key = member.name, member.ip, member.status
     known = _parsed.get(key)
     if known is None or known[0] is not member.tags:
-        if len(_parsed) >= _CACHED_MAX:
+        if len(_parsed) >= MEMBERS_CACHED:
             _parsed.clear()
         known = _parsed[key] = member.tags, _parse(member)
     return known[1]
 
 
 _CACHED_NAME_MAX = 256
-_CACHED_MAX = 4096
 _parsed: dict[tuple[str, bytes, Status], tuple[Mapping[str, str], Server | None]] = {}
 """The last result for each member: all nodes of a simulation read the very same tags."""
 

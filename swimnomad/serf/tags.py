@@ -9,12 +9,13 @@ from collections.abc import Mapping
 from functools import lru_cache
 
 from swimnomad.errors import UsageError
+from swimnomad.names import MEMBERS_CACHED
 from swimnomad.serf.text import is_writable
 from swimnomad.swim.config import META_BYTES_MAX
 from swimnomad.wire.tags import decode_tags, encode_tags
 
 
-@lru_cache(maxsize=4096)
+@lru_cache(maxsize=MEMBERS_CACHED)
 def tags_of_meta(meta: bytes) -> Mapping[str, str]:
     """Tags in a member's metadata, whatever its protocol version.
 

@@ -148,7 +148,7 @@ def encode(message: PacketMessage) -> bytes:
     prefix, encode_body = _ENCODERS[type(message)]
     data = prefix + encode_body(message)
     if is_claim and len(data) <= _REPEATED_BYTES_MAX:
-        if len(_written_claims) >= _WRITTEN_MAX:
+        if len(_written_claims) >= MEMBERS_CACHED:
             _written_claims.clear()
         _written_claims[message] = data
     return data
@@ -167,7 +167,7 @@ written_pings: Final[dict[bytes, tuple[Ping, bytes, bytes]]] = {}
 """Pings by their bytes, each with the bytes before and behind its sequence number.
 
 In a simulation, another node of this process reads them next."""
-_WRITTEN_MAX: Final = 2048
+_WRITTEN_MAX: Final = 1024
 
 
 def encode_ping(ping: Ping) -> bytes:
@@ -233,4 +233,4 @@ def _decode(data: bytes) -> PacketMessage:
 # The nodes of a simulation use the same numbers.
 _decode_ack = lru_cache(maxsize=1024)(_decode)
 # Gossip delivers the same claim several times within a second.
-_decode_repeated = lru_cache(maxsize=2048)(_decode)
+_decode_repeated = lru_cache(maxsize=MEMBERS_CACHED)(_decode)

@@ -9,6 +9,7 @@ from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
 from swimnomad.errors import MalformedMessage
+from swimnomad.names import MEMBERS_CACHED
 from swimnomad.wire.dialect import (
     BOOL,
     BYTES,
@@ -265,7 +266,7 @@ def _decode(data: bytes) -> SerfMessage:
 # Gossiped messages arrive several times within a second, the others once.
 _REPEATED = frozenset((SerfType.LEAVE, SerfType.JOIN, SerfType.USER_EVENT, SerfType.QUERY))
 _REPEATED_BYTES_MAX = 1024
-_decode_repeated = lru_cache(maxsize=2048)(_decode)
+_decode_repeated = lru_cache(maxsize=MEMBERS_CACHED)(_decode)
 
 
 # --- query filters --------------------------------------------------------------------------------

@@ -220,10 +220,10 @@ def encode_line(line: RecordLine | Header | Ending) -> bytes:
 
 def encode_lines(lines: Collection[RecordLine]) -> bytes:
     """Lines as they stand in the file, each with its end."""
-    return _ENCODER.encode_lines(
-        (fields[0], _WORDS[cls], *fields[1:])
-        for cls, fields in zip(map(type, lines), map(msgspec.structs.astuple, lines), strict=True)
-    )
+    rows = list(map(list, map(msgspec.structs.astuple, lines)))
+    for row, line in zip(rows, lines, strict=True):
+        row.insert(1, _WORDS[type(line)])
+    return _ENCODER.encode_lines(rows)
 
 
 def decode_line(data: bytes) -> RecordLine | Ending | None:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
-from functools import lru_cache
+from math import floor
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
@@ -31,13 +31,12 @@ from swimnomad.report.record import (
     SentLine,
     StepLine,
     SuspicionLine,
-    Transport,
 )
 from swimnomad.report.record import (
     RecordLine as Line,
 )
 from swimnomad.report.writer import RecordWriter
-from swimnomad.scenario.watching import Life, RunObserver
+from swimnomad.scenario.watching import Life, RunObserver, ShownPacket
 from swimnomad.swim.remarks import SuspicionEnded
 from swimnomad.texts import printable
 
@@ -153,7 +152,7 @@ class LineMaker(RunObserver):
     def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
         """Note how a suspicion ended, and how close it was."""
         watcher, member = self._number(now, observer), self._number(now, ended.node)
-        how = ended.confirmations, round(max(ended.left, 0.0), 3), ended.outcome
+        how = ended.confirmations, _time(max(ended.left, 0.0)), ended.outcome
         self._write(SuspicionLine(_time(now), watcher, member, *how))
 
     def refuted(self, now: float, node: str, claim: str, accuser: str, incarnation: int) -> None:
@@ -172,24 +171,19 @@ class LineMaker(RunObserver):
         if kinds:
             self._write(SentLine(_time(now), dict(kinds)))
 
-    def message(
-        self,
-        sent: float,
-        source: str,
-        target: str,
-        transport: str,
-        arrived: float | None,
-        contents: Sequence[str],
-    ) -> None:
-        """Note one packet, as long as there is room."""
-        self._messages += 1
-        if self._messages > MESSAGES_MAX:
-            return
-        sender, receiver = self._number(sent, source), self._number(sent, target)
-        # In a quick network a packet takes less than a millisecond.
-        at = None if arrived is None else round(arrived, 4)
-        way, texts = cast("Transport", transport), tuple(map(_text, contents))
-        self._write(MessageLine(round(sent, 4), sender, receiver, way, at, texts))
+    def messages(self, packets: Sequence[ShownPacket]) -> None:
+        """Note packets, as long as there is room."""
+        packets = packets[: MESSAGES_MAX - self._messages]
+        self._messages += len(packets)
+        self.finish_line()
+        numbers, take = self.numbers, self._take
+        for sent, source, target, way, arrived, texts in packets:
+            sender = numbers.get(source) or self._number(sent, source)
+            receiver = numbers.get(target) or self._number(sent, target)
+            # In a quick network a packet takes less than a millisecond.
+            left = floor(sent * 1e4 + 0.5) / 1e4
+            at = None if arrived is None else floor(arrived * 1e4 + 0.5) / 1e4
+            take(MessageLine(left, sender, receiver, way, at, _texts(texts)))
 
     # --- helpers ----------------------------------------------------------------------------------
 
@@ -292,10 +286,15 @@ def header_of(scenario: Setup, backend: str, seed: int) -> Header:
 
 
 def _time(seconds: float) -> float:
-    return round(seconds, 3)
+    """To the millisecond; `round` takes several times as long."""
+    return floor(seconds * 1e3 + 0.5) / 1e3 if abs(seconds) < 1e12 else seconds
 
 
-@lru_cache(maxsize=1024)  # gossip repeats what it says
+def _texts(texts: tuple[str, ...]) -> tuple[str, ...]:
+    whole = "".join(texts)
+    return texts if len(whole) <= TEXT_MAX and whole.isprintable() else tuple(map(_text, texts))
+
+
 def _text(text: str) -> str:
     """Without control characters and half characters, and no longer than anybody reads."""
     text = text if len(text) <= TEXT_MAX else text[: TEXT_MAX - 1] + "…"

@@ -17,6 +17,7 @@ from typing import Any
 import msgspec
 
 from swimnomad.errors import SwimnomadError
+from swimnomad.faults import Transport
 from swimnomad.journal.recipe import Recipe, make_core
 from swimnomad.journal.types import read_struct
 from swimnomad.names import Address, Value
@@ -197,9 +198,9 @@ def _tell_packets(
         if number is None or not left[number] or packet.target not in swims:
             continue
         left[number] -= 1
-        way = "tcp" if packet.is_stream else "udp"
+        way: Transport = "tcp" if packet.is_stream else "udp"
         texts = _read(swims[packet.source], packet, shorten)
-        observer.message(packet.time, packet.source, packet.target, way, arrived, texts)
+        observer.messages([(packet.time, packet.source, packet.target, way, arrived, tuple(texts))])
 
 
 class _Received:

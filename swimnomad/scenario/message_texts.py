@@ -45,8 +45,8 @@ def describe_raw(message: bytes, shorten: Shorten = str) -> str:
 def describe_message(message: PacketMessage | StreamMessage, shorten: Shorten = str) -> str:
     """What a message says, such as `suspect node-1 by node-3 (incarnation 2)`."""
     match message:
-        case Ping(sequence, node):
-            return f"ping {shorten(node)} #{sequence}"
+        case Ping():
+            return f"ping {shorten(message.node)} #{message.sequence}"
         case IndirectPing(sequence, node):
             return f"indirect-ping {shorten(node)} #{sequence}"
         case Ack(sequence):

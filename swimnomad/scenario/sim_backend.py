@@ -503,7 +503,7 @@ class SimBackend(Backend):
             swim = core.serf.swim
             swim.tell_remarks(partial(self._on_remark, spec.name))
             if self.watch is not None:
-                self.watch.follow(swim)
+                self.watch.follow(spec.name, swim)
             return core
 
         return make
@@ -584,6 +584,8 @@ class SimBackend(Backend):
                 self._facts.saw_reply(time, replier, event.name)
         elif isinstance(event, _COMPLAINTS):
             self._facts.saw_error(time, node, _reason(event))
+        if self.watch is not None and (handler := self.watch.handlers.get(type(event))):
+            handler(now, node, event)
 
 
 def _reason(event: InputDropped | MessageDropped | NameConflict) -> str:

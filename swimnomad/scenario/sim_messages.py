@@ -11,9 +11,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.names import Address, Value
 from swimnomad.scenario.message_texts import describe_message, describe_raw
-from swimnomad.scenario.watching import RunObserver
-from swimnomad.sim.cores import find_gossip_node
-from swimnomad.sim.packet_log import PacketLog, SentPacket
+from swimnomad.scenario.watching import RunObserver, ShownPacket
+from swimnomad.sim.packet_log import PacketLog, Way
 from swimnomad.sim.world import World
 from swimnomad.swim.node import SwimNode
 
@@ -30,7 +29,7 @@ STATE_BYTES_MAX = 2_000
 WINDOWS_MAX = 20
 """Windows that are open at one time: of a crowd that is suspected at once, some are enough."""
 TEXTS_MAX = 1_000
-"""Datagrams whose texts are remembered, and messages: gossip repeats both."""
+"""Datagrams whose texts are remembered: gossip repeats them."""
 TIDY_INTERVAL = 3.0
 """Seconds after which old packets are forgotten: each time costs a little."""
 KEPT = 3.0
@@ -48,10 +47,6 @@ class _Window(Value, frozen=True):
     accused: str
     accuser: str | None
 
-    def shows(self, node: str) -> bool:
-        """Whether packets from and to this node are shown."""
-        return self.accuser is None or node in (self.accused, self.accuser)
-
 
 class SimMessages:
     """Chooses packets of one simulated cluster and tells of them.
@@ -60,16 +55,24 @@ class SimMessages:
         world: Where it runs.
         observer: Receives the packets.
         names: Names of members, as the protocol has them, to short ones; it may grow.
+        nodes: The gossip layer of each node, which can read what that node sent; it may grow.
 
     Attributes:
         interval: Seconds between two probes of a healthy node.
     """
 
-    def __init__(self, world: World, observer: RunObserver, names: Mapping[str, str]) -> None:
+    def __init__(
+        self,
+        world: World,
+        observer: RunObserver,
+        names: Mapping[str, str],
+        nodes: Mapping[str, SwimNode],
+    ) -> None:
         self.interval = 1.0
         self._world = world
         self._observer = observer
         self._names = names
+        self._nodes = nodes
         self._log = world.network.log = PacketLog()
         self._windows: list[_Window] = []
         self._whole = 0
@@ -103,8 +106,7 @@ class SimMessages:
     def tell(self, now: float) -> None:
         """Tell of the packets of windows that are over, and forget those that nobody will need."""
         margin = 0.5 * self.interval  # what became of the last packets is known by then
-        over = [window for window in self._windows if now >= window.end + margin]
-        if over:
+        if self._windows and (over := [one for one in self._windows if now >= one.end + margin]):
             self._windows = [window for window in self._windows if window not in over]
             self._tell_windows(over)
         if now >= self._tidy_at:
@@ -112,7 +114,7 @@ class SimMessages:
             oldest = self._world.now - KEPT * self.interval
             self._log.begin_batch()
             self._log.forget(min([oldest, *(window.start for window in self._windows)]))
-            self._shown = {number for number in self._shown if number >= self._log.first_number}
+            self._shown = set(filter(self._log.first_number.__le__, self._shown))
 
     def packets(
         self, start: float, after: int
@@ -124,74 +126,65 @@ class SimMessages:
         """
         self._addresses.update({host.address: name for name, host in self._world.hosts.items()})
         addresses = self._addresses
-        for number, packet in self._log.between(start, self._world.now, addresses):
-            if number <= after or packet.to not in addresses or packet.source not in addresses:
-                continue
-            if packet.way == "datagram":
-                words = self._texts.get(packet.data) or self._read_datagram(packet)
-            else:
-                words = self._read_stream(packet, is_state_read=False)
-            yield number, packet.sent, packet.arrived, packet.node, addresses[packet.to], words
+        for number, packet in self._log.between(start, self._world.now, addresses).items():
+            sent, node, source, to, data, arrived, way = packet
+            if number > after and to in addresses and source in addresses:
+                words = self._texts.get(data) or self._read(node, data, way)
+                yield number, sent, arrived, node, addresses[to], words
 
     def _tell_windows(self, windows: Sequence[_Window]) -> None:
         self._addresses.update({host.address: name for name, host in self._world.hosts.items()})
-        addresses, shown, left = self._addresses, self._shown, PACKETS_MAX
-        tell, texts = self._observer.message, self._texts
+        addresses, shown, texts = self._addresses, self._shown, self._texts
+        found: list[ShownPacket] = []
         for window in windows:
-            near = {address: name for address, name in addresses.items() if window.shows(name)}
-            for number, packet in self._log.between(window.start, window.end, near):
+            is_whole, pair = window.accuser is None, (window.accused, window.accuser)
+            near = {address for address, name in addresses.items() if is_whole or name in pair}
+            for number, packet in self._log.between(window.start, window.end, near).items():
                 sent, node, source, to, data, arrived, way = packet
                 # Other addresses are those of servers for Raft, or from outside the cluster.
-                if number in shown or to not in addresses or source not in addresses:
+                if number in shown or not (target := addresses.get(to)) or source not in addresses:
                     continue
-                if not left:
-                    return
-                left -= 1
+                if len(found) == PACKETS_MAX:
+                    break
                 shown.add(number)
                 if way == "datagram":
-                    words = texts.get(data) or self._read_datagram(packet)
-                    tell(sent, node, addresses[to], "udp", arrived, words)
+                    words = texts.get(data) or self._read_datagram(node, data)
+                    found.append((sent, node, target, "udp", arrived, words))
                 else:
-                    has_time = window.accuser is None and window.accused in (node, addresses[to])
-                    words = self._read_stream(packet, is_state_read=has_time)
-                    tell(sent, node, addresses[to], "tcp", arrived, words)
+                    has_time = is_whole and window.accused in (node, target)
+                    words = self._read(node, data, way, is_state_read=has_time)
+                    found.append((sent, node, target, "tcp", arrived, words))
+        self._observer.messages(found)
 
     # --- reading ----------------------------------------------------------------------------------
 
-    def _read_datagram(self, packet: SentPacket) -> tuple[str, ...]:
-        swim = self._reader(packet.node)
-        messages = () if swim is None else swim.open_datagram(packet.data)
-        known = self._parts
-        for message in messages:
+    def _read(
+        self, node: str, data: bytes, way: Way, *, is_state_read: bool = False
+    ) -> tuple[str, ...]:
+        if way == "datagram":
+            return self._read_datagram(node, data)
+        if len(data) > (STATE_BYTES_MAX if is_state_read else PING_BYTES_MAX):
+            return (f"push-pull of {len(data)} bytes",)
+        swim = self._nodes.get(node)
+        found = None if swim is None else swim.read_stream(data, is_answer=way == "answer")
+        return _unreadable(data) if found is None else (describe_message(found, self._short),)
+
+    def _read_datagram(self, node: str, data: bytes) -> tuple[str, ...]:
+        swim, known = self._nodes.get(node), self._parts
+        if len(self._texts) >= TEXTS_MAX:
+            self._texts.clear()
+            known.clear()
+        words: list[str] = []
+        for message in () if swim is None else swim.open_datagram(data):
             if message not in known:
                 known[message] = describe_raw(message, self._short)
-        texts = tuple(map(known.__getitem__, messages)) or _unreadable(packet)
-        self._texts[packet.data] = texts
-        for found in (self._texts, known):
-            if len(found) >= TEXTS_MAX:
-                found.clear()
+            words.append(known[message])
+        texts = self._texts[data] = tuple(words) or _unreadable(data)
         return texts
-
-    def _read_stream(self, packet: SentPacket, *, is_state_read: bool) -> tuple[str, ...]:
-        if len(packet.data) > (STATE_BYTES_MAX if is_state_read else PING_BYTES_MAX):
-            return (f"push-pull of {len(packet.data)} bytes",)
-        swim = self._reader(packet.node)
-        is_answer = packet.way == "answer"
-        found = None if swim is None else swim.read_stream(packet.data, is_answer=is_answer)
-        return _unreadable(packet) if found is None else (describe_message(found, self._short),)
-
-    def _reader(self, node: str) -> SwimNode | None:
-        """Who can read what a node sent: any that has its keys, if it does not run any more."""
-        hosts = self._world.hosts
-        swim = find_gossip_node(hosts[node].core)
-        if swim is None:
-            cores = (find_gossip_node(host.core) for host in hosts.values())
-            swim = next(filter(None, cores), None)
-        return swim
 
     def _short(self, name: str) -> str:
         return self._names.get(name, name)
 
 
-def _unreadable(packet: SentPacket) -> tuple[str]:
-    return (f"{len(packet.data)} bytes that cannot be read",)
+def _unreadable(data: bytes) -> tuple[str]:
+    return (f"{len(data)} bytes that cannot be read",)

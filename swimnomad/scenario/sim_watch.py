@@ -18,12 +18,11 @@ from swimnomad.serf.events import (
     MemberReaped,
 )
 from swimnomad.sim.cluster import SimCluster
-from swimnomad.sim.cores import find_gossip_node
 from swimnomad.sim.world import World
 from swimnomad.swim.effects import Event
 from swimnomad.swim.events import HealthChanged, NodeRecovered, NodeSuspected, SelfRefuted
 from swimnomad.swim.node import SwimNode
-from swimnomad.swim.sent_kinds import count_datagrams, sent_kinds
+from swimnomad.swim.sent_kinds import SentCounts
 
 TICK = 1.0
 """Seconds between two looks at the traffic."""
@@ -43,33 +42,31 @@ class SimWatch:
         self._world = world
         self._observer = observer
         self._names = names
-        self.messages = SimMessages(world, observer, names)
-        self._sent: dict[str, int] = {}
-        """What nodes have sent since the last report, for `sent_kinds`."""
-        self._datagrams: list[Any] = []
-        """The same, yet to be counted: all at once takes half the time of one by one."""
         self._nodes: dict[str, SwimNode] = {}
-        """Gossip layers that were looked for since a node booted last."""
+        """The gossip layer of each node's last process."""
+        self.messages = SimMessages(world, observer, names, self._nodes)
+        self._sent = SentCounts()
+        """What nodes have sent since the last report."""
         self._suspected: set[str] = set()
         """Members whose suspicion was explained already."""
         self._health: dict[str, tuple[float, int, int]] = {}
         """Node to when its health score changed last, from what and to what."""
         self._leaders: dict[str, str] = {}
         """Region to its leader."""
-        self._handlers: dict[type[Event], Callable[[float, str, Any], None]] = {
+        self.handlers: dict[type[Event], Callable[[float, str, Any], None]] = {
             **dict.fromkeys(_SEEN, self._on_member),
             NodeSuspected: self._on_suspected,
             NodeRecovered: self._on_recovered,
             SelfRefuted: self._on_refuted,
             HealthChanged: self._on_health,
         }
-        world.observers.append(self._on_event)
+        """What to call with time, node and event; other events are of no interest."""
         world.schedule.at(world.now + TICK, self._tick)
 
-    def follow(self, swim: SwimNode) -> None:
+    def follow(self, node: str, swim: SwimNode) -> None:
         """A node boots with this gossip layer."""
-        swim.count_kinds(self._sent, self._datagrams.extend)
-        self._nodes.clear()
+        swim.count_kinds(self._sent)
+        self._nodes[node] = swim
         self.messages.interval = swim.config.probe_interval
 
     def follow_servers(self, cluster: SimCluster) -> None:
@@ -84,18 +81,12 @@ class SimWatch:
 
     # --- events -----------------------------------------------------------------------------------
 
-    def _on_event(self, now: float, node: str, event: Event) -> None:
-        handler = self._handlers.get(type(event))
-        if handler is not None:
-            handler(now, node, event)
-
     def _on_member(self, now: float, node: str, event: MemberEvent) -> None:
         name = event.member.name
         subject = self._names.get(name)
         if subject is None or subject == node:
             return
-        swim = self._nodes.get(node) or self._find_node(node)
-        entry = None if swim is None else swim.table.get(name)
+        entry = self._nodes[node].table.get(name)
         incarnation = None if entry is None else entry.incarnation
         seen = _SEEN[type(event)]
         if seen == "alive" and incarnation == 1:  # which says nothing, and there are many
@@ -137,12 +128,6 @@ class SimWatch:
                 del self._leaders[region]
                 self._observer.leader(now, None, event.term, region)
 
-    def _find_node(self, name: str) -> SwimNode | None:
-        swim = find_gossip_node(self._world.hosts[name].core)
-        if swim is not None:
-            self._nodes[name] = swim
-        return swim
-
     def _short(self, name: str) -> str:
         return self._names.get(name, name)
 
@@ -156,8 +141,5 @@ class SimWatch:
 
     def _tell_traffic(self) -> None:
         """Tell what was sent since the last time."""
-        count_datagrams(self._sent, self._datagrams)
-        self._datagrams.clear()
-        kinds = sent_kinds(self._sent)
+        self._observer.sent(self._world.now, self._sent.kinds())
         self._sent.clear()
-        self._observer.sent(self._world.now, kinds)

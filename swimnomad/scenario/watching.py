@@ -10,6 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Literal
 
+from swimnomad.faults import Transport
 from swimnomad.swim.remarks import SuspicionEnded
 
 if TYPE_CHECKING:
@@ -18,6 +19,9 @@ if TYPE_CHECKING:
 
 Life = Literal["absent", "running", "paused", "killed", "left"]
 """What a node's process is: not there yet, running, stopped by a signal, dead, gone after leave."""
+ShownPacket = tuple[float, str, str, Transport, float | None, tuple[str, ...]]
+"""When a packet was sent, from and to which node, how, when it arrived (None if it was lost), and
+what it says."""
 
 
 class RunObserver:
@@ -94,20 +98,8 @@ class RunObserver:
     def sent(self, now: float, kinds: Mapping[str, tuple[int, int]]) -> None:
         """What all nodes sent since the last call: kind of message to messages and bytes."""
 
-    def message(
-        self,
-        sent: float,
-        source: str,
-        target: str,
-        transport: str,
-        arrived: float | None,
-        contents: Sequence[str],
-    ) -> None:
-        """One packet, `udp` or `tcp`; `arrived` is None if it was lost.
-
-        Called for the seconds that explain a suspicion or a refutation, later than the message was
-        sent.
-        """
+    def messages(self, packets: Sequence[ShownPacket]) -> None:
+        """Packets that explain a suspicion or a refutation; called some time after they left."""
 
     def error(self, now: float, node: str | None, text: str) -> None:
         """Something went wrong, at a node or in the run."""

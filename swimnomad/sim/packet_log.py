@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from collections import deque
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import Any, Literal, NamedTuple
+from collections.abc import Callable, Collection
+from typing import Any, Literal
 
 from swimnomad.names import Address
 
@@ -17,24 +17,12 @@ Way = Literal["datagram", "request", "answer"]
 """How it travelled: by itself, or on a connection, from who opened it or back."""
 
 
-class SentPacket(NamedTuple):
-    """A datagram, or what was written to a connection at one time; `arrived` None if it was lost.
-
-    `node` is the sender, `source` and `to` are the addresses of the two machines.
-    """
-
-    sent: float
-    node: str
-    source: Address
-    to: Address
-    data: bytes
-    arrived: float | None
-    way: Way
-
-
-FIELDS = len(SentPacket._fields)
-Fates = dict[bytes, dict[tuple[Address, Address], float | None]]
-"""By datagram, then by source and target: when it arrived after all."""
+SentPacket = tuple[float, str, Address, Address, bytes, float | None, Way]
+"""A datagram, or what was written to a connection at one time: when it was sent, by which node,
+from and to which machine, its bytes, when it arrived (None if it was lost), and how."""
+FIELDS = 7
+Fates = dict[tuple[bytes, Address, Address], float | None]
+"""By datagram, source and target: when it arrived after all."""
 
 
 class PacketLog:
@@ -47,7 +35,7 @@ class PacketLog:
         first_number: That of the oldest packet here; they are numbered from 0 as they come.
     """
 
-    add: Callable[[tuple[float, str, Address, Address, bytes, float | None, Way]], None]
+    add: Callable[[SentPacket], None]
 
     def __init__(self) -> None:
         self.first_number = 0
@@ -65,34 +53,29 @@ class PacketLog:
 
     def correct(self, source: Address, to: Address, data: bytes, arrived: float | None) -> None:
         """A datagram comes later than it seemed when it left, or never."""
-        self._fates[-1].setdefault(data, {})[source, to] = arrived
+        self._fates[-1][data, source, to] = arrived
 
     def between(
-        self, start: float, end: float, machines: Mapping[Address, str]
-    ) -> Iterator[tuple[int, SentPacket]]:
-        """The packets of some seconds from or to some machines, with their numbers.
-
-        Args:
-            start: Of the seconds.
-            end: The same.
-            machines: Their addresses, and the names of the nodes there.
-        """
-        fates = [batch for batch in reversed(self._fates) if batch]  # the last word counts
-        nodes = frozenset(machines.values())
+        self, start: float, end: float, machines: Collection[Address]
+    ) -> dict[int, SentPacket]:
+        """The packets of some seconds from or to some machines, by their numbers."""
+        found: dict[int, Any] = {}
         number = self.first_number
         for batch in self._batches:
             if batch and batch[-FIELDS] >= start and batch[0] <= end:
-                times = batch[::FIELDS]
-                first, last = bisect_left(times, start), bisect_right(times, end)
-                part = batch[first * FIELDS : last * FIELDS]
-                # Most packets are those of others: they cost no more than this look at two fields.
-                for place, (node, to) in enumerate(
-                    zip(part[1::FIELDS], part[3::FIELDS], strict=True)
-                ):
-                    if node in nodes or to in machines:
-                        found = SentPacket(*part[place * FIELDS : (place + 1) * FIELDS])
-                        yield number + first + place, _with_fate(found, fates)
+                places, time_at = range(0, len(batch), FIELDS), batch.__getitem__
+                first = bisect_left(places, start, key=time_at)
+                for at in places[first : bisect_right(places, end, key=time_at)]:
+                    if batch[at + 2] in machines or batch[at + 3] in machines:
+                        found[number + at // FIELDS] = batch[at : at + FIELDS]
             number += len(batch) // FIELDS
+        fates: Fates = {}
+        for some in self._fates:  # the last word counts
+            fates |= some
+        for packet in found.values() if fates else ():
+            _, _, source, to, data, arrived, _ = packet
+            packet[5] = fates.get((data, source, to), arrived)
+        return found
 
     def forget(self, before: float) -> None:
         """Drop the batches that end before a time."""
@@ -100,11 +83,3 @@ class PacketLog:
         while len(batches) > 1 and (not batches[0] or batches[0][-FIELDS] < before):
             self.first_number += len(batches.popleft()) // FIELDS
             self._fates.popleft()
-
-
-def _with_fate(packet: SentPacket, fates: Sequence[Fates]) -> SentPacket:
-    for batch in fates:
-        known = batch.get(packet.data)  # few are in it, and the bytes tell that at once
-        if known is not None and (packet.source, packet.to) in known:
-            return packet._replace(arrived=known[packet.source, packet.to])
-    return packet

@@ -22,6 +22,7 @@ from swimnomad.swim.events import HealthChanged, InputDropped
 from swimnomad.swim.inputs import Timer
 from swimnomad.swim.members import MemberTable, NodeEntry, Rules
 from swimnomad.swim.remarks import NoteRemark, Remark
+from swimnomad.swim.sent_kinds import SentCounts
 
 SEQUENCE_MASK: Final = 0xFFFF_FFFF
 REASON_CHARS_MAX: Final = 400
@@ -30,9 +31,6 @@ REASON_CHARS_MAX: Final = 400
 
 NoteSample = Callable[[str, float], None]
 """Called with the name of a metric, as in HashiCorp's agents, and a new value of it."""
-
-NoteDatagram = Callable[[tuple[bytes, int]], None]
-"""Called with a message, which may be a compound, and the size of the datagram that has it."""
 
 
 class SwimContext:
@@ -46,8 +44,6 @@ class SwimContext:
         note_sample: Called with each measurement; None: not measured.
         note_remark: Called with each remark; None: not made.
         sent: Counters of sent messages by kind, see `sent_kinds`; None: not counted.
-        note_datagram: Called with each message that is sent in a datagram, and with the datagram's
-            size; None: not called.
         state_bytes: Size of the last push/pull message sent.
         timers: Armed timers, in the order of their arming. A dict, because the order of a set
             differs from process to process, and a shutdown cancels them in this order.
@@ -75,8 +71,7 @@ class SwimContext:
         self.counters: dict[str, int] = {}
         self.note_sample: NoteSample | None = None
         self.note_remark: NoteRemark | None = None
-        self.sent: dict[str, int] | None = None
-        self.note_datagram: NoteDatagram | None = None
+        self.sent: SentCounts | None = None
         self.timers: dict[Timer, bool] = {}
         self.is_stopped = False
         self.is_compressing = config.compression

@@ -51,7 +51,7 @@ class Sender:
             message: Its bytes; may be a compound.
             entry: The receiver if it is known. Older members cannot read a checksum, so an unknown
                 receiver gets none.
-            parts: The messages in it, if the caller has them.
+            parts: The messages in it, needed if it is a compound.
         """
         with_crc = entry is not None and entry.protocol_max >= PROTOCOL_CRC
         context = self._context
@@ -63,8 +63,8 @@ class Sender:
             counters["udp.datagrams"] += 1
         except KeyError:  # the first one
             counters["udp.sent"], counters["udp.datagrams"] = len(data), 1
-        if context.note_datagram is not None:
-            context.note_datagram((message, len(data)))
+        if context.sent is not None:
+            context.sent.add_datagram(message, len(data), parts)
         context.effects.append(SendDatagram(to, data))
 
     def send_piggybacked(self, to: Address, message: bytes) -> None:
@@ -76,14 +76,14 @@ class Sender:
         budget = (
             context.config.packet_bytes_max - len(message) - HEADER_BYTES - self._codec.overhead
         )
-        self._send_parts(to, [message, *self.fetch(budget)], None)
+        self.send_parts(to, [message, *self.fetch(budget)], None)
 
     def gossip(self, entry: NodeEntry) -> bool:
         """Send a datagram of broadcasts; return False if there was nothing to send."""
         budget = self._context.config.packet_bytes_max - HEADER_BYTES - self._codec.overhead
         parts = self.fetch(budget)
         if parts:
-            self._send_parts(entry.address, parts, entry)
+            self.send_parts(entry.address, parts, entry)
         return bool(parts)
 
     def has_news(self) -> bool:
@@ -100,7 +100,8 @@ class Sender:
                 parts.append(USER_PREFIX + payload)
         return parts
 
-    def _send_parts(self, to: Address, parts: list[bytes], entry: NodeEntry | None) -> None:
+    def send_parts(self, to: Address, parts: list[bytes], entry: NodeEntry | None) -> None:
+        """Send these messages together, and no broadcasts besides."""
         # Rarely more than one datagram: only if the application has many tiny messages.
         for start in range(0, len(parts), PARTS_MAX):
             chunk = parts[start : start + PARTS_MAX]

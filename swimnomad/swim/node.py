@@ -28,7 +28,7 @@ from swimnomad.swim.addresses import is_public
 from swimnomad.swim.announcements import Announcements
 from swimnomad.swim.codecs import codecs
 from swimnomad.swim.config import SwimConfig
-from swimnomad.swim.context import NoteDatagram, NoteSample, SwimContext
+from swimnomad.swim.context import NoteSample, SwimContext
 from swimnomad.swim.datagrams import USER_PREFIX, Sender
 from swimnomad.swim.delegate import Delegate, NoDelegate
 from swimnomad.swim.effects import Effect
@@ -60,7 +60,7 @@ from swimnomad.swim.probe import Prober
 from swimnomad.swim.pushpull import Exchanger
 from swimnomad.swim.relays import Relays, reply_address
 from swimnomad.swim.remarks import BroadcastsDropped, NoteRemark, PublicWithoutKey
-from swimnomad.swim.sent_kinds import count_datagrams
+from swimnomad.swim.sent_kinds import SentCounts
 from swimnomad.swim.streams import Streams
 from swimnomad.swim.timers import (
     GossipTick,
@@ -215,7 +215,8 @@ class SwimNode:
     @property
     def counters(self) -> Mapping[str, int]:
         """Name to number: messages, bytes, drops (`dropped.…`), failures."""
-        return MappingProxyType(self._context.counters)
+        counters, sent = self._context.counters, self._context.sent
+        return MappingProxyType(counters) if sent is None else counters | sent.counters()
 
     def tell_samples(self, note_sample: NoteSample) -> None:
         """Call `note_sample` with each measured value: milliseconds, or bytes.
@@ -228,20 +229,9 @@ class SwimNode:
         """Call `note_remark` with each remark, while an input is handled."""
         self._context.note_remark = note_remark
 
-    def count_kinds(
-        self,
-        counters: dict[str, int] | None = None,
-        note_datagram: NoteDatagram | None = None,
-    ) -> None:
-        """Count sent messages by kind from now on, see `sent_kinds`.
-
-        Args:
-            counters: Several nodes may share one; None for `self.counters`.
-            note_datagram: Takes what `count_datagrams` is to count later; None to count at once.
-        """
-        context = self._context
-        context.sent = sent = context.counters if counters is None else counters
-        context.note_datagram = note_datagram or partial(count_datagrams, sent)
+    def count_kinds(self, counts: SentCounts | None = None) -> None:
+        """Count sent messages by kind from now on; several nodes may share `counts`."""
+        self._context.sent = counts or SentCounts()
 
     def open_datagram(self, data: bytes) -> tuple[bytes, ...]:
         """The messages in a datagram of this node's pool, not decoded; none if it is not."""

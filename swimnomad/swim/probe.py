@@ -33,7 +33,6 @@ from swimnomad.swim.streams import Streams
 from swimnomad.swim.ticker import Ticker
 from swimnomad.swim.timers import ProbeDeadline, ProbeTick, ProbeTimeout
 from swimnomad.wire.codec import encode, encode_ping
-from swimnomad.wire.compound import make_compound
 from swimnomad.wire.messages import Ack, IndirectPing, NodeState, Ping, StreamMessage, Suspect
 
 _SUSPECT: Final = NodeState.SUSPECT
@@ -162,7 +161,7 @@ class Prober:
         if target.state is _SUSPECT and self._context.config.buddy:
             # Gossip may not have reached the accused. It can refute as soon as it gets the ping.
             suspect = Suspect(target.name, target.incarnation, self._context.own.name)
-            self._sender.send(probe.address, make_compound([ping, encode(suspect)]), target)
+            self._sender.send_parts(probe.address, [ping, encode(suspect)], target)
         else:
             self._sender.send_piggybacked(probe.address, ping)
 

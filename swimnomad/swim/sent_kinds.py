@@ -6,11 +6,9 @@ carried them, so the bytes of all kinds add up to the bytes sent.
 
 from __future__ import annotations
 
-import struct
-from collections.abc import Iterable
-from typing import Any, Final
+from collections.abc import Sequence
+from typing import Final
 
-from swimnomad.wire.compound import HEADER_BYTES
 from swimnomad.wire.messages import (
     Ack,
     MessageType,
@@ -37,61 +35,52 @@ _STREAM_KINDS: Final[dict[type, str]] = {
     PushPull: "push-pull",
     UserMessage: "user",
 }
-_COMPOUND: Final = int(MessageType.COMPOUND)
-_NAMES: Final = {
-    kind: (f"sent.{kind}", f"sent.{kind}.bytes")
-    for kind in dict.fromkeys((*KINDS.values(), *_STREAM_KINDS.values(), OTHER))
-}
-_NAMES_BY_TYPE: Final = tuple(_NAMES[KINDS.get(number, OTHER)] for number in range(256))
+_NAMES: Final = tuple(dict.fromkeys((*KINDS.values(), *_STREAM_KINDS.values(), OTHER)))
+_PLACES: Final = tuple(_NAMES.index(KINDS.get(number, OTHER)) for number in range(256))
+"""By the type byte of a message, the place of its kind."""
 
 
-def count_datagrams(counters: dict[str, int], sent: Iterable[Any]) -> None:
-    """Count what is in datagrams: for each its message, or a compound of several, and its size."""
-    fields = iter(sent)
-    for message, size in zip(fields, fields, strict=True):
-        if message[0] == _COMPOUND:
-            _count_parts(counters, message, size)
-            continue
-        count_name, bytes_name = _NAMES_BY_TYPE[message[0]]
-        try:  # here and not in `_add`: most datagrams are pings and acks
-            counters[count_name] += 1
-            counters[bytes_name] += size
-        except KeyError:
-            counters[count_name], counters[bytes_name] = 1, size
+class SentCounts:
+    """Messages and bytes by kind, of one node or of several."""
 
+    def __init__(self) -> None:
+        self._messages = [0] * len(_NAMES)
+        self._bytes = [0] * len(_NAMES)
 
-def _count_parts(counters: dict[str, int], message: bytes, size: int) -> None:
-    parts = message[1]
-    position = HEADER_BYTES + 2 * parts
-    _, first_bytes_name = _NAMES_BY_TYPE[message[position]]
-    whole, left = len(message), size
-    for length in struct.unpack_from(f">{parts}H", message, HEADER_BYTES):
-        # Compression may have made the datagram shorter than the messages in it.
-        share = size * length // whole
-        left -= share
-        _add(counters, _NAMES_BY_TYPE[message[position]], share)
-        position += length
-    counters[first_bytes_name] += left
+    def add_datagram(self, message: bytes, size: int, parts: Sequence[bytes] | None = None) -> None:
+        """Count a datagram of `size` bytes; if `message` is a compound, `parts` are in it."""
+        if parts is None:
+            place = _PLACES[message[0]]
+            self._messages[place] += 1
+            self._bytes[place] += size
+            return
+        whole, left = len(message), size
+        for part in parts:
+            # Compression may have made the datagram shorter than the messages in it.
+            place, share = _PLACES[part[0]], size * len(part) // whole
+            self._messages[place] += 1
+            self._bytes[place] += share
+            left -= share
+        self._bytes[_PLACES[parts[0][0]]] += left
 
+    def add_stream(self, message: StreamMessage, size: int) -> None:
+        """Count what was written to a stream."""
+        place = _NAMES.index(_STREAM_KINDS.get(type(message), OTHER))
+        self._messages[place] += 1
+        self._bytes[place] += size
 
-def count_stream(counters: dict[str, int], message: StreamMessage, size: int) -> None:
-    """Count what was written to a stream."""
-    _add(counters, _NAMES[_STREAM_KINDS.get(type(message), OTHER)], size)
+    def kinds(self) -> dict[str, tuple[int, int]]:
+        """Kind to messages and bytes, of all kinds that were counted."""
+        sizes = self._bytes
+        return {_NAMES[at]: (count, sizes[at]) for at, count in enumerate(self._messages) if count}
 
+    def clear(self) -> None:
+        """Begin at 0 again."""
+        self._messages, self._bytes = [0] * len(_NAMES), [0] * len(_NAMES)
 
-def sent_kinds(counters: dict[str, int]) -> dict[str, tuple[int, int]]:
-    """Kind to messages and bytes, of all kinds that were counted."""
-    return {
-        kind: (counters[count_name], counters.get(bytes_name, 0))
-        for kind, (count_name, bytes_name) in _NAMES.items()
-        if count_name in counters
-    }
-
-
-def _add(counters: dict[str, int], names: tuple[str, str], size: int) -> None:
-    count_name, bytes_name = names
-    try:
-        counters[count_name] += 1
-        counters[bytes_name] += size
-    except KeyError:
-        counters[count_name], counters[bytes_name] = 1, size
+    def counters(self) -> dict[str, int]:
+        """The same by the names of a node's counters."""
+        found: dict[str, int] = {}
+        for kind, (count, size) in self.kinds().items():
+            found[f"sent.{kind}"], found[f"sent.{kind}.bytes"] = count, size
+        return found

@@ -20,7 +20,6 @@ from swimnomad.errors import MalformedMessage
 from swimnomad.names import Address, Stream
 from swimnomad.swim.context import SwimContext
 from swimnomad.swim.effects import CloseStream, OpenStream, WriteStream
-from swimnomad.swim.sent_kinds import count_stream
 from swimnomad.swim.timers import StreamDeadline
 from swimnomad.wire.frames import StreamCodec, StreamReader, UnwrapFailed
 from swimnomad.wire.messages import ErrorReply, PushPull, StreamMessage
@@ -226,7 +225,7 @@ class Streams:
         if isinstance(message, PushPull):
             self._context.state_bytes = len(data)
         if self._context.sent is not None:
-            count_stream(self._context.sent, message, len(data))
+            self._context.sent.add_stream(message, len(data))
         return data
 
     def _go_on(self, stream: Stream, conversation: _Conversation) -> None:

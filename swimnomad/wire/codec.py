@@ -180,7 +180,7 @@ def encode_ping(ping: Ping) -> bytes:
     )
     data = head + pack(ping.sequence) + tail
     if len(written_pings) >= _WRITTEN_MAX:
-        written_pings.clear()  # of a live agent, whose peers are elsewhere
+        written_pings.clear()
     written_pings[data] = ping, head, tail
     return data
 
@@ -211,7 +211,7 @@ def decode_untrusted(data: bytes) -> PacketMessage:
         raise MalformedMessage("empty message")
     number = data[0]
     if number == _PING:
-        written = written_pings.pop(data, None)
+        written = written_pings.get(data)
         return _decode(data) if written is None else written[0]
     if number == _ACK and data.startswith(ACK_START):
         return _decode_ack(data)

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
 from pathlib import Path
 
 from swimnomad.names import Address
@@ -35,16 +34,9 @@ class Messages(RunObserver):
         self.found: dict[tuple[float, str, str, tuple[str, ...]], float | None] = {}
         self.errors: list[str] = []
 
-    def message(
-        self,
-        sent: float,
-        source: str,
-        target: str,
-        transport: str,
-        arrived: float | None,
-        contents: Sequence[str],
-    ) -> None:
-        self.found[round(sent, 3), source, target, tuple(contents)] = arrived
+    def messages(self, packets) -> None:
+        for sent, source, target, _, arrived, contents in packets:
+            self.found[round(sent, 3), source, target, contents] = arrived
 
     def error(self, now: float, node: str | None, text: str) -> None:
         self.errors.append(text)

@@ -7,7 +7,7 @@ import pytest
 from swimnomad.swim.datagrams import USER_PREFIX
 from swimnomad.swim.effects import OpenStream, SendDatagram
 from swimnomad.swim.inputs import SendUserMessage
-from swimnomad.swim.sent_kinds import count_datagrams, sent_kinds
+from swimnomad.swim.sent_kinds import SentCounts
 from swimnomad.swim.timers import ProbeTick, ProbeTimeout, PushPullTick
 from swimnomad.wire.codec import encode
 from swimnomad.wire.compound import make_compound
@@ -23,14 +23,16 @@ def test_nothing_is_counted_unless_somebody_asks() -> None:
 
 def test_each_kind_is_counted_with_its_bytes() -> None:
     rig = rig_with("b", "c", "d")
-    rig.node.count_kinds()
+    counts = SentCounts()
+    rig.node.count_kinds(counts)
     total = 0
     for kind in (ProbeTick, ProbeTimeout, PushPullTick, PushPullTick):  # the first waits
         rig.fire(kind)
         total += sum(len(one.data) for one in (*rig.of(SendDatagram), *rig.of(OpenStream)))
     rig.feed(SendUserMessage(PEER, b"hello", "b"))
     total += sum(len(one.data) for one in rig.of(SendDatagram))
-    found = sent_kinds(dict(rig.node.counters))
+    found = counts.kinds()
+    assert (rig.node.counters["sent.ping"], rig.node.counters["sent.ping.bytes"]) == found["ping"]
     assert {kind: messages for kind, (messages, _) in found.items()} == {
         "ping": 2,  # the second over TCP, beside the indirect ones
         "indirect-ping": 2,
@@ -49,9 +51,10 @@ def test_the_messages_in_a_datagram_share_its_bytes(size: int) -> None:
         encode(Alive("e", 1, bytes(4), 1, None, bytes(6))),
         USER_PREFIX + b"x",
     ]
-    counters: dict[str, int] = {}
-    count_datagrams(counters, [make_compound(parts), size, encode(Nack(1)), 9])
-    found = sent_kinds(counters)
+    counts = SentCounts()
+    counts.add_datagram(make_compound(parts), size, parts)
+    counts.add_datagram(encode(Nack(1)), 9)
+    found = counts.kinds()
     assert {kind: messages for kind, (messages, _) in found.items()} == {
         "ping": 1,
         "suspect": 2,

@@ -1,0 +1,18 @@
+# Read by `run`: the program with its core compiled, installed as users do it, gives the same journals.
+
+# Hashes of the journals of all shipped scenarios, by the package in the folder $1.
+journal_hashes() {
+  PYTHONPATH=$1 .venv/bin/python -P -m swimnomad run scenarios/*.yaml --json - | grep -oE '"journal_sha256": ?"[0-9a-f]{64}"'
+}
+
+check_compiled_core() {
+  local folder
+  folder=$(mktemp -d)
+  SWIMNOMAD_COMPILE=all .venv/bin/python -m pip install --quiet --disable-pip-version-check --no-deps --target "$folder" .
+  PYTHONPATH=$folder .venv/bin/python -P -c 'import swimnomad.swim.probe as probe; assert probe.__file__.endswith(".so")'
+  journal_hashes "$folder" >"$folder/compiled"
+  journal_hashes "$PWD" >"$folder/plain"
+  diff "$folder/plain" "$folder/compiled"
+  echo "$(wc -l <"$folder/plain") journals are the same"
+  rm -rf "$folder"
+}

@@ -20,6 +20,7 @@ MAY_IMPORT = {
     "swim": "wire",
     "serf": "wire swim",
     "raft": "",
+    "scale": "swim",
     "config": "api wire swim serf",
     "nomad": "api wire swim serf raft config",
     "journal": "api wire swim serf raft config nomad",
@@ -30,7 +31,7 @@ MAY_IMPORT = {
     "ipc": "api wire swim serf config nomad",
     "live": "api wire swim serf raft config nomad journal tls rpc http ipc",
     "engines": "",
-    "scenario": "api wire swim serf raft config nomad journal sim live engines",
+    "scenario": "api wire swim serf raft config nomad journal sim scale live engines",
     "report": "api wire swim serf raft config nomad journal ipc live scenario drawing",
     "explore": "api wire swim serf raft config nomad journal sim scenario engines",
     "measure": "api wire swim serf config nomad ipc live scenario report",
@@ -81,7 +82,7 @@ def forbidden_imports(path: Path, tree: ast.Module) -> Iterator[str]:
     allowed = set(MAY_IMPORT[room].split()) if room in MAY_IMPORT else None
     for line, module in imports_of(tree):
         top, *rest = module.split(".")
-        is_core = room in CORE | {"api", "config", "nomad", "journal", "sim"} | SHARED
+        is_core = room in CORE | {"api", "config", "nomad", "journal", "sim", "scale"} | SHARED
         if (
             (
                 (top == "swimnomad" and rest and allowed is not None)

@@ -17,6 +17,7 @@ from swimnomad.cli.engine_options import engine_options, opened_engine
 from swimnomad.cli.failures import OPERATION_FAILED, STDOUT, write_json, writing
 from swimnomad.cli.options import option, option_reader
 from swimnomad.cli.scenario_file import ScenarioFile, ScenarioType
+from swimnomad.scenario.quantities import LARGE, SIMULATORS
 
 if TYPE_CHECKING:
     from swimnomad.cli.run_many import Case
@@ -53,6 +54,16 @@ seeds_option = partial(
 )
 
 
+simulator_option = option(
+    "--on",
+    type=click.Choice(["auto", *SIMULATORS]),
+    default="auto",
+    show_default=True,
+    help=f"The exact simulator, or the model of large clusters; auto: the model above {LARGE:,}"
+    " members.",
+)
+
+
 @option_reader
 def check_parent(path: Path) -> Path:
     """Refuse before the run what could not be written after it."""
@@ -76,13 +87,14 @@ FILE = click.Path(path_type=Path)
     default="sim",
     show_default=True,
     metavar="BACKEND",
-    help="sim (virtual time), live (processes), hosts (network namespaces), compose (containers).",
+    help="sim (virtual time), model (approximate, up to a million nodes), live (processes),"
+    " hosts (network namespaces), compose (containers).",
 )
 @option(
     "--seed",
     type=click.IntRange(0, SEED_MAX),
     metavar="N",
-    help="What chance is drawn from; on sim it decides everything. [default: 1]",
+    help="What chance is drawn from; on sim and model it decides everything. [default: 1]",
 )
 @seeds_option()
 @engine_options
@@ -133,13 +145,16 @@ def command(
     """
     if seed is not None and seeds is not None:
         raise click.UsageError("--seed and --seeds were both given: allowed is one of them")
+    for flag, value in (("--journal", journal), ("--report", report), ("--tell", is_told)):
+        if value and backend == "model":
+            raise click.UsageError(f"{flag} is not possible on model, which records no events")
     is_many = seeds is not None or len(files) > 1
     if journal is not None and (is_many or backend != "sim"):
         raise click.UsageError("--journal works with one run on sim; --report keeps them all")
     if is_told and (is_many or json_path == STDOUT):
         raise click.UsageError("--tell works with one run, and not with --json -")
-    if cluster is not None and (backend != "sim" or is_told):
-        raise click.UsageError("--cluster works with runs on sim, and not with --tell")
+    if cluster is not None and (backend not in SIMULATORS or is_told):
+        raise click.UsageError("--cluster works with runs on sim or model, and not with --tell")
     stems = [file.stem for file in files]
     if report is not None and len(set(stems)) < len(stems):
         raise click.UsageError("--report: two files have the same name: their reports would mix")
@@ -219,7 +234,7 @@ class Runs:
         if self.cluster is None:
             processes = min(processes or core_count(), total)
         engine: AbstractContextManager[Engine | None] = nullcontext()
-        if self.backend == "sim" and processes != 1:
+        if self.backend in SIMULATORS and processes != 1:
             engine = opened_engine(processes, self.cluster)
         with engine as opened:
 
@@ -292,7 +307,7 @@ class Runs:
 
         record = None if folder is None else folder / RECORD_NAME
         journal = self._journal_in(folder)
-        return Job(scenario, seed, journal, record_path=record, recorder=Recorder)
+        return Job(scenario, seed, journal, record_path=record, recorder=Recorder, on=self.backend)
 
     def _run(
         self,
@@ -317,7 +332,7 @@ class Runs:
 
             recording = recorded(folder)
         guard: AbstractContextManager[None] = nullcontext()
-        if self.backend != "sim":  # there are processes to take down
+        if self.backend not in SIMULATORS:  # there are processes to take down
             from swimnomad.cli.interrupts import endings_as_interrupts
 
             guard = endings_as_interrupts()

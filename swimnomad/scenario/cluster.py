@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import lru_cache
 from typing import Literal
 
 import msgspec
@@ -72,12 +73,7 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     @property
     def node_regions(self) -> dict[str, str]:
         """Short name of every node to its region, in order of boot."""
-        numbered = node_names(self.sizes)
-        found: dict[str, str] = {}
-        for region, nodes in self.groups.items():
-            names = [name for name, its in numbered.items() if its == region]
-            found.update(dict.fromkeys(names if isinstance(nodes, int) else nodes, region))
-        return found
+        return _node_regions(tuple(self.groups.items())).copy()
 
     def expected_servers(self, name: str) -> int:
         """How many servers a region begins with: those that a node of it can be elected by."""
@@ -101,6 +97,18 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
             if any(matching(one, (name,)) for one in targets):
                 return label
         return ""
+
+
+@lru_cache(maxsize=1)  # a million names take half a second, and are asked for several times
+def _node_regions(groups: tuple[tuple[str, int | tuple[str, ...]], ...]) -> dict[str, str]:
+    numbered = node_names({region: its if isinstance(its, int) else 0 for region, its in groups})
+    if all(isinstance(nodes, int) for _, nodes in groups):
+        return numbered
+    found: dict[str, str] = {}
+    for region, nodes in groups:
+        names = [name for name, its in numbered.items() if its == region]
+        found.update(dict.fromkeys(names if isinstance(nodes, int) else nodes, region))
+    return found
 
 
 class LinkFields(Value, frozen=True, rename="kebab"):

@@ -47,7 +47,8 @@ from swimnomad.scenario.validate_form import (
 from swimnomad.suggestions import choices
 
 BACKENDS = ("sim", "live", "hosts", "compose")
-"""Where a scenario can be asked to run."""
+"""Where a scenario runs on the real protocol."""
+ALL_BACKENDS = (*BACKENDS, "model")
 Word = TypeVar("Word", StepKind, CheckKind)
 
 
@@ -77,8 +78,10 @@ def read_tree(path: Path) -> yaml.MappingNode:
     return compose(data, str(path))
 
 
-def load_tree(root: yaml.MappingNode, path: Path, on: str = "sim") -> Scenario:
+def load_tree(root: yaml.MappingNode, path: Path, on: str | None = "sim") -> Scenario:
     """Read and check a scenario whose YAML may differ from that of its file.
+
+    Without a backend it is only read.
 
     Raises:
         ConfigError: As `load_scenario` does.
@@ -160,16 +163,18 @@ def check_backend(on: str) -> None:
     Raises:
         ConfigError: If not; says where they can.
     """
-    if on not in BACKENDS:
-        raise ConfigError(f"unknown backend {on!r}; allowed are {choices(on, BACKENDS)}")
+    if on not in ALL_BACKENDS:
+        raise ConfigError(f"unknown backend {on!r}; allowed are {choices(on, ALL_BACKENDS)}")
 
 
-def _load(root: yaml.MappingNode, source: str, name: str, on: str, folder: Path | None) -> Scenario:
+def _load(
+    root: yaml.MappingNode, source: str, name: str, on: str | None, folder: Path | None
+) -> Scenario:
     reader = Reader(source, folder)
     scenario = _Parser(reader, folder).scenario(root, name)
     if scenario.cluster.regions and "cluster.nodes" in reader.lines:
         reader.fail_at("cluster.nodes", "found beside regions; allowed is one of them")
-    for problem in problems(scenario, on):
+    for problem in problems(scenario, on) if on else ():
         reader.fail_at(problem.key, problem.text)
     return scenario
 

@@ -22,7 +22,7 @@ from swimnomad.scenario.watching import NOBODY, RunObserver
 
 
 class Job(Value, frozen=True):
-    """One run on the simulator: what, with which seed, and what is kept of it.
+    """One run on `sim` or `model`: what, with which seed, and what is kept of it.
 
     Without `has_journal` it is not hashed either, which takes a quarter of the time.
     `recorder`: makes the observer that writes to `record_path`. It is called where the run takes
@@ -35,6 +35,7 @@ class Job(Value, frozen=True):
     has_journal: bool = True
     record_path: Path | None = None
     recorder: Callable[[Path], RunObserver] | None = None
+    on: str = "sim"
 
 
 def run_jobs(engine: Engine, jobs: Iterable[Job]) -> Generator[tuple[int, Result]]:
@@ -72,6 +73,7 @@ def run_job(job: Job) -> Result:
     return run_scenario(
         job.scenario,
         job.seed,
+        on=job.on,
         journal_path=job.journal_path,
         has_journal=job.has_journal,
         watched_by=watched_by,

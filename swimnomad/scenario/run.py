@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 from collections.abc import Callable
 from functools import partial
 from pathlib import Path
@@ -15,6 +16,7 @@ from swimnomad.scenario.backend import run_to_end
 from swimnomad.scenario.facts import Facts
 from swimnomad.scenario.loader import load_scenario
 from swimnomad.scenario.model import Scenario
+from swimnomad.scenario.quantities import LARGE
 from swimnomad.scenario.result import Result
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.watching import NOBODY, OnProgress, RunObserver, say_nothing
@@ -31,8 +33,8 @@ def run_file(
 
     Args:
         path: The file.
-        on: `sim`, `live`, `hosts` or `compose`.
-        seed: Determines everything on `sim`; elsewhere, what steps choose at random.
+        on: `sim`, `model`, `live`, `hosts` or `compose`.
+        seed: Determines everything on `sim` and `model`; elsewhere, what steps choose at random.
         journal_path: Where `sim` writes its journal; None for nowhere.
 
     Raises:
@@ -61,7 +63,7 @@ def run_scenario(
     Args:
         scenario: What to run; nothing is read from files.
         seed: As for `run_file`.
-        on: `sim`, `live`, `hosts` or `compose`.
+        on: `sim`, `model`, `live`, `hosts` or `compose`.
         journal_path: Where `sim` writes its journal; None for nowhere.
         keep_in: Folder where the logs and journals of real agents are kept; None for nowhere.
         has_journal: Whether to hash what happens; without, a run takes less time.
@@ -83,6 +85,8 @@ def run_scenario(
         if on == "sim":
             with collected_rarely():
                 result = _run_simulated(scenario, facts, seed, journal_path, observe, has_journal)
+        elif on == "model":
+            result = _run_modelled(scenario, seed)
         else:
             result = _runner_on(on, base)(scenario, facts, seed, keep_in)
         result = msgspec.structs.replace(result, wall_seconds=round(perf_counter() - start, 3))
@@ -121,6 +125,15 @@ def _run_simulated(
         why = (error.strerror or str(error)).lower()
         text = f"the journal {journal_path} cannot be written: {why}"
         raise OperationError(text, may_have_happened=False) from None
+
+
+def _run_modelled(scenario: Scenario, seed: int) -> Result:
+    from swimnomad.scenario.modelled.runner import ModelRunner
+
+    result = run_to_end(ModelRunner(scenario, seed, excuse_grace(scenario)).run())
+    if result.nodes > LARGE:
+        gc.collect()  # It counts objects, not bytes, and would let the arrays of many runs pile up.
+    return result
 
 
 RealRun = Callable[[Scenario, Facts, int, Path | None], Result]

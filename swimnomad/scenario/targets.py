@@ -58,6 +58,11 @@ def of_step(text: str) -> OfStep | None:
     return None if match is None else OfStep(match[2], match[1] is not None)
 
 
+def is_glob(text: str) -> bool:
+    """Whether a target is a pattern of names."""
+    return "*" in text or "?" in text or "[" in text
+
+
 def is_late(text: str) -> bool:
     """Whether the nodes that a target means are known only during the run."""
     return is_random(text) or leader_region(text) is not None or of_step(text) is not None
@@ -93,6 +98,10 @@ _OTHER_WORDS = {"all": "'*'", "everybody": "'*'", "any": "random", "one": "rando
 
 def matching(text: str, names: Iterable[str]) -> list[str]:
     """The names that a name or glob means, in their order."""
+    if text == "*":
+        return list(names)
+    if not is_glob(text):
+        return [text] if text in names else []
     return [name for name in names if name == text or fnmatchcase(name, text)]
 
 

@@ -27,6 +27,7 @@ from swimnomad.scenario.model import (
     Survey,
     TimedStep,
 )
+from swimnomad.scenario.modelled.vocabulary import model_problems
 from swimnomad.scenario.problem import Problem, Problems, key_of
 from swimnomad.scenario.steps.nodes import StartStep
 from swimnomad.scenario.steps.requests import RepeatStep
@@ -40,7 +41,7 @@ from swimnomad.scenario.targets import (
     rewritten,
 )
 from swimnomad.scenario.units import is_duration
-from swimnomad.scenario.validate_cluster import cluster_problems
+from swimnomad.scenario.validate_cluster import cluster_problems, size_problems
 from swimnomad.scenario.wiring import network_problems
 from swimnomad.suggestions import choices, did_you_mean
 
@@ -54,7 +55,12 @@ IN_A_CHECK = "allowed in a check are names of nodes, globs, and `of ID`: the nod
 
 def problems(scenario: Scenario, on: str) -> Problems:
     """Everything that is wrong with a scenario on a backend, in the order of a file."""
-    return _Validator(scenario, on).all()
+    if wrong_size := list(size_problems(scenario.cluster, on)):
+        yield from wrong_size
+        return  # The other rules list all nodes.
+    if on == "model":
+        yield from model_problems(scenario)
+    yield from _Validator(scenario, on).all()
 
 
 class _Validator(Survey):

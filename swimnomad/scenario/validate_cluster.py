@@ -14,9 +14,10 @@ from collections.abc import Iterable, Sequence
 from swimnomad.config.gossip_settings import gossip_settings, serf_settings
 from swimnomad.errors import UsageError
 from swimnomad.raft.config import RaftConfig
+from swimnomad.scale.limits import MEMBERS_MAX, MEMBERS_MIN
 from swimnomad.scenario.cluster import ScenarioCluster
 from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.quantities import LOCAL_NODES_MAX, NODES_MAX
+from swimnomad.scenario.quantities import LOCAL_NODES_MAX, NODES_MAX, SIMULATORS
 from swimnomad.scenario.settings import override_problems
 from swimnomad.scenario.targets import NAME_ALLOWED, is_name, is_random, matching
 from swimnomad.serf.config import SerfConfig
@@ -28,6 +29,17 @@ SERF_PROFILES = ("lan", "wan", "local")
 """Timings that Serf knows by a name; it can be given no others."""
 
 
+def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
+    """Whether a backend takes so many nodes."""
+    total = sum(cluster.sizes.values())
+    least, most = 1, LOCAL_NODES_MAX if on in ("live", "hosts") else NODES_MAX
+    if on == "model":
+        least, most = MEMBERS_MIN, MEMBERS_MAX
+    if not least <= total <= most:
+        hint = f", or up to {MEMBERS_MAX} with --on model" if on == "sim" and total else ""
+        yield Problem("cluster", f"found {total} nodes; allowed are {least} to {most}{hint}")
+
+
 def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) -> Problems:
     """What is wrong with the nodes that run from the beginning.
 
@@ -36,14 +48,10 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
         on: The backend.
         later: The nodes that steps start.
     """
-    total = sum(cluster.sizes.values())
-    most = LOCAL_NODES_MAX if on in ("live", "hosts") else NODES_MAX
-    if not 1 <= total <= most:
-        yield Problem("cluster", f"found {total} nodes; allowed are 1 to {most}")
     if not 0 < cluster.scale <= 1000:
         text = f"found {cluster.scale:g}; allowed is a number above 0, up to 1000"
         yield Problem("cluster.scale", text)
-    if cluster.regions and on != "sim":
+    if cluster.regions and on not in SIMULATORS:
         yield Problem("cluster.regions", f"not possible on {on}; use nodes")
     yield from _raft(cluster)
     for region in cluster.regions:
@@ -51,10 +59,10 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
             yield Problem(f"cluster.regions.{region}", "not a name for a region")
     yield from _node_names(cluster)
     yield from _settings(cluster, on)
-    names = tuple(cluster.node_regions)
-    yield from _labels(cluster, dict.fromkeys([*names, *later]))
+    if cluster.labels:
+        yield from _labels(cluster, dict.fromkeys([*cluster.node_regions, *later]))
     if cluster.kind.serf:
-        yield from _real_serf(cluster, on, names)
+        yield from _real_serf(cluster, on, tuple(cluster.node_regions))
 
 
 def _raft(cluster: ScenarioCluster) -> Problems:
@@ -90,7 +98,7 @@ def _settings(cluster: ScenarioCluster, on: str) -> Problems:
         serf_settings(cluster.overrides, SerfConfig(swim=swim)).validate()
     except UsageError as error:
         yield Problem("cluster.overrides", str(error))
-    if on != "sim":
+    if on not in SIMULATORS:
         yield from override_problems(cluster)
 
 

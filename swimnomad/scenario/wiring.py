@@ -8,7 +8,7 @@ regions, the whole network. Two rules of one width for one way must not say diff
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import islice
+from itertools import cycle, islice
 from typing import Literal
 
 from swimnomad.faults import Bandwidth, Burst, Latency
@@ -61,7 +61,9 @@ def places_of(network: NetworkSpec, names: Mapping[str, str]) -> Mapping[str, st
     """Node to its site, or to its region if the network has no sites."""
     if not network.sites:
         return names
-    return dict(zip(names, islice(sites_in_turn(network.sites), len(names)), strict=True))
+    # The turns repeat once every site has had its part.
+    turns = islice(sites_in_turn(network.sites), max(sum(network.sites.values()), 1))
+    return dict(zip(names, cycle(turns)))
 
 
 def links_of(network: NetworkSpec, names: Mapping[str, str]) -> Iterator[tuple[Way, Link]]:

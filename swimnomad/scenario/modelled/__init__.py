@@ -1,0 +1,1 @@
+"""Scenarios on the model of large clusters (`scale`): the backend `model`."""

@@ -1,0 +1,74 @@
+"""The modelled cluster of a scenario, and its clock."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from swimnomad.config.gossip_settings import gossip_settings, serf_settings
+from swimnomad.scale.cluster import ModelCluster
+from swimnomad.scenario.backend import Usage
+from swimnomad.scenario.facts import Facts
+from swimnomad.scenario.model import Scenario
+from swimnomad.scenario.modelled.facts import ModelFacts
+from swimnomad.scenario.modelled.network import paths_of
+from swimnomad.scenario.modelled.nodes import NodeNumbers
+from swimnomad.scenario.modelled.sizes import message_sizes
+from swimnomad.scenario.modelled.stalls import ModelStalls
+from swimnomad.serf.config import SerfConfig
+
+
+class ModelBackend:
+    """The part of `Backend` that is not about single nodes; steps and checks use `facts`."""
+
+    name = "model"
+
+    def __init__(self, scenario: Scenario, facts: Facts, seed: int, excuse_grace: float) -> None:
+        spec, network = scenario.cluster, scenario.network
+        regions = spec.node_regions
+        swim = gossip_settings(spec.profile, spec.scale, spec.overrides)
+        serf = serf_settings(spec.overrides, SerfConfig(swim=swim))
+        self.cluster = ModelCluster(
+            len(regions),
+            swim,
+            seed,
+            paths=paths_of(network, regions),
+            sizes=message_sizes(len(regions), is_compressed=swim.compression),
+            reconnect_interval=serf.reconnect_interval,
+        )
+        self.facts = ModelFacts(self.cluster, NodeNumbers(tuple(regions), facts.hits), excuse_grace)
+        self._stalls = [
+            ModelStalls(network, number, regions, self.facts, seed)
+            for number in range(len(network.stalls))
+        ]
+        self.node_seconds = 0.0
+        """For how long all nodes together have run."""
+
+    @property
+    def now(self) -> float:
+        """Seconds since the cluster stood."""
+        return self.cluster.now
+
+    async def wait_until(self, time: float) -> None:
+        """Let time pass."""
+        running = int(np.count_nonzero(self.cluster.members.is_running))
+        self.node_seconds += (time - self.now) * running
+        while due := [one for one in self._stalls if one.next_time <= time]:
+            stalls = min(due, key=lambda one: one.next_time)
+            self.cluster.run_until(stalls.next_time)
+            stalls.begin()
+        self.cluster.run_until(time)
+
+    async def total_usage(self) -> Usage:
+        """What all nodes have sent."""
+        members = self.cluster.members
+        return Usage(members.datagrams + members.streams, round(members.bytes))
+
+    def journal_sha256(self) -> None:
+        """There is no journal."""
+
+    def busy_seconds(self) -> None:
+        """Virtual time waits for the processor."""
+
+    async def close(self) -> None:
+        """Stop following the cluster."""
+        self.cluster.claims.listeners.clear()

@@ -14,7 +14,7 @@ from swimnomad.cli.engine_options import engine_options, opened_engine
 from swimnomad.cli.failures import OPERATION_FAILED
 from swimnomad.cli.kept_runs import keep_option, open_store
 from swimnomad.cli.options import option, option_reader
-from swimnomad.cli.run import FILE, check_parent, seeds_option
+from swimnomad.cli.run import FILE, check_parent, seeds_option, simulator_option
 from swimnomad.cli.scenario_file import ScenarioFile, ScenarioType
 
 if TYPE_CHECKING:
@@ -50,6 +50,7 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     " steps[0].loss.share=1%,5%. Several --set: every combination.",
 )
 @seeds_option(default=SEEDS, show_default=True)
+@simulator_option
 @engine_options
 @option(
     "--json",
@@ -91,6 +92,7 @@ def command(
     file: ScenarioFile,
     settings: tuple[Setting, ...],
     seeds: range,
+    on: str,
     jobs: int | None,
     cluster: str | None,
     json_path: Path | None,
@@ -113,15 +115,17 @@ def command(
     Exit status: 0 all runs were done, 1 not so, 2 the file or the usage is wrong.
     """
     from swimnomad.cli.sweep_output import SweepFiles
-    from swimnomad.sweep.grid import Grid
+    from swimnomad.sweep.simulator import choose_grid
     from swimnomad.sweep.sweep import Sweep
 
     files = SweepFiles(json_path, csv_path, parquet_path, each_run=each_run)
     if is_opened and report is None:
         raise click.UsageError("--open shows what --report writes: add --report DIR")
-    grid = Grid(file.path, settings)
+    grid, which = choose_grid(file.path, settings, on)
     store = open_store(keep, "sweep")
     sweep = Sweep(grid, seeds, store)
+    if which:
+        click.echo(which, err=True)
     if report is not None:
         from swimnomad.cli.sweep_report import make_folder
 
@@ -136,6 +140,7 @@ def command(
         files.write(sweep.outcomes)
     if report is not None:
         words = ["swimnomad", "sweep", file.word, "--seeds", f"{seeds[0]}..{seeds[-1]}"]
+        words += ["--on", on] if on != "auto" else []
         _report(sweep, report, jobs, words, is_complete=is_complete, is_opened=is_opened)
     return 0 if is_complete else OPERATION_FAILED
 
@@ -154,8 +159,9 @@ def _report(
 
     for setting in sweep.grid.settings:
         words += ["--set", f"{setting.key}={','.join(setting.values)}"]
-    # Who has pressed Ctrl-C does not wait for more runs.
-    index = write_report(folder, sweep, jobs, shlex.join(words), has_pages=is_complete)
+    # Who has pressed Ctrl-C does not wait for more runs, and the model records none.
+    has_pages = is_complete and sweep.grid.on == "sim"
+    index = write_report(folder, sweep, jobs, shlex.join(words), has_pages=has_pages)
     if index is not None:
         click.echo(f"report: {index}", err=True)
         if is_opened:

@@ -15,7 +15,7 @@ from swimnomad.cli.engine_options import engine_options, opened_engine
 from swimnomad.cli.failures import OPERATION_FAILED, STDOUT, write_json
 from swimnomad.cli.kept_runs import keep_option, open_store
 from swimnomad.cli.options import option, positive_seconds
-from swimnomad.cli.run import FILE, check_parent
+from swimnomad.cli.run import FILE, check_parent, simulator_option
 
 if TYPE_CHECKING:
     from swimnomad.tune.advice import Advice
@@ -81,6 +81,7 @@ def _wish(name: str, metavar: str, text: str) -> Callable[..., Callable[..., obj
     metavar="live|hosts",
     help="Run these scenarios on real agents as well, and compare them with the simulator.",
 )
+@simulator_option
 @engine_options
 @keep_option
 @option(
@@ -99,6 +100,7 @@ def command(
     seed: int,
     save: Path | None,
     check: str | None,
+    on: str,
     jobs: int | None,
     cluster: str | None,
     keep: Path | None,
@@ -137,6 +139,7 @@ def command(
                 engine,
                 store,
                 seed=seed,
+                on=on,
                 used=lambda: (monotonic() - start) / limit,
                 tell=lambda progress: tell(search, progress),
             )

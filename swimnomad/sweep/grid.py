@@ -50,13 +50,16 @@ class Grid:
     Args:
         path: The scenario file.
         settings: One at least.
+        on: The simulator that combinations are checked for; None: they are only read.
 
     Raises:
         UsageError: If a setting stands twice or there are too many combinations.
         ConfigError: If the file cannot be read.
     """
 
-    def __init__(self, path: Path, settings: Sequence[Setting]) -> None:
+    def __init__(self, path: Path, settings: Sequence[Setting], on: str | None = "sim") -> None:
+        self.on = on or "sim"
+        self._checked_for = on
         self.path = path
         self.settings = tuple(settings)
         keys = [setting.key for setting in settings]
@@ -69,7 +72,9 @@ class Grid:
                 f"--set: found {len(self):,} combinations; allowed are {COMBINATIONS_MAX:,}"
             )
         self._root = read_tree(path)
-        load_tree(self._root, path)  # what is wrong with the file is not the settings' fault
+        # What is wrong with the file is not the settings' fault. But settings may replace what the
+        # model does not know.
+        load_tree(self._root, path, on if on == "sim" else None)
 
     def __len__(self) -> int:
         """How many combinations there are."""
@@ -93,7 +98,7 @@ class Grid:
             root = _replaced(root, parts, _value_node(setting.key, value), "")
         assert isinstance(root, yaml.MappingNode)
         try:
-            return load_tree(root, self.path)
+            return load_tree(root, self.path, self._checked_for)
         except ConfigError as error:
             own = f"{self.path}:{_MARK.line + 1}: "
             if str(error).startswith(own):

@@ -44,13 +44,14 @@ class SweepTable(Value, frozen=True):
     """What a sweep found: the one JSON object that `sweep --json` writes.
 
     `seeds`: the first and the last; `settings`: what was varied; `combinations`: those with at
-    least one run, in order.
+    least one run, in order; `backend`: `sim` or `model`.
     """
 
     scenario: str
     seeds: tuple[int, int]
     settings: tuple[Setting, ...]
     combinations: tuple[Combination, ...]
+    backend: str = "sim"
 
     def to_json(self) -> bytes:
         """The JSON object, fields in this order."""
@@ -105,7 +106,7 @@ class Outcomes:
             for place in np.flatnonzero(~np.isnan(self._numbers[:, :, 0]).all(axis=1)).tolist()
         ]
         seeds = self.seeds[0], self.seeds[-1]
-        return SweepTable(self.scenario_name, seeds, self.grid.settings, tuple(found))
+        return SweepTable(self.scenario_name, seeds, self.grid.settings, tuple(found), self.grid.on)
 
     def _combination(self, place: int, names: Sequence[str]) -> Combination:
         import numpy as np

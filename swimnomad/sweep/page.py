@@ -75,6 +75,7 @@ def sweep_page(
         tag(
             "dl",
             _pair("Combinations", f"{count:,}"),
+            _pair("Simulator", "model of large clusters" if table.backend == "model" else "exact"),
             _pair("Seeds", f"{first} to {last}"),
             _pair("Runs", f"{sum(one.runs for one in table.combinations):,}"),
         ),

@@ -15,10 +15,11 @@ from swimnomad.sweep.store import RunStore
 
 
 class RunRequest(Value, frozen=True):
-    """One run on the simulator: a checked scenario and its seed."""
+    """One run on `sim` or `model`: a checked scenario and its seed."""
 
     scenario: Scenario
     seed: int
+    on: str = "sim"
 
 
 def run_all(
@@ -69,7 +70,7 @@ def run_all(
 
 
 def _find(request: RunRequest, store: RunStore | None) -> Result | None:
-    return None if store is None else store.get(request.scenario, request.seed)
+    return None if store is None else store.get(request.scenario, request.seed, request.on)
 
 
 def run_request(request: RunRequest | Result) -> Result:
@@ -77,4 +78,4 @@ def run_request(request: RunRequest | Result) -> Result:
     if isinstance(request, Result):
         return request
     # Without a journal: hashing it takes a quarter of the time.
-    return run_scenario(request.scenario, request.seed, has_journal=False)
+    return run_scenario(request.scenario, request.seed, on=request.on, has_journal=False)

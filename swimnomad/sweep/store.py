@@ -87,7 +87,7 @@ class RunStore:
         """Close the file."""
         self._database.close()
 
-    def get(self, scenario: Scenario, seed: int) -> Result | None:
+    def get(self, scenario: Scenario, seed: int, on: str = "sim") -> Result | None:
         """The result of a run, or None if it is not here.
 
         Raises:
@@ -95,7 +95,7 @@ class RunStore:
         """
         with self._errors():
             row = self._database.execute(
-                "select result from runs where key = ?", (run_digest(scenario, seed),)
+                "select result from runs where key = ?", (run_digest(scenario, seed, on),)
             ).fetchone()
         if row is None:
             return None
@@ -109,7 +109,7 @@ class RunStore:
         Raises:
             OperationError: If the file cannot be written.
         """
-        key = run_digest(scenario, result.seed)
+        key = run_digest(scenario, result.seed, result.backend)
         with self._errors():
             self._database.execute(
                 f"insert or replace into runs values (?, ?, {_NOW}, ?)",
@@ -137,9 +137,9 @@ class RunStore:
             raise OperationError(text, may_have_happened=False) from None
 
 
-def run_digest(scenario: Scenario, seed: int) -> bytes:
-    """SHA-256 of all that determines a run: the scenario, the seed and the program."""
-    whole = simulation_version() + scenario_digest(scenario) + str(seed).encode()
+def run_digest(scenario: Scenario, seed: int, on: str = "sim") -> bytes:
+    """SHA-256 of all that determines a run: the scenario, the seed, the simulator and its code."""
+    whole = simulation_version() + scenario_digest(scenario) + f"{seed} {on}".encode()
     return hashlib.sha256(whole).digest()
 
 

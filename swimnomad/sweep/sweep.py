@@ -50,7 +50,7 @@ class Sweep:
         if self._store is not None:
             for combination, scenario in enumerate(self.scenarios):
                 for seed in self.seeds:
-                    result = self._store.get(scenario, seed)
+                    result = self._store.get(scenario, seed, self.grid.on)
                     if result is not None:
                         self.outcomes.add(combination, result)
                         found += 1
@@ -85,7 +85,7 @@ class Sweep:
         def requests() -> Iterator[RunRequest]:
             for number, (combination, seed) in enumerate(places):
                 under_way[number] = combination, seed
-                yield RunRequest(self.scenarios[combination], seed)
+                yield RunRequest(self.scenarios[combination], seed, self.grid.on)
 
         results = run_all(engine, requests(), self._store)
         try:

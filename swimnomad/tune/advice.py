@@ -13,6 +13,7 @@ from swimnomad.tune.choices import SPARE, Choice, Figures, unmet_wishes
 from swimnomad.tune.limits import rounded
 from swimnomad.tune.search import SettingsSearch
 from swimnomad.tune.timings import Base, Timings
+from swimnomad.tune.trials import FULL_MEMBERS_MAX
 from swimnomad.tune.wishes import MONTH, Wishes
 
 
@@ -44,6 +45,7 @@ class Advice(Value, frozen=True):
         notes: Sentences about wishes that are not fulfilled, and about how sure the figures are.
         runs: How many simulations there were.
         state: Whether all was done, or the time was over, or somebody interrupted it.
+        backend: `model` if the model of large clusters was used, else `sim`.
     """
 
     profile: Base
@@ -52,6 +54,7 @@ class Advice(Value, frozen=True):
     notes: tuple[str, ...]
     runs: int
     state: Literal["complete", "time is over", "interrupted"]
+    backend: str = "sim"
 
     @property
     def recommended(self) -> Option:
@@ -80,9 +83,10 @@ def advice_of(search: SettingsSearch, *, was_interrupted: bool = False) -> Advic
     notes = (
         *_reason(best, search),
         *_about_unmet(options[0], search),
+        *_about_model(options[0], search),
         *_about_certainty(options[0]),
     )
-    return Advice(wishes.profile, wishes, options, notes, search.runs, state)
+    return Advice(wishes.profile, wishes, options, notes, search.runs, state, search.on)
 
 
 BETTER = 0.9
@@ -185,6 +189,20 @@ def _possible(wish: str, value: float) -> str:
             return f"there are about {rounded(value * MONTH)} false verdicts a month"
         case _:
             return f"a member sends {rounded(value)} B/s at least"
+
+
+def _about_model(best: Option, search: SettingsSearch) -> Iterator[str]:
+    """Which figures come from the model of large clusters."""
+    if search.on != "model":
+        return
+    members = search.wishes.members
+    what = "Traffic comes" if best.is_rough else "Crashes, traffic and stalls of one member come"
+    yield f"{what} from the model of large clusters, with all {members:,} members."
+    if members > FULL_MEMBERS_MAX and not best.is_rough:
+        yield (
+            f"Lost packets and stalls of all members were simulated exactly with {FULL_MEMBERS_MAX}"
+            " members; in the whole cluster they may cause more false verdicts."
+        )
 
 
 def _about_certainty(best: Option) -> Sequence[str]:

@@ -67,17 +67,22 @@ class VerdictCause(Value, frozen=True):
         return lengths[min(int(share * len(lengths)), len(lengths) - 1)]
 
 
-def causes_in(network: NetworkSpec, timings: Timings, wanted: float) -> tuple[VerdictCause, ...]:
+def causes_in(
+    network: NetworkSpec, timings: Timings, wanted: float, times: float = 1.0
+) -> tuple[VerdictCause, ...]:
     """Everything in a network that may lead to false verdicts with these settings.
 
     Args:
         network: What it is like.
         timings: The settings.
         wanted: How many false verdicts a second would be all right.
+        times: How many times more members, and so more probes, the cluster has than the trials.
     """
     causes = [one for spec in network.stalls for one in _stalls(spec)]
     seconds = CALM_ROUNDS * timings.probe_interval
-    causes.append(VerdictCause("lost and late packets", _rarity(network, timings) / seconds))
+    causes.append(
+        VerdictCause("lost and late packets", times * _rarity(network, timings) / seconds)
+    )
     return tuple(
         msgspec.structs.replace(one, needs_trials=one.per_second > NEGLIGIBLE * wanted)
         for one in causes

@@ -36,7 +36,7 @@ from swimnomad.tune.limits import detection_least
 from swimnomad.tune.proposer import Proposer
 from swimnomad.tune.starts import first_choices
 from swimnomad.tune.timings import Timings, timings_of
-from swimnomad.tune.trials import Evidence, Purpose, Trials
+from swimnomad.tune.trials import Evidence, Purpose, Trials, choose_simulator
 from swimnomad.tune.wishes import Wishes
 
 GENERATION = 8
@@ -100,6 +100,7 @@ class SettingsSearch:
         engine: Where the runs take place.
         store: Keeps runs, so that the next search need not repeat them.
         seed: Decides on everything.
+        on: `sim`, `model` or `auto`, see `trials.choose_simulator`.
         effort: How much is tried.
         used: Tells the share of the time limit that is over; 1 ends the search.
         tell: Called with the state after each run.
@@ -112,11 +113,13 @@ class SettingsSearch:
         store: RunStore | None = None,
         *,
         seed: int = 1,
+        on: str = "auto",
         effort: Effort | None = None,
         used: Callable[[], float] = lambda: 0.0,
         tell: Callable[[TuneProgress], None] = lambda progress: None,
     ) -> None:
         self.wishes = wishes
+        self.on = choose_simulator(wishes, on)
         self.choices: list[Choice] = []
         self.usual = Choice(timings_of(wishes.profile))
         """What the profile has."""
@@ -176,7 +179,7 @@ class SettingsSearch:
     def _try_roughly(self, generation: Sequence[Choice]) -> None:
         def first() -> Iterator[_Request]:
             for choice in generation:
-                plan = Trials(self.wishes, choice.timings, is_rough=True)
+                plan = Trials(self.wishes, choice.timings, self.on, is_rough=True)
                 crash_runs = math.ceil(ROUGH_CRASHES / plan.crashes_a_run)
                 yield from self._requests(choice, choice.rough, plan, "crashes", crash_runs)
                 yield from self._requests(choice, choice.rough, plan, "quiet", 1)
@@ -185,7 +188,7 @@ class SettingsSearch:
             for choice in generation:
                 if choice.is_hopeless:
                     continue
-                plan = Trials(self.wishes, choice.timings, is_rough=True)
+                plan = Trials(self.wishes, choice.timings, self.on, is_rough=True)
                 for cause in plan.causes:
                     choice.rough.expect(cause)
                 trials = [cause for cause in plan.causes if cause.needs_trials]
@@ -270,7 +273,7 @@ class SettingsSearch:
 
     def _round(self, choice: Choice) -> Iterator[_Request]:
         """More runs for one choice; most where most false verdicts may come from."""
-        plan, evidence = Trials(self.wishes, choice.timings), choice.full
+        plan, evidence = Trials(self.wishes, choice.timings, self.on), choice.full
         for cause in plan.causes:
             evidence.expect(cause)
         yield from self._requests(choice, evidence, plan, "crashes", self._effort.crash_runs)
@@ -302,7 +305,7 @@ class SettingsSearch:
         first = 2 * self._seed * SEEDS_APART + (SEEDS_APART if evidence is choice.full else 0)
         for number in range(done, done + count):
             seed = first + number
-            run = RunRequest(plan.scenario(purpose, seed), seed)
+            run = RunRequest(plan.scenario(purpose, seed), seed, plan.simulator(purpose))
             yield _Request(choice, evidence, purpose, run)
 
     def _do(self, requests: Iterable[_Request], share: float) -> set[int]:

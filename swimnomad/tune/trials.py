@@ -7,7 +7,9 @@ Three kinds of runs, each of a cluster in which everybody knows everybody from t
 - one for each cause of false verdicts, see `causes.py`.
 
 Large clusters take long to simulate, above all when all members suspect each other. So some runs
-have fewer members than the real cluster, with suspicions like those of the real one.
+have fewer members than the real cluster, with suspicions like those of the real one. The model of
+large clusters runs all members, but only where few are suspected: crashes, quiet runs and stalls of
+one member.
 """
 
 from __future__ import annotations
@@ -20,10 +22,13 @@ from typing import Literal
 
 import msgspec
 
+from swimnomad.errors import UsageError
 from swimnomad.scenario.bounds import ConvergenceBound, convergence_bound
 from swimnomad.scenario.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.model import Expectation, Scenario, TimedStep
+from swimnomad.scenario.modelled.vocabulary import model_network_problems
+from swimnomad.scenario.quantities import LARGE
 from swimnomad.scenario.result import Result
 from swimnomad.scenario.steps.links import StallStep
 from swimnomad.scenario.steps.nodes import KillStep
@@ -131,11 +136,35 @@ def nearest_rank(values: Sequence[float], share: float) -> float:
     return sorted(values)[max(math.ceil(share * len(values)) - 1, 0)]
 
 
+def choose_simulator(wishes: Wishes, on: str) -> str:
+    """`sim` or `model`; `auto` is the model for a large cluster.
+
+    Raises:
+        UsageError: If that one cannot do it.
+    """
+    if on == "sim" and wishes.members > LARGE:
+        raise UsageError(f"--on sim: found {wishes.members} members; allowed are up to {LARGE}")
+    if on != "model" and wishes.members <= LARGE:
+        return "sim"
+    for problem in model_network_problems(_without_bursts(wishes.network), ("global",)):
+        raise UsageError(f"{problem.key}: {problem.text}; sim takes up to {LARGE} members")
+    return "model"
+
+
+def _without_bursts(network: NetworkSpec) -> NetworkSpec:
+    """The same losses, each on its own. Bursts matter for false verdicts, which run on `sim`."""
+    links = tuple(msgspec.structs.replace(link, burst=0.0) for link in network.links)
+    return msgspec.structs.replace(network, burst=0.0, links=links)
+
+
 class Trials:
     """Makes the scenarios that judge one choice of settings."""
 
-    def __init__(self, wishes: Wishes, timings: Timings, *, is_rough: bool = False) -> None:
-        self.causes = causes_in(wishes.network, timings, wishes.false_verdicts or 1 / MONTH)
+    def __init__(
+        self, wishes: Wishes, timings: Timings, on: str = "sim", *, is_rough: bool = False
+    ) -> None:
+        self._on = on
+        self._is_rough = is_rough
         self._wishes = wishes
         self._timings = timings
         self._members = min(wishes.members, FULL_MEMBERS_MAX)
@@ -143,9 +172,28 @@ class Trials:
             half = max(wishes.members // 2, ROUGH_MEMBERS[0])
             self._members = min(half, ROUGH_MEMBERS[-1], wishes.members)
         self._bound = self._longest()
+        times = wishes.members / self._members if on == "model" else 1.0
+        self.causes = causes_in(wishes.network, timings, wishes.false_verdicts or 1 / MONTH, times)
+
+    def simulator(self, purpose: Purpose | VerdictCause) -> str:
+        """Where the runs of one kind take place."""
+        if purpose == "quiet":  # cheap, and a small cluster says little about push/pull
+            return self._on
+        if isinstance(purpose, VerdictCause) and not (purpose.stall and purpose.stall.of == "one"):
+            return "sim"
+        return "sim" if self._is_rough else self._on
 
     def scenario(self, purpose: Purpose | VerdictCause, seed: int) -> Scenario:
         """One run; the seed decides on how long a stall lasts."""
+        small = self._small(purpose, seed)
+        if self.simulator(purpose) == "sim":
+            return small
+        members, settings = self._wishes.members, self._timings.settings
+        cluster = msgspec.structs.replace(small.cluster, nodes=members, overrides=settings)
+        network = _without_bursts(small.network)
+        return msgspec.structs.replace(small, cluster=cluster, network=network)
+
+    def _small(self, purpose: Purpose | VerdictCause, seed: int) -> Scenario:
         if purpose == "crashes":
             return self._crashes()
         if purpose == "quiet":

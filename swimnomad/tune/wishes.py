@@ -28,7 +28,7 @@ from swimnomad.suggestions import choices, did_you_mean
 from swimnomad.texts import printable
 from swimnomad.tune.timings import Base
 
-MEMBERS_MIN, MEMBERS_MAX = 3, 1000
+MEMBERS_MIN, MEMBERS_MAX = 3, 100_000
 """With two, nobody could confirm a suspicion; with more, an answer would take hours."""
 HOUR: Final = 3600.0
 PERIODS: Final[Mapping[str, float]] = {

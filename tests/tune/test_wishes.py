@@ -52,7 +52,7 @@ def test_options_count_more_than_the_file(tmp_path: Path) -> None:
     [
         ({"members": "20"}, "there is no wish"),
         ({"detect-within": "5s"}, "members is missing"),
-        ({**WISH, "members": "2"}, "--members: found 2; allowed are 3 to 1000"),
+        ({**WISH, "members": "2"}, "--members: found 2; allowed are 3 to 100000"),
         ({**WISH, "latency": "5"}, "--latency: found '5'; allowed is a duration"),
         ({**WISH, "stalls": "5s"}, "--stalls: found '5s'"),
         ({**WISH, "stalls": "10m/5s"}, "below the interval"),

@@ -62,6 +62,8 @@ class Claims:
         """A bit for each accuser that a suspicion has counted."""
         self._counted: Ints = np.zeros(len(views.rank), np.int8)
         """How many those are."""
+        self._first_accusers: Ints = np.zeros(len(views.rank), np.int8)
+        """The lowest byte of the bits, while the suspicion lasts: a row fits into the cache."""
         self._numbers: dict[int, dict[int, int]] = {}
         """Subject to accuser to its number."""
         self._deadline: Times = np.zeros(len(views.rank))
@@ -88,6 +90,12 @@ class Claims:
             numbers.append(known.setdefault(accuser, len(known) % ACCUSERS_MAX + 1))
         claims: Ints = (ranks & ~STATE | SUSPECT) << ACCUSER_BITS | np.array(numbers, np.int32)
         return claims
+
+    def is_repeated(self, cells: Ints, claims: Ints) -> Mask:
+        """Whether claims are accusations that were counted already; quick, but misses some."""
+        bits = _BITS.astype(np.int8).take(claims & ACCUSERS_MAX)
+        is_repeated: Mask = self._first_accusers.take(cells) & bits != 0
+        return is_repeated
 
     def is_news(self, cells: Ints, claims: Ints) -> Mask:
         """Whether claims would change these cells."""
@@ -198,6 +206,7 @@ class Claims:
         views.rank[cells] = np.where(is_suspect & ~is_changed, held, ranks)
         self._broadcasts.queue(cells, claims, times)
         accusers = self._accusers[cells] * (before == SUSPECT)
+        self._first_accusers[cells] = 0
         if is_suspect.any():
             now_accusing = accusers | _BITS.take(claims & ACCUSERS_MAX)
             self._arm(*select(is_suspect, times, rows, cells, began, now_accusing))
@@ -211,6 +220,7 @@ class Claims:
 
     def _arm(self, times: Times, rows: Ints, cells: Ints, began: Times, accusers: Ints) -> None:
         self._accusers[cells], self._counted[cells] = accusers, np.bitwise_count(accusers)
+        self._first_accusers[cells] = accusers.astype(np.int8)
         deadlines = np.maximum(began + self.timeouts(_confirmations(accusers)), times)
         self._deadline[cells] = deadlines
         np.minimum.at(self._earliest, rows, deadlines)

@@ -129,8 +129,10 @@ class Dissemination:
                 peers = -np.sort(-peers)  # The gaps go last.
                 datagrams[:] = (peers >= 0).sum(1)[places]
             fetched = self._fetch(sources, places, cells, datagrams)
-            found = where(fetched.is_sent.ravel())
-            receivers = peers.T.take(places, axis=1).ravel()[found]
+            peers = peers.T[: len(fetched.is_sent)].take(places, axis=1)
+            is_repeated = self._claims.is_repeated(cells - sources + peers, fetched.claims)
+            found = where((fetched.is_sent & ~is_repeated).ravel())
+            receivers = peers.ravel()[found]
         else:
             fetched = self._fetch(sources, places, cells, datagrams)
             rng, total = members.rng, fetched.is_sent.size

@@ -1,0 +1,52 @@
+"""The table of cost and detection from ten to a million members, on the model."""
+
+from __future__ import annotations
+
+import gc
+from collections.abc import Iterator, Sequence
+from statistics import median
+from time import process_time  # noqa: TID251 - how long the model takes on this machine
+
+from swimnomad.scale.cluster import ModelCluster
+from swimnomad.scale.crash import crash_one
+from swimnomad.scenario.modelled.sizes import message_sizes
+from swimnomad.swim.broadcasts import retransmit_limit
+from swimnomad.swim.config import SwimConfig
+from swimnomad.swim.pushpull import push_pull_interval
+
+SIZES = ((10, 50), (100, 50), (1_000, 50), (5_000, 20), (10_000, 20), (66_000, 10), (10**6, 5))
+"""Members and seeds."""
+HEADINGS = (
+    *("Members", "Seeds", "First verdict", "All know", "Sent per member, quiet"),
+    *("State in a push/pull", "Joins per second that fill gossip", "CPU for one crash"),
+)
+LAN = SwimConfig(name="any")
+
+
+def growth_lines(sizes: Sequence[tuple[int, int]] = SIZES) -> Iterator[str]:
+    """Markdown."""
+    yield f"| {' | '.join(HEADINGS)} |"
+    yield "|---" * len(HEADINGS) + "|"
+    for members, seeds in sizes:
+        yield f"| {members:,} | {seeds} | {' | '.join(_cells(members, seeds))} |"
+
+
+def _cells(members: int, seeds: int) -> Iterator[str]:
+    sizes = message_sizes(members, is_compressed=True)
+    crashes, seconds = [], []
+    for seed in range(seeds):
+        gc.collect()
+        start = process_time()
+        crashes.append(crash_one(ModelCluster(members, LAN, seed, sizes=sizes)))
+        seconds.append(process_time() - start)
+    yield f"{median(one.first for one in crashes):.1f} s"
+    yield f"{median(one.last for one in crashes):.1f} s"
+    # In one interval every member begins exactly one push/pull.
+    quiet = ModelCluster(members, LAN, 0, sizes=sizes)
+    quiet.run_until(push_pull_interval(LAN.push_pull_interval, members))
+    yield f"{quiet.members.bytes / members / quiet.now / 1000:,.2f} kB/s"
+    yield f"{members * sizes.record / 1000:,.0f} kB"
+    datagrams = LAN.gossip_nodes / LAN.gossip_interval + 2 / LAN.probe_interval
+    room = datagrams * (LAN.packet_bytes_max // sizes.alive)
+    yield f"{room / retransmit_limit(LAN.retransmit_mult, members):.1f}"
+    yield f"{median(seconds):.2f} s"

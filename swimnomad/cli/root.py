@@ -99,7 +99,7 @@ class LazyGroup(click.Group):
 
 
 @click.group(cls=LazyGroup, context_settings=CONTEXT)
-@click.version_option(__version__, message="swimnomad %(version)s")
+@click.version_option(__version__, "--version", "-version", message="swimnomad %(version)s")
 def root() -> None:
     """Clusters of Nomad-shaped agents that gossip for real.
 

@@ -48,8 +48,10 @@ def test_a_command_is_named_as_in_the_table(name: str) -> None:
     assert module.command.name == name
 
 
-def test_the_version_is_the_packages(swimnomad: CommandLine) -> None:
-    assert swimnomad("--version").out == f"swimnomad {__version__}\n"
+@pytest.mark.parametrize("flag", ["--version", "-version"])
+def test_the_version_is_the_packages(swimnomad: CommandLine, flag: str) -> None:
+    outcome = swimnomad(flag)
+    assert (outcome.status, outcome.out) == (0, f"swimnomad {__version__}\n")
 
 
 def test_no_command_prints_the_help_and_is_bad_usage(swimnomad: CommandLine) -> None:

@@ -64,15 +64,24 @@ def _distribution() -> tuple[str, str]:
 
 
 def _disk(folder: str) -> tuple[str, int, int]:
-    """Mount point, bytes, and bytes free of the file system that a folder is on."""
-    path = Path(folder).absolute()
+    """Device, bytes, and bytes free of the file system that a folder is on."""
+    path = Path(os.path.realpath(folder))
     try:
         usage = shutil.disk_usage(path)
     except OSError:
         return "", 0, 0
-    while not path.is_mount() and path != path.parent:
-        path = path.parent
-    return str(path), usage.total, usage.free
+    return _device(path), usage.total, usage.free
+
+
+def _device(path: Path) -> str:
+    """What `df` shows in its first column, where Nomad reads it."""
+    try:
+        mounts = psutil.disk_partitions(all=True)
+    except OSError:
+        return ""
+    # A later mount hides an earlier one at the same place. psutil turns "none" into "".
+    devices = {Path(mount.mountpoint): mount.device or "none" for mount in mounts}
+    return next((devices[folder] for folder in (path, *path.parents) if folder in devices), "")
 
 
 def _interface(ip: str) -> str:

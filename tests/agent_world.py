@@ -114,9 +114,9 @@ class SimProfiler:
         stacks = {(HANDLE, RUN): (3, 30_000_000), (RUN,): (1, 10_000_000)}
         return Samples(kinds, stacks, kinds[1], 10_000_000)
 
-    async def trace(self, seconds: float) -> bytes:
+    async def trace(self, seconds: float, *, for_go: bool = False) -> bytes:
         """No events."""
-        await self._look("trace", seconds)
+        await self._look("go trace" if for_go else "trace", seconds)
         return b'{"traceEvents":[]}'
 
     async def heap(self, seconds: float, *, collect: bool) -> Samples:

@@ -1,4 +1,4 @@
-"""Go's own reader of profiles."""
+"""Go's own readers of profiles and traces."""
 
 from __future__ import annotations
 
@@ -17,3 +17,20 @@ def pprof_top(path: Path, *options: str) -> str:
     command = ["go", "tool", "pprof", "-top", *options, str(path)]
     done = subprocess.run(command, capture_output=True, text=True, check=True, env=environment)
     return done.stdout
+
+
+def trace_tool(path: Path, option: str) -> bytes:
+    """The output of `go tool trace`, which must accept the file."""
+    environment = {**os.environ, "GOTOOLCHAIN": "local"}
+    done = subprocess.run(
+        ["go", "tool", "trace", option, str(path)], capture_output=True, env=environment
+    )
+    assert done.returncode == 0, done.stderr
+    return done.stdout
+
+
+def trace_profile(path: Path, kind: str) -> str:
+    """All functions in a trace's profile of the kind `net`, `sync` or `sched`."""
+    profile = path.with_suffix(f".{kind}")
+    profile.write_bytes(trace_tool(path, f"-pprof={kind}"))
+    return pprof_top(profile, "-nodefraction=0")

@@ -13,7 +13,7 @@ from swimnomad.errors import OperationError
 from swimnomad.http.calls import TEXT, Call, HttpAnswer, failure_answer
 from swimnomad.http.state_endpoints import request_to_one
 from swimnomad.nomad.failures import RequestFailed
-from swimnomad.nomad.profiles import LOOKUPS
+from swimnomad.nomad.profiles import GO_TRACE, LOOKUPS
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
@@ -61,7 +61,7 @@ async def own_profile(agent: Agent, call: Call) -> object:
     seconds = _integer(call, "seconds") or (_GO_SECONDS if name == "profile" else 1)
     request = AgentProfile(
         kind=_KINDS.get(name, "lookup"),
-        profile=name,
+        profile=_profile_name(call, name),
         seconds=seconds,
         debug=_integer(call, "debug"),
         gc=_integer(call, "gc"),
@@ -89,11 +89,16 @@ def _request(agent: Agent, call: Call, name: str = "") -> AgentProfile:
         agent,
         call,
         kind=_KINDS.get(name, "lookup"),
-        profile=query.first("profile") or name,
+        profile=query.first("profile") or _profile_name(call, name),
         seconds=_integer(call, "seconds") or 1,
         debug=_integer(call, "debug"),
         gc=_integer(call, "gc"),
     )
+
+
+def _profile_name(call: Call, name: str) -> str:
+    """A trace is JSON unless Go's format is asked for: existing programs depend on that default."""
+    return GO_TRACE if name == "trace" and call.query.first("format") == "go" else name
 
 
 def _integer(call: Call, name: str) -> int:

@@ -19,14 +19,14 @@ from types import CodeType, FrameType
 import trio
 
 from swimnomad.live.allocations import Allocations, samples_of
+from swimnomad.live.goroutine_trace import GoroutineTrace
+from swimnomad.live.stacks import DEPTH_MAX, all_tasks, await_stack, frame_of_code, stack_of
 from swimnomad.live.task_trace import TaskTrace
 from swimnomad.nomad.failures import coded
 from swimnomad.nomad.pprof import Activity, CodeFrame, Samples, Stack
 
 SAMPLING_PERIOD = 0.01
 """Seconds of processor time from sample to sample: those of Go."""
-DEPTH_MAX = 200
-"""Frames of one stack; what called them is cut off."""
 STACKS_MAX = 20_000
 """Different stacks in one profile; further ones are counted together."""
 
@@ -47,9 +47,10 @@ class ProcessProfiler:
             await trio.sleep(seconds)
         return sampler.samples()
 
-    async def trace(self, seconds: float) -> bytes:
+    async def trace(self, seconds: float, *, for_go: bool = False) -> bytes:
         """What tasks do; see `Profiler.trace`."""
-        with _exclusive("tracing is already enabled"), TaskTrace() as trace:
+        trace = GoroutineTrace() if for_go else TaskTrace()
+        with _exclusive("tracing is already enabled"), trace:
             await trio.sleep(seconds)
         return await trio.to_thread.run_sync(trace.encode)
 
@@ -66,19 +67,12 @@ class ProcessProfiler:
     def tasks(self) -> Sequence[Activity]:
         """Every task of the event loop, the root first."""
         current, found = trio.lowlevel.current_task(), []
-        waiting = [trio.lowlevel.current_root_task()]
-        while waiting:
-            task = waiting.pop()
-            if task is None:
-                continue
+        for task in all_tasks():
             if task is current:
                 stack = stack_of(sys._getframe(1), until=task.coro.cr_frame)
                 found.append(Activity(task.name, "running", stack))
             else:
-                frames = [frame_of(*place) for place in task.iter_await_frames()]
-                found.append(Activity(task.name, "waiting", tuple(reversed(frames))))
-            for nursery in task.child_nurseries:
-                waiting += nursery.child_tasks
+                found.append(Activity(task.name, "waiting", await_stack(task)))
         return found
 
     def threads(self) -> Sequence[Activity]:
@@ -176,23 +170,3 @@ class CpuSampler:
         entry = self._found.setdefault(key, [0, 0])
         entry[0] += 1
         entry[1] += spent
-
-
-def frame_of(frame: FrameType, line: int) -> CodeFrame:
-    """A frame of the interpreter at that line."""
-    return frame_of_code(frame.f_code, line, frame.f_globals.get("__name__", ""))
-
-
-def frame_of_code(code: CodeType, line: int, module: str) -> CodeFrame:
-    """A line of some code; its function is named with the module, as tracebacks leave out."""
-    name = f"{module}.{code.co_qualname}" if module else code.co_qualname
-    return CodeFrame(name, code.co_filename, line, code.co_firstlineno)
-
-
-def stack_of(frame: FrameType | None, until: FrameType | None = None) -> Stack:
-    """A frame and those that called it, up to and with `until`."""
-    found: list[CodeFrame] = []
-    while frame is not None and len(found) < DEPTH_MAX:
-        found.append(frame_of(frame, frame.f_lineno or 0))
-        frame = None if frame is until else frame.f_back
-    return tuple(found)

@@ -129,8 +129,8 @@ class _ProfileWriter:
         for kind in samples.kinds:
             written += _record(1, self._kind(kind))
         for stack, values in samples.stacks.items():
-            places = b"".join(_varint(self._location(frame)) for frame in stack)
-            numbers = b"".join(map(_varint, values))
+            places = b"".join(varint(self._location(frame)) for frame in stack)
+            numbers = b"".join(map(varint, values))
             written += _record(2, _record(1, places) + _record(2, numbers))
         # One mapping that says names, files and lines are all here: or the reader would look for
         # a binary with symbols.
@@ -177,15 +177,15 @@ class _ProfileWriter:
 
 
 def _number(field: int, value: int) -> bytes:
-    return _varint(field << 3) + _varint(value) if value else b""
+    return varint(field << 3) + varint(value) if value else b""
 
 
 def _record(field: int, content: bytes | bytearray) -> bytes:
     """Texts, messages and packed numbers alike."""
-    return _varint(field << 3 | 2) + _varint(len(content)) + content
+    return varint(field << 3 | 2) + varint(len(content)) + content
 
 
-def _varint(value: int) -> bytes:
+def varint(value: int) -> bytes:
     """Seven bits a byte, the lowest first; every byte but the last has its top bit set."""
     if value < 0x80:
         return bytes((value,))

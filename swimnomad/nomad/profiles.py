@@ -24,6 +24,8 @@ from swimnomad.nomad.services import Profiler, Services
 
 LOOKUPS: Final = ("allocs", "block", "goroutine", "heap", "mutex", "threadcreate")
 """Profiles that Go's runtime keeps by name."""
+GO_TRACE: Final = "go-trace"
+"""As `profile` of a request for a trace: Go's format. Nomad ignores that field for traces."""
 
 _TEXT: Final = {
     "Content-Type": "text/plain; charset=utf-8",
@@ -51,7 +53,7 @@ async def take_profile(request: AgentProfile, agent_id: str, services: Services)
             found = await services.profiler.cpu(seconds)
             return Profile(agent_id, encode_samples(found), _attachment("profile"))
         case "trace":
-            payload = await services.profiler.trace(seconds)
+            payload = await services.profiler.trace(seconds, for_go=request.profile == GO_TRACE)
             return Profile(agent_id, payload, _attachment("trace"))
         case "lookup" if request.profile in LOOKUPS:
             return await _look_up(request, agent_id, services.profiler, seconds)

@@ -96,8 +96,8 @@ class Profiler(Protocol):
         """
         ...
 
-    async def trace(self, seconds: float) -> bytes:
-        """What tasks do, from now on for so long: a JSON object of trace events.
+    async def trace(self, seconds: float, *, for_go: bool = False) -> bytes:
+        """What tasks do, from now on for so long: trace events in JSON, or Go's format.
 
         Raises:
             RequestFailed: A trace is being taken.

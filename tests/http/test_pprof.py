@@ -262,3 +262,10 @@ async def test_a_server_is_named_in_three_ways() -> None:
         assert (await serve(first).get(f"/v1/agent/pprof/profile?{query}")).status == 200
     assert second.services.profiler.looks == [("cpu", 1), ("cpu", 2), ("cpu", 3)]
     assert first.services.profiler.looks == []
+
+
+@pytest.mark.parametrize("path", ["/v1/agent/pprof/trace", "/v1/agent/trace", "/debug/pprof/trace"])
+async def test_a_trace_has_gos_format_on_request(one: Served, path: str) -> None:
+    await one.get(path)
+    await one.get(f"{path}?format=go&seconds=2")
+    assert profiler(one).looks == [("trace", 1), ("go trace", 2)]

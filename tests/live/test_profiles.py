@@ -20,7 +20,7 @@ from swimnomad.config.blocks import ServerConfig
 from swimnomad.live.agent import LiveAgent, open_agent
 from swimnomad.live.allocations import Allocations, frame_at, samples_of
 from swimnomad.live.profiler import CpuSampler, ProcessProfiler
-from tests.go_tool import pprof_top
+from tests.go_tool import pprof_top, trace_profile, trace_tool
 from tests.live.live_support import until
 from tests.live.rpc_clusters import client_config, server_config
 
@@ -119,6 +119,18 @@ async def test_a_trace_tells_what_tasks_did() -> None:
     assert min(gaps) > -0.01
     # In between is only the loop itself, though a busy machine may take the processor from it.
     assert median(gaps) < 100
+
+
+@pytest.mark.needs("go")
+async def test_go_reads_the_trace_of_a_busy_agent(tmp_path: Path) -> None:
+    async with server() as (_, http), trio.open_nursery() as nursery:
+        nursery.start_soon(keep_busy, http)
+        answer = await http.get("/v1/agent/trace?&seconds=1&server_id=s1.global&format=go")
+        nursery.cancel_scope.cancel()
+    path = tmp_path / "trace"
+    path.write_bytes(answer.content)
+    assert b"swimnomad.live.endpoint." in trace_tool(path, "-d=parsed")
+    assert "swimnomad.http." in trace_profile(path, "sched")
 
 
 async def test_tasks_threads_and_memory_are_told_with_functions() -> None:

@@ -27,6 +27,7 @@ from swimnomad.scenario.backend import (
     Usage,
     run_to_end,
 )
+from swimnomad.scenario.capacity import guard_memory
 from swimnomad.scenario.cluster import DiskCrash, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.facts import Facts, Seen
 from swimnomad.scenario.junk_sender import JunkSender
@@ -153,6 +154,7 @@ class SimBackend(Backend):
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Set up the links and boot every node; time counts from the first boot."""
         self._spec = cluster
+        guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self._clients = OutsideClients(self.cluster)
         self.world.observers.append(self._on_event)

@@ -15,6 +15,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from swimnomad.faults import Latency
+from swimnomad.scenario.capacity import capacity_problems
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.model import (
@@ -60,6 +61,8 @@ def problems(scenario: Scenario, on: str) -> Problems:
         return  # The other rules list all nodes.
     if on == "model":
         yield from model_problems(scenario)
+    if on == "sim":
+        yield from capacity_problems(scenario)
     yield from _Validator(scenario, on).all()
 
 

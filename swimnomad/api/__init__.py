@@ -4,6 +4,6 @@ From a declaration follow the MessagePack of the RPC port, the JSON of the HTTP 
 the OpenAPI description, the right that is asked for and the RPC method.
 """
 
-from swimnomad.api import acl, agents, nodes, operators, status
+from swimnomad.api import acl, agents, catalog, events, jobs, nodes, operators, status
 
-__all__ = ["acl", "agents", "nodes", "operators", "status"]
+__all__ = ["acl", "agents", "catalog", "events", "jobs", "nodes", "operators", "status"]

@@ -101,7 +101,7 @@ def time_text(time_ns: int) -> str:
     seconds, nanosecond = divmod(time_ns, NANOSECONDS)
     epoch = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
     try:
-        date = (epoch + datetime.timedelta(seconds=seconds)).strftime("%Y-%m-%dT%H:%M:%S")
+        date = (epoch + datetime.timedelta(seconds=seconds)).isoformat().removesuffix("+00:00")
     except OverflowError:
         date = "9999-12-31T23:59:59"
     return date + (f".{nanosecond:09d}".rstrip("0") if nanosecond else "") + "Z"
@@ -323,6 +323,38 @@ def first_field(kind: type[ApiRecord]) -> tuple[str, Any, Callable[[Any], object
     """A record's first field: its attribute, the type of its JSON, and what makes that."""
     name, _, how, _ = _fields(kind)[0]
     return name, how.shown, how.json or (lambda value: value)
+
+
+def fields_of_json(kind: type[ApiRecord], given: Mapping[str, object]) -> Json:
+    """Attributes of a record from a JSON object with lower-case keys; not those of its bases.
+
+    Raises:
+        MalformedMessage: If a value does not fit.
+    """
+    found, own = {}, inspect.get_annotations(kind)
+    for name, key, how, _ in _fields(kind):
+        if name in own and (value := given.get(key.lower())) is not None:
+            try:
+                found[name] = how.wire.read(load_untrusted(pack(_with_keys(value, how.shown))))
+            except (MalformedMessage, ValueError, OverflowError) as error:
+                raise MalformedMessage(f"{key}: {error}") from None
+    return found
+
+
+def _with_keys(value: object, shown: Any) -> object:  # noqa: ANN401
+    """JSON with the keys of records spelled as declared: Go reads them in any case."""
+    inner = next(iter(typing.get_args(shown)), None)
+    if isinstance(shown, types.UnionType):
+        return _with_keys(value, inner)
+    if isinstance(value, list) and typing.get_origin(shown) is list:
+        return [_with_keys(one, inner) for one in value]
+    if not (isinstance(value, dict) and hasattr(shown, "__struct_fields__")):
+        return value
+    given = {key.lower(): one for key, one in value.items()}
+    return {
+        key: _with_keys(given.get(key.lower()), shown.__annotations__[name])
+        for name, key in zip(shown.__struct_fields__, shown.__struct_encode_fields__, strict=True)
+    }
 
 
 def to_json(value: ApiRecord) -> Json:

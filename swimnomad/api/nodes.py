@@ -27,11 +27,12 @@ from swimnomad.api.fields import (
     Int,
     Named,
     TimeNs,
+    codec_of,
     time_text,
 )
 from swimnomad.api.operations import Answered, Read, Right, Write, operation
 from swimnomad.errors import MalformedMessage
-from swimnomad.wire.dialect import TEXT, Kind, pack
+from swimnomad.wire.dialect import TEXT, Kind, load_untrusted, pack
 from swimnomad.wire.go_dialect import NIL, UNIX_EPOCH, Signed, pack_any
 
 DETAIL_DEPTH_MAX: Final = 12
@@ -190,11 +191,11 @@ class NodeUpdate(Answered, frozen=True, kw_only=True):
 
     It has to send the next heartbeat after `heartbeat_ttl` seconds; 0 if it is down. `index` and
     `node_modify_index` are those of the write, 0 if nothing was written. `leader` is an RPC
-    address, empty if unknown. `node_count` counts nodes of any status. There are no evaluations.
+    address, empty if unknown. `node_count` counts nodes of any status.
     """
 
     heartbeat_ttl: Duration = 0.0
-    eval_ids: None = None
+    eval_ids: tuple[str, ...] | None = None
     eval_create_index: int = 0
     node_modify_index: int = 0
     leader: Annotated[str, Named("LeaderRPCAddr")] = ""
@@ -283,13 +284,14 @@ def _read_fields(value: object) -> bool:
 
 _FIELDS: Final = Kind(_read_fields, None, lambda value: pack({"Resources": True}) if value else NIL)
 """NodeStubFields: which large parts a listing shows."""
+WithResources = Annotated[bool, Named("Fields"), As(_FIELDS, shown=bool)]
 
 
-@operation("Node.List", Right.NODE_READ)
+@operation("Node.List", Right.NODE_READ, http="GET /v1/nodes")
 class NodeList(Read[NodesFound], frozen=True, kw_only=True):
     """Which nodes are there, whose identifiers begin with `prefix`? May wait for a change."""
 
-    resources: Annotated[bool, Named("Fields"), As(_FIELDS)] = False
+    resources: WithResources = False
 
 
 class ClientAllocs(Answered, frozen=True, kw_only=True):
@@ -308,3 +310,60 @@ class NodeGetClientAllocs(Read[ClientAllocs], frozen=True, kw_only=True):
 
     node_id: str = ""
     secret_id: str = ""
+
+
+# --- what operators decide about a node -----------------------------------------------------------
+
+
+class DrainStrategy(ApiRecord, frozen=True, kw_only=True):
+    """How a node is emptied; `deadline` in nanoseconds, 0 for none, below 0 for at once."""
+
+    deadline: Int = 0
+    ignore_system_jobs: bool = False
+    force_deadline: TimeNs = 0
+    started_at: TimeNs = 0
+
+    def as_detail(self) -> object:
+        """As it stands in `Node.details`."""
+        return _read_detail(load_untrusted(codec_of(DrainStrategy).encode(self)))
+
+    @classmethod
+    def of(cls, node: Node) -> DrainStrategy:
+        """That of a node; all zero if it has none that can be read."""
+        try:
+            return codec_of(cls).decode_untrusted(pack(node.details.get("DrainStrategy")))
+        except MalformedMessage:
+            return cls()
+
+
+class NodeWritten(ApiRecord, frozen=True, kw_only=True):
+    """A change of a node, and the evaluations that it caused."""
+
+    node_modify_index: int = 0
+    eval_ids: tuple[str, ...] | None = None
+    eval_create_index: int = 0
+    index: int = 0
+
+
+@operation("Node.UpdateDrain", Right.NODE_WRITE)
+class NodeUpdateDrain(Write[NodeWritten], frozen=True, kw_only=True):
+    """Begin to move allocations off a node, or without a strategy stop that."""
+
+    node_id: str = ""
+    drain_strategy: DrainStrategy | None = None
+    mark_eligible: bool = False
+
+
+@operation("Node.UpdateEligibility", Right.NODE_WRITE, http="PUT,POST /v1/node/{name}/eligibility")
+class NodeUpdateEligibility(Write[NodeWritten], frozen=True, kw_only=True):
+    """Make a node `eligible` or `ineligible` for new allocations."""
+
+    node_id: str = ""
+    eligibility: str = ""
+
+
+@operation("Node.Evaluate", Right.NODE_WRITE, http="PUT,POST /v1/node/{name}/evaluate")
+class NodeEvaluate(Write[NodeUpdate], frozen=True, kw_only=True):
+    """Create evaluations for the jobs that concern a node."""
+
+    node_id: str = ""

@@ -31,6 +31,15 @@ class Right(Enum):
     NODE_WRITE = "node:write"
     OPERATOR_READ = "operator:read"
     OPERATOR_WRITE = "operator:write"
+    PLUGIN_LIST = "plugin:list"
+    NAMESPACE = "namespace:any"
+    """Any capability in the namespace of the request."""
+    LIST_VOLUMES = "namespace:csi-list-volume"
+    LIST_SCALING = "namespace:list-scaling-policies"
+    LIST_JOBS = "namespace:list-jobs"
+    READ_JOB = "namespace:read-job"
+    SUBMIT_JOB = "namespace:submit-job"
+    ALLOC_LIFECYCLE = "namespace:alloc-lifecycle"
     MANAGEMENT = "management"
     """What only a management token may do."""
 
@@ -82,6 +91,14 @@ class Targeted(Read[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
     node_id: str = ""
 
 
+DEFAULT_NAMESPACE: Final = "default"
+
+
+def namespace_of(request: Read[Any] | Write[Any]) -> str:
+    """The namespace that a request is about; `*` means all, and there is only the default one."""
+    return DEFAULT_NAMESPACE if request.namespace in ("", "*") else request.namespace
+
+
 NEVER = 1e10
 """`last_contact` of a server that has heard no leader; on the wire the longest duration."""
 
@@ -101,8 +118,9 @@ class Answered(ApiRecord, frozen=True, kw_only=True):
 class Operation(NamedTuple):
     """One operation: its RPC method, the right that it asks for (None: nothing), its types.
 
-    The method `is_stream` if it takes or gives more than one request and one reply. `http` is a
-    method and a path, as `GET /v1/regions`, if nothing but the envelope is to be read there.
+    The method `is_stream` if it takes or gives more than one request and one reply. `http` has
+    methods and a path, as `PUT,POST /v1/node/{name}/evaluate`, if it needs no handler of its own.
+    `http/declared.py` says how it is served then, and what `missing` and `is_whole` mean.
     """
 
     name: str
@@ -111,6 +129,8 @@ class Operation(NamedTuple):
     reply_type: Any
     is_stream: bool
     http: str
+    missing: str
+    is_whole: bool
 
     @property
     def arguments(self) -> Codec[Any]:
@@ -128,13 +148,19 @@ OPERATIONS: Final[dict[type[Request[Any]], Operation]] = {}
 
 
 def operation(
-    name: str, right: Right | None, *, is_stream: bool = False, http: str = ""
+    name: str,
+    right: Right | None,
+    *,
+    is_stream: bool = False,
+    http: str = "",
+    missing: str = "",
+    is_whole: bool = False,
 ) -> Callable[[Kind], Kind]:
     """Declare the class of a request as an operation; see `Operation`."""
 
     def declare(kind: Kind) -> Kind:
         (reply,) = typing.get_args(kind.__orig_bases__[0])  # type: ignore[attr-defined]
-        OPERATIONS[kind] = Operation(name, right, kind, reply, is_stream, http)
+        OPERATIONS[kind] = Operation(name, right, kind, reply, is_stream, http, missing, is_whole)
         return kind
 
     return declare

@@ -74,7 +74,7 @@ class OperatorTransferLeadershipToPeer(Write[Done], frozen=True, kw_only=True):
 
 @operation("System.GarbageCollect", Right.MANAGEMENT, http="PUT /v1/system/gc")
 class SystemGarbageCollect(Write[Done], frozen=True, kw_only=True):
-    """Forget now what is kept for a while: here, the client nodes that are down."""
+    """Forget now what is kept for a while: client nodes that are down, finished fake jobs."""
 
 
 class AutopilotConfig(ApiRecord, frozen=True, kw_only=True):
@@ -175,3 +175,51 @@ class OperatorSnapshotRestore(Write[SnapshotRestored], frozen=True, kw_only=True
     def __repr__(self) -> str:
         """As that of `SnapshotSaved`."""
         return f"OperatorSnapshotRestore({len(self.archive)} bytes)"
+
+
+class PreemptionConfig(ApiRecord, frozen=True, kw_only=True):
+    """Which types of jobs may displace others."""
+
+    system_scheduler_enabled: bool = False
+    batch_scheduler_enabled: bool = False
+    service_scheduler_enabled: bool = False
+
+
+class SchedulerConfig(ApiRecord, frozen=True, kw_only=True):
+    """Settings of the scheduler. They are stored and shown, and have no effect here."""
+
+    scheduler_algorithm: str = ""
+    preemption_config: PreemptionConfig = PreemptionConfig()
+    create_index: Index = 0
+    modify_index: Index = 0
+
+
+class SchedulerConfigFound(Answered, frozen=True, kw_only=True):
+    """The settings of the scheduler."""
+
+    scheduler_config: SchedulerConfig | None = None
+
+
+@operation(
+    "Operator.SchedulerGetConfiguration",
+    Right.OPERATOR_READ,
+    http="GET /v1/operator/scheduler/configuration",
+    is_whole=True,
+)
+class OperatorSchedulerGetConfiguration(Read[SchedulerConfigFound], frozen=True, kw_only=True):
+    """Read the settings of the scheduler."""
+
+
+class SchedulerConfigWritten(ApiRecord, frozen=True, kw_only=True):
+    """Whether the settings were changed."""
+
+    updated: bool = False
+    index: int = 0
+
+
+@operation("Operator.SchedulerSetConfiguration", Right.OPERATOR_WRITE)
+class OperatorSchedulerSetConfiguration(Write[SchedulerConfigWritten], frozen=True, kw_only=True):
+    """Change the settings of the scheduler; `cas` as for autopilot."""
+
+    config: SchedulerConfig = SchedulerConfig()
+    cas: bool = False

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import inspect
 import types
 import typing
 from collections.abc import Iterator
@@ -94,11 +95,11 @@ class LogFrames:
 @cache
 def body_type(kind: type[ApiRecord]) -> type[msgspec.Struct]:
     """What the body of a request may say of a record, as JSON; what it leaves out is `UNSET`."""
-    shown = shown_type(kind)
+    shown, own = shown_type(kind), inspect.get_annotations(kind)
     fields = [
         (one.name, one.type | msgspec.UnsetType, msgspec.field(name=one.encode_name, default=UNSET))
         for one in msgspec.structs.fields(shown)
-        if one.name not in _SET_BY_SERVERS
+        if one.name in own and one.name not in _SET_BY_SERVERS
     ]
     about = {"__doc__": shown.__doc__}
     return msgspec.defstruct(f"{kind.__name__}Body", fields, namespace=about, frozen=True)

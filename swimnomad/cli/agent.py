@@ -132,6 +132,7 @@ _count = partial(_setting, type=click.IntRange(min=0), metavar="N")
 @_switch("--leave-on-terminate", "leave_on_terminate", "Leave gracefully on SIGTERM.")
 @_switch("--leave-on-interrupt", "leave_on_interrupt", "Leave gracefully on SIGINT.")
 @_switch("--allow-faults", "gossip.allow_faults", "Open fault injection to the HTTP API.")
+@_switch("--fake-jobs", "server.fake_jobs", "Accept jobs and imitate them; nothing runs.")
 @_switch("--allow-any-serf", "gossip.allow_any_serf", "Admit members that are no Nomad servers.")
 @_setting(
     "--journal", "gossip.journal", "Write all that the protocol does, for `replay`.", metavar="FILE"

@@ -68,6 +68,8 @@ class ServerConfig(Redacted, frozen=True):
     retry_interval: float = 0.0
     """The four above are the old style; 0 for the interval means 30 s."""
     server_join: ServerJoin | None = None
+    fake_jobs: bool = False
+    """Whether jobs are accepted and imitated. Nomad has no such key."""
 
     @property
     def joining(self) -> ServerJoin:

@@ -26,6 +26,7 @@ from swimnomad.config.gossip_settings import AGENT_SETTINGS, SHARES
 from swimnomad.config.keys import Block, Key, KeyKind, nomad_name
 
 _SHOWN_AS = {
+    "server.fake_jobs": "",
     "name": "NodeName",
     "leave_on_interrupt": "LeaveOnInt",
     "leave_on_terminate": "LeaveOnTerm",

@@ -15,7 +15,6 @@ import msgspec
 import trio
 from starlette.applications import Starlette
 from starlette.datastructures import Headers
-from starlette.middleware.cors import CORSMiddleware
 from starlette.requests import ClientDisconnect
 from starlette.routing import Route
 
@@ -23,12 +22,13 @@ from swimnomad.durations import Duration
 from swimnomad.errors import SwimnomadError
 from swimnomad.http.bodies import read_body
 from swimnomad.http.calls import JSON, Call, HttpAnswer, QueryParameters, failure_answer
+from swimnomad.http.cors import cors_headers, preflight
 from swimnomad.http.dialect import encode_json
 from swimnomad.http.endpoint import GET, HttpEndpoint
 from swimnomad.http.foreign_pages import check_origin_of
 from swimnomad.http.page import page_answer
 from swimnomad.http.paths import clean_path, quoted, redirect
-from swimnomad.http.routes import ENDPOINTS, FOR_DEBUGGING, SUBTREES
+from swimnomad.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED, SUBTREES
 from swimnomad.http.sending import GONE, send_answer, send_stream, unless_gone
 from swimnomad.http.streams import AnswerStream
 from swimnomad.nomad.failures import RequestFailed
@@ -44,8 +44,11 @@ logger = logging.getLogger("swimnomad.http")
 def create_app(agent: Agent) -> Starlette:
     """The application that serves one agent's HTTP API."""
     routes = [Route("/", _Root()), Route("/ui/{name:path}", _Page())]
-    endpoints = [*ENDPOINTS, *(FOR_DEBUGGING if agent.config.enable_debug else ())]
-    routes += [Route(endpoint.path, _endpoint_app(agent, endpoint)) for endpoint in endpoints]
+    endpoints = [*ENDPOINTS, *REFUSED, *(FOR_DEBUGGING if agent.config.enable_debug else ())]
+    by_path: dict[str, list[HttpEndpoint]] = {}
+    for endpoint in endpoints:
+        by_path.setdefault(endpoint.path, []).append(endpoint)
+    routes += [Route(path, _ByMethod(agent, some)) for path, some in by_path.items()]
     app = Starlette(routes=routes)
     app.router.redirect_slashes = False
     app.router.default = _elsewhere
@@ -76,13 +79,15 @@ def _as_go_writes(name: bytes) -> bytes:
     return b"-".join(part.capitalize() for part in name.split(b"-"))
 
 
-def _endpoint_app(agent: Agent, endpoint: HttpEndpoint) -> ASGIApp:
-    app = EndpointApp(agent, endpoint)
-    if not endpoint.is_for_pages:
-        return app
-    return CORSMiddleware(
-        app, allow_origins=("*",), allow_methods=("HEAD", "GET"), allow_headers=("*",)
-    )
+class _ByMethod:
+    """The endpoints of one path: the first that takes a method gets it."""
+
+    def __init__(self, agent: Agent, endpoints: list[HttpEndpoint]) -> None:
+        self._apps = [(one.methods, EndpointApp(agent, one)) for one in endpoints]
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        fitting = (app for methods, app in self._apps if scope["method"] in methods)
+        await next(fitting, self._apps[0][1])(scope, receive, send)
 
 
 async def _elsewhere(scope: Scope, receive: Receive, send: Send) -> None:
@@ -122,7 +127,12 @@ class EndpointApp:
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         """Answer one request."""
-        started = trio.current_time()
+        started, headers = trio.current_time(), self._headers
+        if self._endpoint.is_for_pages:
+            if answer := preflight(scope["method"], Headers(scope=scope)):
+                await send_answer(scope, send, answer, {})
+                return
+            headers = {**cors_headers(scope["method"], Headers(scope=scope)), **headers}
         query = QueryParameters(scope["query_string"])
         try:
             outcome = await self._outcome(scope, receive, query)
@@ -136,11 +146,11 @@ class EndpointApp:
             logger.exception("request raised: method=%s path=%s", scope["method"], scope["path"])
             outcome = failure_answer(error)
         if isinstance(outcome, AnswerStream):
-            failure = await send_stream(scope, receive, send, outcome, self._headers)
+            failure = await send_stream(scope, receive, send, outcome, headers)
             if failure is not None and failure.code is not None:
                 _log_failure(scope, failure.code, str(failure))
         else:
-            await send_answer(scope, send, outcome, self._headers)
+            await send_answer(scope, send, outcome, headers)
         if logger.isEnabledFor(logging.DEBUG):
             took = Duration(trio.current_time() - started)
             _log(logging.DEBUG, "request complete", scope, duration=took)
@@ -192,5 +202,9 @@ def _log_failure(scope: Scope, status: int, text: str) -> None:
 
 def _log(level: int, message: str, scope: Scope, **pairs: object) -> None:
     """Write a line about a request; the agent's log shows `pairs` as it shows its own."""
-    about = {"method": scope["method"], "path": scope["path"], **pairs}
+    about = {
+        "method": scope["method"],
+        "path": quoted(scope["path"], scope["query_string"]),
+        **pairs,
+    }
     logger.log(level, message, extra={"pairs": about})

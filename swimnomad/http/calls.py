@@ -72,7 +72,7 @@ class QueryParameters:
         return self.has("pretty") and self.first("pretty") != "0"
 
     def check_blocking(self) -> None:
-        """Check `wait` and `index`, which every listing takes and none of ours obeys.
+        """Check `wait` and `index`.
 
         Raises:
             RequestFailed: With status 400, if either is malformed.

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, NamedTuple
 
-from swimnomad.api.operations import Right
+from swimnomad.api.operations import Operation, Right
 from swimnomad.http.bodies import Upload
 from swimnomad.http.calls import Call
 
@@ -27,7 +27,8 @@ class HttpEndpoint(NamedTuple):
     Pages of any origin may read what `is_for_pages`: Nomad's own asks clients directly. What
     `takes_time` stops when the caller goes away. Bodies are short unless there is an `upload`. The
     caller's token must allow the `right`, and agents without the server role refuse what is
-    `for_servers`; where it depends on the request, the handler checks that.
+    `for_servers`; where it depends on the request, the handler checks that. `operation` is there
+    if it is served by its declaration. Endpoints with different methods may share a path.
     """
 
     path: str
@@ -39,3 +40,4 @@ class HttpEndpoint(NamedTuple):
     upload: Upload | None = None
     right: Right | None = None
     for_servers: bool = False
+    operation: Operation | None = None

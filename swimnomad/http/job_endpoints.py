@@ -1,9 +1,6 @@
-"""What tools ask about work and its parts: there is none here, which is an answer, too.
+"""Endpoints about jobs that need more than their declaration, and those that are refused.
 
-Agents run no tasks. `nomad status` and `nomad operator debug` ask for lists of them all the same,
-and take an unknown path for a failure.
-
-Source: nomad v1.0.4, command/agent/job_endpoint.go, search_endpoint.go.
+Source: nomad v1.0.4, command/agent/job_endpoint.go, http_oss.go.
 """
 
 from __future__ import annotations
@@ -12,70 +9,63 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from swimnomad.api.nodes import NodeList
-from swimnomad.api.status import StatusLeader
-from swimnomad.http.calls import JSON, Call, HttpAnswer
-from swimnomad.http.dialect import decode_json, encode_json
-from swimnomad.nomad.failures import RequestFailed
+from swimnomad.api.job_records import NomadJob
+from swimnomad.api.jobs import JobRegister, JobValidate
+from swimnomad.errors import MalformedMessage
+from swimnomad.http.calls import Call, HttpAnswer
+from swimnomad.http.declared import fields_in, json_object, make_request, whole_answer
+from swimnomad.http.job_json import completed_job
+from swimnomad.nomad.failures import RequestFailed, no_jobs
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
 
-_NEVER_WRITTEN = {
-    "x-nomad-index": "0",
-    "x-nomad-knownleader": "true",
-    "x-nomad-lastcontact": "0",
-}
+
+async def register(agent: Agent, call: Call) -> object:
+    """PUT /v1/jobs: register a fake job, or a new version of it."""
+    request = _request(JobRegister, agent, call)
+    if request.job is None or not request.job.id:
+        raise RequestFailed("Job ID hasn't been provided", status=400)
+    if call.name not in ("", request.job.id):
+        raise RequestFailed("Job ID does not match name", status=400)
+    return whole_answer(call, await agent.ask(request))
 
 
-async def nothing(agent: Agent, call: Call) -> object:
-    """GET /v1/jobs and its like: an empty list, from a region that has a leader.
-
-    Nobody's token is asked for, since there is nothing to hide.
-    """
-    query = call.query
-    region = query.first("region") or agent.config.region
-    if not query.has("stale"):
-        await agent.ask(StatusLeader(region=region, token=call.token))
-    return HttpAnswer(200, encode_json([], pretty=query.pretty), JSON, _NEVER_WRITTEN)
+async def validate(agent: Agent, call: Call) -> object:
+    """PUT /v1/validate/job: check whether a job can be faked."""
+    return whole_answer(call, await agent.ask(_request(JobValidate, agent, call)))
 
 
-CONTEXTS = ("allocs", "deployment", "evals", "jobs", "nodes", "plugins", "volumes")
-"""Kinds of things that can be searched for."""
-MATCHES_MAX = 20
-
-
-class Search(msgspec.Struct):
-    """What is searched for: ids that begin with the prefix, of one kind or of all."""
-
-    prefix: str = msgspec.field(name="Prefix", default="")
-    context: str = msgspec.field(name="Context", default="all")
-
-
-async def search(agent: Agent, call: Call) -> object:
-    """PUT /v1/search: whose id begins so; `nomad status ID` asks that to know what ID is."""
+def _request(
+    kind: type[JobRegister | JobValidate], agent: Agent, call: Call
+) -> JobRegister | JobValidate:
+    body = json_object(call.body)
+    if body.get("job") is None:
+        raise RequestFailed("Job must be specified", status=400)
     try:
-        asked = decode_json(call.body, Search)
-    except (msgspec.MsgspecError, UnicodeDecodeError, RecursionError) as error:
+        body["job"] = completed_job(body["job"])
+    except MalformedMessage as error:
         raise RequestFailed(str(error), status=400) from None
-    context = asked.context or "all"
-    if context not in (*CONTEXTS, "all"):
-        allowed = ", ".join((*CONTEXTS, "all"))
-        raise RequestFailed(f"context must be one of {allowed}; got {context!r}", status=400)
-    wanted = CONTEXTS if context == "all" else (context,)
-    region = call.query.first("region") or agent.config.region
-    # Only nodes have ids here. All are read, since a prefix may end within a byte.
-    found = await agent.ask(NodeList(region=region, token=call.token))
-    prefix = asked.prefix.lower()
-    nodes = [node.id for node in found.nodes or () if node.id.startswith(prefix)]
-    matches = {kind: nodes[:MATCHES_MAX] if kind == "nodes" else [] for kind in wanted}
-    return {
-        "Index": found.index,
-        "KnownLeader": found.known_leader,
-        "LastContact": round(found.last_contact * 1e9),
-        "Matches": matches,
-        "Truncations": {kind: kind == "nodes" and len(nodes) > MATCHES_MAX for kind in wanted},
+    fields = fields_in(kind, body)
+    job: NomadJob = fields.pop("job")
+    # `global` is the default of clients, and so means no region in particular.
+    region = job.region if job.region not in ("", "global") else agent.config.region
+    where = {
+        "region": call.query.first("region") or region,
+        "namespace": call.query.first("namespace") or job.namespace or "default",
     }
+    job = msgspec.structs.replace(job, **where)
+    return make_request(kind, agent, call, job=job, **where, **fields)
+
+
+async def not_faked(agent: Agent, call: Call) -> object:
+    """Refused: this needs real jobs."""
+    raise no_jobs()
+
+
+async def enterprise_only(agent: Agent, call: Call) -> object:
+    """Refused, as by Nomad without a licence."""
+    raise RequestFailed("Nomad Enterprise only endpoint", status=501)
 
 
 async def no_license(agent: Agent, call: Call) -> object:

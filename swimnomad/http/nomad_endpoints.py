@@ -14,8 +14,8 @@ from swimnomad.api.fields import to_json
 from swimnomad.api.operations import Right
 from swimnomad.errors import OperationError
 from swimnomad.http.calls import TEXT, Call, HttpAnswer, parse_bool
+from swimnomad.http.declared import make_request
 from swimnomad.http.dialect import encode_json
-from swimnomad.http.state_endpoints import make_request
 from swimnomad.nomad.failures import RequestFailed
 
 if TYPE_CHECKING:

@@ -14,17 +14,23 @@ from typing import Any, NamedTuple, TypedDict
 
 import msgspec
 
-from swimnomad.api import answers
+from swimnomad.api import answers, catalog, jobs, nodes
 from swimnomad.api.acl import Policy, Token
 from swimnomad.api.fields import first_field, shown_type
-from swimnomad.api.nodes import Node, NodeStub
-from swimnomad.api.operations import OPERATIONS, Answered, Done, Operation, Read
-from swimnomad.api.operators import AutopilotConfig, RaftConfiguration, RegionHealth
+from swimnomad.api.nodes import Node
+from swimnomad.api.operations import OPERATIONS, Answered, Done, Operation, Read, Write
+from swimnomad.api.operators import (
+    AutopilotConfig,
+    RaftConfiguration,
+    RegionHealth,
+    SchedulerConfig,
+)
 from swimnomad.api.reading import body_type
 from swimnomad.config.tags import NOMAD_VERSION
 from swimnomad.fault_json import EXAMPLE
 from swimnomad.faults import LinkFault
 from swimnomad.http.calls import BINARY
+from swimnomad.http.declared import given_fields
 from swimnomad.http.endpoint import ANY, GET, WRITE, HttpEndpoint
 
 Json = dict[str, Any]
@@ -36,6 +42,16 @@ PARAMETERS: Mapping[str, tuple[type, str]] = {
     "wait": (str, "How long to wait for a change after `index`, as 30s or 1m30s."),
     "index": (int, "Answer when the index is above this one."),
     "prefix": (str, "Only those whose id begins so."),
+    "namespace": (str, "Namespace of jobs; there is only `default`."),
+    "filter": (str, 'Only rows for which an expression holds, as `Status == "ready"`.'),
+    "per_page": (int, "Rows of one page; all unless given."),
+    "next_token": (str, "Where the page begins, from the header X-Nomad-NextToken."),
+    "resources": (bool, "Show resources, too."),
+    "global_only": (bool, "Only global tokens."),
+    "purge": (bool, "Forget the job, too."),
+    "enable": (bool, "Begin a drain at once, or end it; in place of a body."),
+    "topic": (list[str], "TOPIC or TOPIC:KEY, as Node or Job:web; may come several times."),
+    "event.index": (int, "Begin with the changes from this index on."),
     "address": (list[str], "HOST or HOST:PORT; may come several times."),
     "node": (str, "Name of a member, as s1.global."),
     "prune": (bool, "Forget the member, too."),
@@ -116,7 +132,6 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
     "/v1/agent/trace": (Detail(PROFILE, None, methods=GET),),
     "/v1/client/stats": (Detail(("node_id", "region", "pretty"), methods=GET),),
     "/v1/metrics": (Detail(("format", "pretty"), answers.MetricsInterval),),
-    "/v1/nodes": (Detail((*READ, "prefix"), tuple[NodeStub, ...]),),
     "/v1/node": (
         Detail(READ, Node, "{id}", GET, "One client node."),
         Detail(("region",), Any, "{id}/purge", WRITE, "Forget a client node."),
@@ -127,7 +142,8 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
     ),
     "/v1/operator/autopilot/configuration": (
         Detail(READ, AutopilotConfig, methods=GET),
-        Detail(("cas", "region"), bool, methods=WRITE),
+        Detail(("cas", "region"), bool, methods=("PUT",)),
+        Detail(("cas", "region"), None, methods=("POST",), summary="Refused: use PUT.", status=404),
     ),
     "/v1/operator/autopilot/health": (Detail(READ, RegionHealth, methods=GET),),
     "/v1/operator/snapshot": (
@@ -135,10 +151,9 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
         Detail(("region",), None, methods=WRITE, summary="Replace the state by a backup."),
     ),
     "/v1/operator/license": (Detail((), None, status=204),),
-    **{
-        f"/v1/{kind}": (Detail(READ, list[Any], summary=f"The {kind} of a region: none."),)
-        for kind in ("jobs", "deployments", "evaluations", "allocations", "plugins", "volumes")
-    },
+    "/v1/operator/scheduler/configuration": (Detail(("cas", "region")),),
+    "/v1/node/{name}/drain": (Detail(("enable", "region")),),
+    "/v1/event/stream": (Detail(("topic", "event.index", "namespace", "region"), None),),
     "/v1/swimnomad/rights": (Detail(("pretty",), answers.CallerRights),),
     "/v1/swimnomad/gossip": (Detail(("pretty",), answers.Gossip),),
     "/v1/swimnomad/events": (Detail(("recent",), None),),
@@ -168,6 +183,22 @@ class GossipKey(TypedDict):
     Key: str
 
 
+class JobBody(TypedDict, total=False):
+    """A job; what it leaves out gets Nomad's defaults."""
+
+    Job: dict[str, Any]
+    EnforceIndex: bool
+    JobModifyIndex: int
+    PreserveCounts: bool
+
+
+class DrainBody(TypedDict, total=False):
+    """A drain with `Deadline` (nanoseconds) and `IgnoreSystemJobs`."""
+
+    DrainSpec: dict[str, Any] | None
+    MarkEligible: bool
+
+
 class Body(NamedTuple):
     """One body: the type of its JSON, or None for bytes that only their readers understand."""
 
@@ -179,8 +210,42 @@ class Body(NamedTuple):
 
 _GIVEN_KEY = Body(GossipKey, {"Key": "AAECAwQFBgcICQoLDA0ODw=="}, "The key that is meant.")
 _TOKEN = {"Name": "deploys", "Type": "client", "Policies": ["readonly"], "Global": False}
+_GROUP = {"Name": "app", "Count": 2, "Tasks": [{"Name": "server", "Driver": "docker"}]}
+_JOB = {"Job": {"ID": "web", "Datacenters": ["dc1"], "TaskGroups": [_GROUP]}}
 
 BODIES: Mapping[str, Body] = {
+    **dict.fromkeys(
+        ("/v1/jobs", "/v1/job/{name}", "/v1/validate/job"),
+        Body(JobBody, _JOB, "The job, as Nomad takes it."),
+    ),
+    "/v1/job/{name}/revert": Body(
+        body_type(jobs.JobRevert), {"JobVersion": 0}, "The version to go back to."
+    ),
+    "/v1/job/{name}/stable": Body(
+        body_type(jobs.JobStable), {"JobVersion": 0, "Stable": True}, "The version."
+    ),
+    "/v1/deployment/pause/{name}": Body(
+        body_type(jobs.DeploymentPause), {"Pause": True}, "False resumes it."
+    ),
+    "/v1/deployment/allocation-health/{name}": Body(
+        body_type(jobs.DeploymentSetAllocHealth),
+        {"HealthyAllocationIDs": [], "UnhealthyAllocationIDs": []},
+        "The allocations.",
+    ),
+    "/v1/node/{name}/drain": Body(
+        DrainBody, {"DrainSpec": {"Deadline": 0}}, "A DrainSpec of null ends it.", is_needed=False
+    ),
+    "/v1/node/{name}/eligibility": Body(
+        body_type(nodes.NodeUpdateEligibility), {"Eligibility": "ineligible"}, "The new one."
+    ),
+    "/v1/search": Body(
+        body_type(catalog.SearchPrefixSearch),
+        {"Prefix": "ab", "Context": "all"},
+        "What is searched for.",
+    ),
+    "/v1/operator/scheduler/configuration": Body(
+        body_type(SchedulerConfig), {"SchedulerAlgorithm": "spread"}, "The whole configuration."
+    ),
     **{f"/v1/agent/keyring/{action}": _GIVEN_KEY for action in ("install", "use", "remove")},
     "/v1/operator/autopilot/configuration": Body(
         body_type(AutopilotConfig),
@@ -220,14 +285,19 @@ def _declared(operation: Operation) -> Detail:
     """What the declaration of an operation tells."""
     answer = None if operation.reply_type is Done else operation.reply_type
     parameters: tuple[str, ...] = READ if issubclass(operation.request, Read) else ("region",)
-    if isinstance(operation.reply_type, type) and issubclass(operation.reply_type, Answered):
+    if operation.is_whole or (answer and issubclass(operation.request, Write)):
+        answer = dict[str, Any]
+    elif isinstance(operation.reply_type, type) and issubclass(operation.reply_type, Answered):
         answer = first_field(operation.reply_type)[1]
-        parameters = (*READ, "prefix")
+        if "{name}" not in operation.http:
+            parameters = (*READ, "prefix", "filter", "per_page", "next_token")
+    if "PUT" not in operation.http:
+        parameters = (*parameters, *given_fields(operation))
     summary = (inspect.getdoc(operation.request) or "").split("\n")[0]
     return Detail(parameters, answer, summary=summary)
 
 
-DECLARED = {each.http.split()[1]: _declared(each) for each in OPERATIONS.values() if each.http}
+DECLARED = {each: _declared(each) for each in OPERATIONS.values() if each.http}
 
 
 def describe_api(endpoints: Iterable[HttpEndpoint]) -> Json:
@@ -277,8 +347,8 @@ def _operations(endpoint: HttpEndpoint) -> Iterator[tuple[str, Detail]]:
     """What a route serves, each with its whole path."""
     path = endpoint.path.removesuffix("/{name:path}")
     is_tree = path != endpoint.path
-    plain = DECLARED.get(path) or Detail(below="{name}" if is_tree else "")
-    for detail in DETAILS.get(path, (plain,)):
+    details = DETAILS.get(path, (Detail(below="{name}" if is_tree else ""),))
+    for detail in details if endpoint.operation is None else (DECLARED[endpoint.operation],):
         methods = detail.methods or (GET if endpoint.methods == ANY else endpoint.methods)
         whole = f"{path}/{detail.below}" if detail.below else path
         yield whole, detail._replace(methods=methods)

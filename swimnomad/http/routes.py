@@ -7,7 +7,9 @@ from typing import TYPE_CHECKING
 
 from swimnomad.api.operations import OPERATIONS, Operation, Right
 from swimnomad.http import (
+    event_endpoint,
     extensions,
+    job_endpoints,
     keyring_endpoint,
     metrics_endpoint,
     monitor_endpoint,
@@ -15,9 +17,9 @@ from swimnomad.http import (
     pprof_endpoints,
     snapshot_endpoint,
     state_endpoints,
-    task_endpoints,
 )
 from swimnomad.http.bodies import Upload
+from swimnomad.http.declared import answer_declared
 from swimnomad.http.endpoint import ANY, GET, WRITE, HttpEndpoint
 from swimnomad.nomad.archive import ARCHIVE_BYTES_MAX
 
@@ -34,9 +36,11 @@ async def _openapi(agent: Agent, call: Call) -> object:
 
 
 def _declared(operation: Operation) -> HttpEndpoint:
-    method, path = operation.http.split()
-    handler = partial(state_endpoints.answer_declared, operation)
-    return HttpEndpoint(path, (method,), handler, method == "GET")
+    methods, path = operation.http.split()
+    handler = partial(answer_declared, operation)
+    return HttpEndpoint(
+        path, tuple(methods.split(",")), handler, methods == "GET", operation=operation
+    )
 
 
 AGENT_READ, AGENT_WRITE = Right.AGENT_READ, Right.AGENT_WRITE
@@ -57,13 +61,11 @@ ENDPOINTS = (
     HttpEndpoint("/v1/agent/trace", ANY, pprof_endpoints.trace, takes_time=True),
     HttpEndpoint("/v1/client/stats", ANY, nomad_endpoints.client_stats, True, is_for_pages=True),
     HttpEndpoint("/v1/metrics", GET, metrics_endpoint.metrics),
-    HttpEndpoint("/v1/nodes", GET, state_endpoints.nodes, True),
-    HttpEndpoint("/v1/node/{name}/allocations", GET, task_endpoints.nothing, True),
+    HttpEndpoint("/v1/event/stream", GET, event_endpoint.events),
+    HttpEndpoint("/v1/node/{name}/drain", WRITE, state_endpoints.drain),
     HttpEndpoint("/v1/node/{name:path}", ANY, state_endpoints.node, True),
     HttpEndpoint("/v1/operator/raft/{name:path}", ANY, state_endpoints.raft, True),
-    HttpEndpoint(
-        "/v1/operator/autopilot/configuration", (*GET, *WRITE), state_endpoints.autopilot, True
-    ),
+    HttpEndpoint("/v1/operator/autopilot/configuration", ANY, state_endpoints.autopilot, True),
     HttpEndpoint("/v1/operator/autopilot/health", ANY, state_endpoints.server_health, True),
     HttpEndpoint(
         "/v1/operator/snapshot",
@@ -80,12 +82,11 @@ ENDPOINTS = (
     HttpEndpoint(
         "/v1/acl/token/{name:path}", (*GET, *WRITE, "DELETE"), state_endpoints.acl_token, True
     ),
-    *(
-        HttpEndpoint(f"/v1/{kind}", GET, task_endpoints.nothing, True)
-        for kind in ("jobs", "deployments", "evaluations", "allocations", "plugins", "volumes")
-    ),
-    HttpEndpoint("/v1/search", WRITE, task_endpoints.search),
-    HttpEndpoint("/v1/operator/license", GET, task_endpoints.no_license),
+    HttpEndpoint("/v1/jobs", WRITE, job_endpoints.register),
+    HttpEndpoint("/v1/job/{name}", WRITE, job_endpoints.register),
+    HttpEndpoint("/v1/validate/job", WRITE, job_endpoints.validate),
+    HttpEndpoint("/v1/operator/scheduler/configuration", WRITE, state_endpoints.set_scheduler),
+    HttpEndpoint("/v1/operator/license", GET, job_endpoints.no_license),
     HttpEndpoint("/v1/swimnomad/openapi.json", GET, _openapi),
     HttpEndpoint("/v1/swimnomad/rights", GET, extensions.rights),
     HttpEndpoint("/v1/swimnomad/gossip", GET, extensions.gossip, right=AGENT_READ),
@@ -106,10 +107,35 @@ ENDPOINTS = (
     ),
 )
 
+_NEED_REAL_JOBS = (
+    *("jobs/parse", "job/*", "deployment/*", "namespace", "namespace/{name}", "scaling/policy/*"),
+    *("volume/csi/*", "plugin/csi/*", "client/fs/*", "client/allocation/*", "client/gc"),
+)
+_ENTERPRISE = (
+    *("sentinel/policies", "sentinel/policy/*", "quotas", "quota-usages", "quota", "quota/*"),
+    *("recommendation", "recommendation/*", "recommendations", "recommendations/apply"),
+)
+REFUSED = (
+    HttpEndpoint("/v1/operator/license", ("PUT",), job_endpoints.enterprise_only),
+    *(
+        HttpEndpoint("/v1/" + path.replace("*", "{name:path}"), ANY, handler)
+        for paths, handler in (
+            (_NEED_REAL_JOBS, job_endpoints.not_faked),
+            (_ENTERPRISE, job_endpoints.enterprise_only),
+        )
+        for path in paths
+    ),
+)
+"""The rest of Nomad's paths: they say why they are not served."""
+
 FOR_DEBUGGING = (
     HttpEndpoint("/debug/pprof/{name:path}", ANY, pprof_endpoints.own_profile, takes_time=True),
 )
 """Further paths of an agent with `enable_debug`, open to everybody who reaches it."""
 
-SUBTREES = frozenset(["/ui", "/v1/agent/keyring", "/v1/agent/pprof", "/debug/pprof"])
+SUBTREES = frozenset(["/ui", "/v1/evaluation", "/v1/allocation"]) | {
+    each.path.removesuffix("/{name:path}")
+    for each in (*ENDPOINTS, *REFUSED, *FOR_DEBUGGING)
+    if each.path.endswith("/{name:path}")
+}
 """Paths that are redirected to themselves with a slash at the end."""

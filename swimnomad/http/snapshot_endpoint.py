@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 from swimnomad.api.operators import OperatorSnapshotRestore, OperatorSnapshotSave
 from swimnomad.http.calls import GZIP, Call, HttpAnswer
-from swimnomad.http.state_endpoints import make_request, meta_headers
+from swimnomad.http.declared import make_request, meta_headers
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent

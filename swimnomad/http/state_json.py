@@ -44,12 +44,12 @@ def read_autopilot(body: bytes) -> AutopilotConfig:
     Raises:
         RequestFailed: With status 400, if the body holds none.
     """
-    given = _given(body, AutopilotConfig, 400)
-    for name in ("last_contact_threshold", "server_stabilization_time"):
-        try:
+    try:
+        given = _given(body, AutopilotConfig, 400)
+        for name in ("last_contact_threshold", "server_stabilization_time"):
             given[name] = parse_duration(given.get(name, "0s"))
-        except UsageError as error:
-            raise RequestFailed(f"Error parsing autopilot config: {error}", status=400) from None
+    except (RequestFailed, UsageError) as error:
+        raise RequestFailed(f"Error parsing autopilot config: {error}", status=400) from None
     config = msgspec.structs.replace(_ALL_OFF, **given)
     if min(config.max_trailing_logs, config.min_quorum) < 0:
         raise RequestFailed("Error parsing autopilot config: a count is negative", status=400)

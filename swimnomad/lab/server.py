@@ -21,7 +21,7 @@ from swimnomad.lab.lessons import find_lesson, lessons
 from swimnomad.lab.session import LabSession
 from swimnomad.lab.settings import describe_steps
 from swimnomad.lab.sim_session import ChangedSettings, SimSession
-from swimnomad.lab.tabs import EventStream
+from swimnomad.lab.tabs import TabEvents
 from swimnomad.report.record import Ending, encode_line, encode_lines
 from swimnomad.texts import printable
 
@@ -184,7 +184,7 @@ class _Api:
 
     async def events(self, request: Request) -> Response:
         """What happens, as long as the tab is open."""
-        return StreamingResponse(EventStream(self._session), 200, HEADERS, "text/event-stream")
+        return StreamingResponse(TabEvents(self._session), 200, HEADERS, "text/event-stream")
 
     async def steps(self, request: Request) -> Response:
         """What can be done."""

@@ -16,7 +16,7 @@ TOLD_INTERVAL = 0.1
 """Seconds between two reports of lines."""
 
 
-class EventStream:
+class TabEvents:
     """Everything that a tab is shown, as server-sent events, without an end."""
 
     def __init__(self, session: LabSession) -> None:
@@ -24,7 +24,7 @@ class EventStream:
         self._tab = Tab(session)
         self._next = 0.0
 
-    def __aiter__(self) -> EventStream:
+    def __aiter__(self) -> TabEvents:
         """Itself."""
         return self
 

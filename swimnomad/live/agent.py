@@ -51,6 +51,7 @@ from swimnomad.names import Address
 from swimnomad.nomad.agent import Agent
 from swimnomad.nomad.core import NomadCore
 from swimnomad.nomad.gossip_view import CHANGES
+from swimnomad.nomad.jobs.scheduler import JobScheduler
 from swimnomad.nomad.joining import JoinReport
 from swimnomad.nomad.leaving import LeaveStep
 from swimnomad.serf.events import NameVoteFinished
@@ -214,6 +215,7 @@ class LiveAgent:
             if self._snapshot is not None and self.core is not None:
                 nursery.start_soon(self._snapshot.serve, self.core.serf)
             await self.raft.start(nursery)
+            nursery.start_soon(JobScheduler(self.raft.replicated, self.services).run)
             await self._start_ipc(nursery)
         nursery.start_soon(self.facade.meter.keep_reading)
         nursery.start_soon(CertificateWatch(self._tls, self.log.write).run)

@@ -21,14 +21,15 @@ from swimnomad.api.acl import (
     Token,
     TokenFound,
 )
-from swimnomad.api.operations import OPERATIONS, Read, Right, Write
+from swimnomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, Write, namespace_of
 from swimnomad.config.blocks import AclConfig
 from swimnomad.config.tags import Server
 from swimnomad.errors import OperationError
+from swimnomad.nomad.capabilities import rights_in
 from swimnomad.nomad.catch_up import CatchUp
 from swimnomad.nomad.failures import RequestFailed, permission_denied, token_not_found
 from swimnomad.nomad.identifiers import key_of, uuid_flaw
-from swimnomad.nomad.policies import levels_of
+from swimnomad.nomad.policies import levels_of, namespace_rules
 from swimnomad.nomad.rights import EVERYTHING, Rights, combine
 from swimnomad.nomad.state.records import CLIENT, MANAGEMENT
 from swimnomad.nomad.state.store import StateStore
@@ -75,7 +76,7 @@ class Access:
         self._tokens = tokens
         self._is_debug_open = is_debug_open
 
-    async def rights_of(self, secret: str) -> Rights:
+    async def rights_of(self, secret: str, namespace: str = DEFAULT_NAMESPACE) -> Rights:
         """What the token with that secret may do; an empty one is the anonymous token.
 
         Raises:
@@ -88,15 +89,17 @@ class Access:
             raise token_not_found()
         if token.type == MANAGEMENT:
             return EVERYTHING
-        return combine([levels_of(policy.rules) for policy in await self._tokens.policies(token)])
+        texts = [policy.rules for policy in await self._tokens.policies(token)]
+        named = [rule for text in texts for rule in namespace_rules(text)]
+        return Rights(combine(map(levels_of, texts)).allowed | rights_in(namespace, named))
 
-    async def require(self, secret: str, right: Right) -> None:
+    async def require(self, secret: str, right: Right, namespace: str = DEFAULT_NAMESPACE) -> None:
         """Refuse who may not do something.
 
         Raises:
             OperationError: As `rights_of`, or the token does not allow it.
         """
-        if self._tokens is not None and not (await self.rights_of(secret)).allow(right):
+        if self._tokens is not None and not (await self.rights_of(secret, namespace)).allow(right):
             raise permission_denied()
 
     async def check(self, request: Read[Any] | Write[Any]) -> None:
@@ -107,7 +110,7 @@ class Access:
         """
         right = OPERATIONS[type(request)].right
         if right is not None:
-            await self.require(request.token, right)
+            await self.require(request.token, right, namespace_of(request))
 
     def check_debug(self) -> None:
         """Refuse to show the inside of the process if nobody has rights and it was not opened.

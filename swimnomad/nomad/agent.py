@@ -13,7 +13,8 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import cached_property
 from typing import TypeVar
 
-from swimnomad.api.agents import AgentHost, AgentMonitor, AgentProfile, HostFound, Profile
+from swimnomad.api.agents import AgentHost, AgentProfile, HostFound, Profile
+from swimnomad.api.events import EventStream, Streamed
 from swimnomad.api.fields import to_json
 from swimnomad.api.operations import Request, Targeted
 from swimnomad.api.status import MemberRecord, StatusLeader
@@ -35,6 +36,7 @@ from swimnomad.nomad.meter import Meter
 from swimnomad.nomad.monitor import OpenMonitors
 from swimnomad.nomad.node_links import NodeLink
 from swimnomad.nomad.profiles import take_profile
+from swimnomad.nomad.pruning import wait_until_pruned
 from swimnomad.nomad.region_leader import RegionLeader
 from swimnomad.nomad.remote import Pieces
 from swimnomad.nomad.replicated import Replicated
@@ -252,24 +254,28 @@ class Agent:
             raise RequestFailed(text, status=400)
         return await self.ask(request)
 
-    def monitor(self, request: AgentMonitor) -> AbstractAsyncContextManager[Pieces]:
-        """The log of an agent, piece by piece, for the length of the block.
+    def monitor(self, request: Streamed) -> AbstractAsyncContextManager[Pieces]:
+        """The log of an agent or the event stream, piece by piece, for the length of the block.
 
         Raises:
             StreamFailed: From the block's entry or from the pieces.
         """
+        if isinstance(request, EventStream):
+            return (
+                self._server.events(request) if self._server else self._stream_by_servers(request)
+            )
         if self._client is not None and self._node is not None:
             is_own = request.node_id.lower() == self._node.node.id
             if is_own or (self._server is None and not request.node_id):
                 return self._client.monitor(request)
             if self._server is None:
-                return self._log_by_servers(request)
+                return self._stream_by_servers(request)
         if self._server is None:
             raise role_missing()
         return self._server.monitor(request)
 
     @asynccontextmanager
-    async def _log_by_servers(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
+    async def _stream_by_servers(self, request: Streamed) -> AsyncIterator[Pieces]:
         with self.monitors.one_more():
             async with self._known.stream(request) as pieces:
                 yield pieces
@@ -346,6 +352,8 @@ class Agent:
             RequestFailed: The role is missing, or the others could not be notified in time.
         """
         await self._command(lambda op: ForceLeave(op, node, prune))
+        if prune and self._core is not None:
+            await wait_until_pruned(node, self._core.serf, self._services)
 
     async def change_keys(self, action: KeyAction, key: bytes = b"") -> KeysFinished:
         """Have every server of every region install, use, remove or list gossip keys.

@@ -11,7 +11,7 @@ from contextlib import asynccontextmanager
 from functools import partial
 from typing import TypeVar
 
-from swimnomad.api.agents import AgentMonitor
+from swimnomad.api.events import Streamed
 from swimnomad.api.operations import Read, Request
 from swimnomad.api.status import StatusPing
 from swimnomad.errors import OperationError
@@ -104,7 +104,7 @@ class KnownServers:
             await self._services.sleep(self._services.rng.uniform(0.0, PAUSE_MAX))
 
     @asynccontextmanager
-    async def stream(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
+    async def stream(self, request: Streamed) -> AsyncIterator[Pieces]:
         """The log of an agent, by way of the first server.
 
         Raises:

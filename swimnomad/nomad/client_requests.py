@@ -17,6 +17,7 @@ from swimnomad.api.agents import (
     ClientStatsStats,
     HostFound,
 )
+from swimnomad.api.events import EventStream, Streamed
 from swimnomad.api.operations import Request
 from swimnomad.errors import OperationError
 from swimnomad.nomad.failures import RequestFailed
@@ -76,12 +77,14 @@ class ClientRequests:
         return cast(Reply, reply)
 
     @asynccontextmanager
-    async def monitor(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
+    async def monitor(self, request: Streamed) -> AsyncIterator[Pieces]:
         """The log of this agent for the length of the block.
 
         Raises:
             StreamFailed: The caller may not read it, there is no such level, or too many are open.
         """
+        if isinstance(request, EventStream):
+            raise RemoteStreamFailed("only servers have an event stream", code=500)
         try:
             await self._access.check(request)
         except OperationError as error:

@@ -46,6 +46,17 @@ def uncoded(failure: RequestFailed) -> RequestFailed:
     return RequestFailed(re.sub(r"^RPC Error:: [0-9]+,", "", str(failure)))
 
 
+def no_jobs() -> RequestFailed:
+    """The request needs a job that runs, or one that is faked where none are."""
+    return coded(501, NO_JOBS)
+
+
+NO_JOBS = (
+    "swimnomad runs no jobs; servers started with --fake-jobs only imitate their registration, "
+    "placement and deployment"
+)
+
+
 def permission_denied() -> RequestFailed:
     """The caller may not do that."""
     return RequestFailed(PERMISSION_DENIED)

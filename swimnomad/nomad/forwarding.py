@@ -68,7 +68,7 @@ class Forwarding:
         Raises:
             OperationError: No region, no way there, no leader; or what the other server said.
         """
-        server = self._elsewhere(request)
+        server = self.other_region(request)
         if server is None and not request.stale:
             server = await self._leader.find()
         if server is not None:
@@ -84,7 +84,7 @@ class Forwarding:
         Raises:
             OperationError: As `to_leader`, or from `answer`.
         """
-        server = self._elsewhere(request)
+        server = self.other_region(request)
         if server is None:
             if isinstance(request, Read) and request.stale:
                 server = await self._catch_up.who_may_be_stale()
@@ -103,13 +103,13 @@ class Forwarding:
         Raises:
             OperationError: As `at_leader`.
         """
-        server = self._elsewhere(request)
+        server = self.other_region(request)
         if server is not None:
             return await self.pass_on(server, request)
         await self._access.check(request)
         return await answer()
 
-    def _elsewhere(self, request: Read[Any] | Write[Any]) -> Server | None:
+    def other_region(self, request: Read[Any] | Write[Any]) -> Server | None:
         """A server of the region that a request is for; None if that is our own."""
         if not request.region:
             raise RequestFailed("missing region for target RPC")

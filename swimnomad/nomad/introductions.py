@@ -1,8 +1,8 @@
 """Finding out who answers at a server's address, whichever program and version that is.
 
 Servers of the first released version do not know the question, and neither does a real Nomad
-server. What tells them apart is what a Nomad server is for: it has the service `Job`, which this
-program does not have.
+server. What tells them apart is what a Nomad server is for: it has the service `Job`, which that
+version does not have.
 """
 
 from __future__ import annotations

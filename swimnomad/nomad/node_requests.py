@@ -2,7 +2,7 @@
 
 The order of the checks and their words are Nomad's.
 
-Source: rpc.md §9, §10; nomad node_endpoint.go.
+Source: nomad v1.0.4, nomad/node_endpoint.go.
 """
 
 from __future__ import annotations
@@ -14,8 +14,10 @@ import msgspec
 
 from swimnomad.api.nodes import (
     ClientAllocs,
+    DrainStrategy,
     Node,
     NodeDeregister,
+    NodeEvaluate,
     NodeEvent,
     NodeFound,
     NodeGetClientAllocs,
@@ -25,7 +27,10 @@ from swimnomad.api.nodes import (
     NodesFound,
     NodeStub,
     NodeUpdate,
+    NodeUpdateDrain,
+    NodeUpdateEligibility,
     NodeUpdateStatus,
+    NodeWritten,
     ServerInfo,
 )
 from swimnomad.api.operations import Done
@@ -34,9 +39,25 @@ from swimnomad.nomad.copied_nodes import CopiedNodes
 from swimnomad.nomad.duties.garbage import forgetting
 from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.identifiers import prefix_flaw, uuid_flaw
-from swimnomad.nomad.state.commands import DeregisterNodes, RegisterNode, SetNodeStatus
+from swimnomad.nomad.jobs.writes import JobWrites
+from swimnomad.nomad.state.commands import (
+    Command,
+    DeregisterNodes,
+    RegisterNode,
+    SetNodeDrain,
+    SetNodeEligibility,
+    SetNodeStatus,
+)
 from swimnomad.nomad.state.outcomes import Unchanged, Written
-from swimnomad.nomad.state.records import DOWN, INITIALIZING, NODE_STATUSES, READY, computed_class
+from swimnomad.nomad.state.records import (
+    DOWN,
+    ELIGIBLE,
+    INELIGIBLE,
+    INITIALIZING,
+    NODE_STATUSES,
+    READY,
+    computed_class,
+)
 from swimnomad.nomad.state.store import NANOSECONDS, NODE_NOT_FOUND, WRONG_SECRET
 from swimnomad.nomad.state.tables import Table
 
@@ -60,7 +81,9 @@ class NodeRequests:
         services: Services,
         forwarding: Forwarding,
         replicated: Replicated,
+        jobs: JobWrites,
     ) -> None:
+        self._jobs = jobs
         self._core = core
         self._services = services
         self._forwarding = forwarding
@@ -151,17 +174,79 @@ class NodeRequests:
         return await self._forwarding.at_leader(request, lambda: self._deregister(request))
 
     async def _deregister(self, request: NodeDeregister) -> NodeUpdate:
-        if not request.node_id:
-            raise RequestFailed("missing node ID for client deregistration")
-        if self._look_up(request.node_id) is None:
-            raise RequestFailed(NODE_NOT_FOUND)
+        node = self._known(request.node_id, "client deregistration")
         written = await self._write(DeregisterNodes((request.node_id,)))
         self._replicated.heartbeats.forget(request.node_id)
         index = written.index if isinstance(written, Written) else 0
-        return NodeUpdate(index=index, node_modify_index=index)
+        eval_ids, at = await self._jobs.evaluate_node(node)
+        return NodeUpdate(
+            index=index, node_modify_index=index, eval_ids=eval_ids, eval_create_index=at
+        )
+
+    async def update_drain(self, request: NodeUpdateDrain) -> NodeWritten:
+        """Begin, change or end a drain. `jobs.scheduler` ends it when the node is empty."""
+        return await self._forwarding.at_leader(request, lambda: self._update_drain(request))
+
+    async def _update_drain(self, request: NodeUpdateDrain) -> NodeWritten:
+        node, strategy = self._known(request.node_id, "drain update"), request.drain_strategy
+        now = int(self._services.wall_time() * NANOSECONDS)
+        message = "Node drain disabled" if node.drain else ""
+        if strategy is not None:
+            # The spelling is Nomad's.
+            message = "Node drain stategy updated" if node.drain else "Node drain strategy set"
+            strategy = msgspec.structs.replace(
+                strategy,
+                started_at=DrainStrategy.of(node).started_at or now,
+                force_deadline=now + strategy.deadline if strategy.deadline > 0 else 0,
+            )
+        event = NodeEvent(message, now, "Drain") if message else None
+        command = SetNodeDrain(node.id, now // NANOSECONDS, event, strategy, request.mark_eligible)
+        written = await self._decide(node, command)
+        return msgspec.structs.replace(written, node_modify_index=written.index)
+
+    async def update_eligibility(self, request: NodeUpdateEligibility) -> NodeWritten:
+        """Let a node get new allocations, or not."""
+        return await self._forwarding.at_leader(request, lambda: self._update_eligibility(request))
+
+    async def _update_eligibility(self, request: NodeUpdateEligibility) -> NodeWritten:
+        wanted, time = request.eligibility, int(self._services.wall_time())
+        if wanted not in (ELIGIBLE, INELIGIBLE):
+            raise RequestFailed(f'invalid scheduling eligibility "{wanted}"')
+        node = self._known(request.node_id, "setting scheduling eligibility")
+        event = NodeEvent(f"Node marked as {wanted} for scheduling", time * NANOSECONDS)
+        return await self._decide(
+            node, SetNodeEligibility(node.id, time, event, wanted == ELIGIBLE)
+        )
+
+    async def _decide(self, before: Node, command: Command) -> NodeWritten:
+        """Write an operator's decision; a node that becomes eligible by it is evaluated."""
+        written = await self._write(command)
+        index = written.index if isinstance(written, Written) else 0
+        node = self._state.node(before.id)
+        if node is None or (before.eligibility, node.eligibility) != (INELIGIBLE, ELIGIBLE):
+            return NodeWritten(index=index)
+        eval_ids, at = await self._jobs.evaluate_node(node)
+        return NodeWritten(index=index, eval_ids=eval_ids, eval_create_index=at)
+
+    async def evaluate(self, request: NodeEvaluate) -> NodeUpdate:
+        """Evaluate the jobs that concern a node."""
+        return await self._forwarding.at_leader(request, lambda: self._evaluate(request))
+
+    async def _evaluate(self, request: NodeEvaluate) -> NodeUpdate:
+        eval_ids, at = await self._jobs.evaluate_node(self._known(request.node_id, "evaluation"))
+        update = self._update(Unchanged(), 0.0)
+        return msgspec.structs.replace(update, index=at, eval_ids=eval_ids, eval_create_index=at)
+
+    def _known(self, node_id: str, purpose: str) -> Node:
+        if not node_id:
+            raise RequestFailed(f"missing node ID for {purpose}")
+        node = self._look_up(node_id)
+        if node is None:
+            raise RequestFailed(NODE_NOT_FOUND)
+        return node
 
     async def collect_garbage(self, request: SystemGarbageCollect) -> Done:
-        """Forget the nodes that are down now."""
+        """Forget the nodes that are down now, and finished jobs."""
         return await self._forwarding.at_leader(request, self._collect_garbage)
 
     async def _collect_garbage(self) -> Done:
@@ -170,11 +255,10 @@ class NodeRequests:
             left = tuple(filter(self._state.node, command.node_ids))
             if left:
                 await self._write(DeregisterNodes(left))
+        await self._jobs.collect_garbage()
         return Done()
 
-    async def _write(
-        self, command: RegisterNode | SetNodeStatus | DeregisterNodes
-    ) -> Written | Unchanged:
+    async def _write(self, command: Command) -> Written | Unchanged:
         return await self._replicated.write(command, self._services.now())
 
     def _update(self, outcome: Written | Unchanged, ttl: float) -> NodeUpdate:

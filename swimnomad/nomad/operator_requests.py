@@ -18,16 +18,21 @@ from swimnomad.api.operators import (
     OperatorRaftGetConfiguration,
     OperatorRaftRemovePeerByAddress,
     OperatorRaftRemovePeerByID,
+    OperatorSchedulerGetConfiguration,
+    OperatorSchedulerSetConfiguration,
     OperatorServerHealth,
     OperatorTransferLeadershipToPeer,
     RaftConfiguration,
     RegionHealth,
+    SchedulerConfigFound,
+    SchedulerConfigWritten,
 )
 from swimnomad.config.tags import Server, parse_server
 from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.replicated import READ_TIME, WRITE_TIME
-from swimnomad.nomad.state.commands import SetAutopilot
+from swimnomad.nomad.state.commands import SetAutopilot, SetSchedulerConfig
 from swimnomad.nomad.state.outcomes import Written
+from swimnomad.nomad.state.tables import Table
 
 if TYPE_CHECKING:
     from swimnomad.nomad.core import NomadCore
@@ -139,6 +144,33 @@ class OperatorRequests:
             command = SetAutopilot(request.config, cas=request.cas)
             outcome = await self._replicated.write(command, self._services.now())
             return isinstance(outcome, Written)
+
+        return await self._forwarding.at_leader(request, write)
+
+    async def scheduler(self, request: OperatorSchedulerGetConfiguration) -> SchedulerConfigFound:
+        """The settings of the scheduler."""
+        replicated = self._replicated
+
+        def look() -> SchedulerConfigFound:
+            config = replicated.state.scheduler
+            return SchedulerConfigFound(
+                scheduler_config=config, **replicated.about(config.modify_index)
+            )
+
+        read = partial(replicated.read, request, (Table.SCHEDULER,), look, self._services)
+        return await self._forwarding.at_leader(request, read)
+
+    async def set_scheduler(
+        self, request: OperatorSchedulerSetConfiguration
+    ) -> SchedulerConfigWritten:
+        """Change the settings of the scheduler."""
+
+        async def write() -> SchedulerConfigWritten:
+            command = SetSchedulerConfig(request.config, cas=request.cas)
+            outcome = await self._replicated.write(command, self._services.now())
+            if isinstance(outcome, Written):
+                return SchedulerConfigWritten(updated=True, index=outcome.index)
+            return SchedulerConfigWritten(index=self._replicated.state.last_index)
 
         return await self._forwarding.at_leader(request, write)
 

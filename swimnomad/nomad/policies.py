@@ -1,7 +1,6 @@
 """The rules of an ACL policy: what they may look like, and what they say.
 
-Rules are HCL or JSON. Sections about namespaces, volumes, quotas and plugins are checked for their
-levels and allow nothing here, since there are no jobs.
+Rules are HCL or JSON. Sections about host volumes and quotas are checked, and allow nothing here.
 
 Source: nomad v1.0.4, acl/policy.go.
 """
@@ -13,6 +12,7 @@ from functools import lru_cache
 
 from swimnomad.config.hcl import HclEntry, Items, Leaf, Object, Tree, parse, plain
 from swimnomad.errors import ConfigError
+from swimnomad.nomad.capabilities import NamedRule, named_rules
 from swimnomad.nomad.rights import SECTIONS
 
 LEVELS = ("deny", "read", "write", "scale")
@@ -26,7 +26,19 @@ CACHED_MAX = 512
 
 
 def rules_flaw(rules: str) -> str:
-    """What is wrong with rules, in Nomad's words where the mistake is in a level."""
+    """Why rules are refused, in Nomad's words where the mistake is in a level or a capability."""
+    if (flaw := _why_unreadable(rules)) or not rules:
+        return flaw
+    sections = _read(rules)
+    for level in _levels(sections.get("plugin")):
+        if level not in ("deny", "read", "list"):
+            return f'Invalid plugin policy: &acl.PluginPolicy{{Policy:"{level}"}}'
+    flaws = (rule.flaw for key in _LABELLED for rule in named_rules(sections, key))
+    return next(filter(None, flaws), "")
+
+
+def _why_unreadable(rules: str) -> str:
+    """Fewer checks than `rules_flaw`: version 0.1.0 stored policies that pass only these."""
     if not rules:
         return ""
     try:
@@ -53,9 +65,15 @@ def levels_of(rules: str) -> Mapping[str, str]:
     return {key: levels[-1] for key in SECTIONS if (levels := _levels(sections.get(key)))}
 
 
+@lru_cache(CACHED_MAX)
+def namespace_rules(rules: str) -> tuple[NamedRule, ...]:
+    """What a policy says about namespaces."""
+    return tuple(named_rules(sections_of(rules), "namespace"))
+
+
 def sections_of(rules: str) -> Mapping[str, object]:
     """What stands in rules, by section; nothing if they cannot be read."""
-    return {} if rules_flaw(rules) or not rules else _read(rules)
+    return {} if _why_unreadable(rules) or not rules else _read(rules)
 
 
 def _read(rules: str) -> dict[str, object]:

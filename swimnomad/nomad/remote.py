@@ -6,7 +6,7 @@ from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol, TypeVar
 
-from swimnomad.api.agents import AgentMonitor
+from swimnomad.api.events import Streamed
 from swimnomad.api.operations import Request
 from swimnomad.errors import OperationError
 from swimnomad.names import Address
@@ -46,7 +46,7 @@ class Remote(Protocol):
         ...
 
     def stream(
-        self, server: Address, region: str, request: AgentMonitor
+        self, server: Address, region: str, request: Streamed
     ) -> AbstractAsyncContextManager[Pieces]:
         """A streaming request to one server for the length of the block.
 

@@ -34,8 +34,8 @@ class Rights(Value, frozen=True):
 
 EVERYTHING: Final = Rights(frozenset(Right))
 
-SECTIONS: Final = ("agent", "node", "operator")
-"""Sections of a policy that rights of agents come from; the others are about jobs."""
+SECTIONS: Final = ("agent", "node", "operator", "plugin")
+"""Sections of a policy whose level gives rights; for namespaces see `capabilities`."""
 
 
 def combine(policies: Iterable[Mapping[str, str]]) -> Rights:
@@ -48,9 +48,12 @@ def combine(policies: Iterable[Mapping[str, str]]) -> Rights:
     for policy in policies:
         for section, level in policy.items():
             levels[section].add(level)
-    allowed = set()
+    allowed: set[Right] = set()
     for section, found in levels.items():
         if DENY in found:
+            continue
+        if section == "plugin":
+            allowed |= {Right.PLUGIN_LIST} if found & {READ, "list"} else set()
             continue
         if WRITE in found:
             allowed.add(Right(f"{section}:{WRITE}"))

@@ -6,7 +6,7 @@ Source: nomad v1.0.4, nomad/server.go, setupRpcServer.
 from __future__ import annotations
 
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
 from functools import cache
 from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
 
@@ -21,13 +21,18 @@ from swimnomad.api.agents import (
     HostFound,
     Profile,
 )
+from swimnomad.api.events import EventStream, Streamed
 from swimnomad.api.operations import OPERATIONS, Request, Targeted
 from swimnomad.errors import OperationError
 from swimnomad.nomad.acl_requests import ACLRequests
+from swimnomad.nomad.catalog_requests import CatalogRequests
+from swimnomad.nomad.event_stream import state_events
 from swimnomad.nomad.failures import PERMISSION_DENIED, RequestFailed, uncoded
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.host import describe_host
 from swimnomad.nomad.identifiers import uuid_flaw
+from swimnomad.nomad.jobs.reads import JobReads
+from swimnomad.nomad.jobs.writes import JobWrites
 from swimnomad.nomad.monitor import OpenMonitors, known_level, own_log
 from swimnomad.nomad.node_links import NodeLink
 from swimnomad.nomad.node_reach import NodeReach
@@ -68,7 +73,7 @@ def handlers_of(*answerers: object) -> Mapping[type, Handler]:
 
 @cache
 def _handler_names(answerer: type) -> Sequence[tuple[str, type, bool]]:
-    kinds = {kind.__name__: kind for kind in OPERATIONS if kind is not AgentMonitor}
+    kinds = {kind.__name__: kind for kind in OPERATIONS if not issubclass(kind, Streamed)}
     found = []
     for name, method in vars(answerer).items():
         hints = getattr(method, "__annotations__", {})
@@ -96,16 +101,22 @@ class ServerRequests:
         self._access = access
         self._catch_up = catch_up
         self._monitors = monitors
+        self._replicated = replicated
         self._links = replicated.links
         self._state = replicated.state
         self._forwarding = forwarding = Forwarding(core, services, access, catch_up)
         self._reach = NodeReach(core, forwarding, replicated)
         status = StatusRequests(config, core, forwarding, access, replicated)
-        nodes = NodeRequests(core, services, forwarding, replicated)
+        jobs = JobWrites(services, forwarding, replicated, fakes_jobs=config.server.fake_jobs)
+        work = JobReads(services, forwarding, replicated, access)
+        catalog = CatalogRequests(services, forwarding, replicated, access)
+        nodes = NodeRequests(core, services, forwarding, replicated, jobs)
         acl = ACLRequests(services, forwarding, replicated, access, config.authoritative_region)
         operators = OperatorRequests(core, services, forwarding, replicated)
         snapshots = SnapshotRequests(services, forwarding, replicated)
-        self._handlers = handlers_of(self, status, nodes, acl, operators, snapshots)
+        self._handlers = handlers_of(
+            self, status, nodes, acl, operators, snapshots, jobs, work, catalog
+        )
 
     def forget_link(self, link: NodeLink) -> None:
         """A connection that requests came over is closed."""
@@ -175,6 +186,23 @@ class ServerRequests:
             raise RemoteStreamFailed("Unknown log level", code=400)
         with self._monitors.one_more():
             async with await self._log_of_target(request) as pieces:
+                yield pieces
+
+    @asynccontextmanager
+    async def events(self, request: EventStream) -> AsyncIterator[Pieces]:
+        """The changes of this server's state, or those of another region; raises as `monitor`."""
+        source: AbstractAsyncContextManager[Pieces]
+        try:
+            if (server := self._forwarding.other_region(request)) is not None:
+                source = self._forwarding.remote.stream(server.address, server.region, request)
+            else:
+                source = aclosing(
+                    state_events(request, self._replicated, self._access, self._services.now)
+                )
+        except RequestFailed as error:
+            raise RemoteStreamFailed(str(error), code=500) from None
+        with self._monitors.one_more():
+            async with source as pieces:
                 yield pieces
 
     async def _log_of_target(self, request: AgentMonitor) -> AbstractAsyncContextManager[Pieces]:

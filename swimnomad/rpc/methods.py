@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 from contextlib import AbstractAsyncContextManager
+from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
 
 from swimnomad.api.agents import AgentMonitor
-from swimnomad.api.fields import codec_of
+from swimnomad.api.events import EventStream, Streamed
 from swimnomad.api.operations import OPERATIONS, Operation, Request, Targeted
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.nomad.failures import RequestFailed
@@ -37,6 +38,10 @@ OF_CLIENTS: Final[Mapping[str, Operation]] = {
 
 MONITOR: Final = "Agent.Monitor"
 """The streaming method for logs; those of `snapshots` move files."""
+_STREAMED: Final[Mapping[str, type[Streamed]]] = {
+    MONITOR: AgentMonitor,
+    "Event.Stream": EventStream,
+}
 
 NO_RECORD: Final = "only encoded map or array can be decoded into a struct"
 
@@ -47,7 +52,7 @@ class Answerer(Protocol):
     async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
         """Answer, or have it answered. Raises `OperationError`."""
 
-    def monitor(self, request: AgentMonitor) -> AbstractAsyncContextManager[Pieces]:
+    def monitor(self, request: Streamed) -> AbstractAsyncContextManager[Pieces]:
         """The log, piece by piece. Entry and pieces raise `RemoteStreamFailed`."""
 
 
@@ -109,22 +114,25 @@ class AgentMethods:
 
     def streaming(self, method: str) -> StreamingHandler | None:
         """What serves a streaming method; None if there is no such method."""
-        return self._monitor if method == MONITOR else None
+        kind = _STREAMED.get(method)
+        return None if kind is None else partial(self._stream, kind)
 
     def transfer(self, method: str) -> TransferHandler | None:
         """What serves a method that moves files; only servers have such."""
         return self._snapshots.handler(method) if "Operator" in self._services else None
 
-    async def _monitor(self, request: bytes, writer: StreamWriter, peer: Peer) -> None:
+    async def _stream(
+        self, kind: type[Streamed], request: bytes, writer: StreamWriter, peer: Peer
+    ) -> None:
         try:
-            asked: AgentMonitor = codec_of(AgentMonitor).decode_untrusted(request)
+            asked: Streamed = OPERATIONS[kind].arguments.decode_untrusted(request)
         except MalformedMessage as error:
             await writer.fail(500, f"msgpack decode error [pos 1]: {error}")
             return
         try:
             async with self._agent.monitor(asked) as pieces:
                 async for piece in pieces:
-                    await writer.send(piece)
+                    await (writer.send_event if kind is EventStream else writer.send)(piece)
         except RemoteStreamFailed as error:
             await writer.fail(error.code, str(error))
         except RequestFailed as error:  # this agent has no log to offer

@@ -7,14 +7,13 @@ from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanage
 from functools import partial
 from typing import Final, Protocol, TypeVar, cast
 
-from swimnomad.api.agents import AgentMonitor
-from swimnomad.api.fields import codec_of
+from swimnomad.api.events import Streamed
 from swimnomad.api.operations import Request
 from swimnomad.api.operators import OperatorSnapshotRestore, OperatorSnapshotSave
 from swimnomad.names import Address
 from swimnomad.nomad.remote import Pieces, RemoteStreamFailed
 from swimnomad.rpc.failures import RpcFailed
-from swimnomad.rpc.methods import MONITOR, decode_reply, encode_request
+from swimnomad.rpc.methods import decode_reply, encode_request
 from swimnomad.rpc.service import FileTransfer
 from swimnomad.rpc.snapshots import ask_about_snapshot
 
@@ -92,7 +91,7 @@ class PoolRemote:
 
     @asynccontextmanager
     async def stream(
-        self, server: Address, region: str, request: AgentMonitor
+        self, server: Address, region: str, request: Streamed
     ) -> AsyncIterator[Pieces]:
         """A streaming call to one server; see `nomad.remote.Remote.stream`.
 
@@ -106,17 +105,17 @@ class PoolRemote:
 @asynccontextmanager
 async def stream_log(
     open_stream: Callable[[str, bytes], AbstractAsyncContextManager[AsyncIterator[bytes | None]]],
-    request: AgentMonitor,
+    request: Streamed,
 ) -> AsyncIterator[Pieces]:
     """The log that a streaming call brings; `open_stream` takes its method and its request.
 
     Raises:
         StreamFailed: From the entry or the pieces.
     """
-    body = codec_of(AgentMonitor).encode(request)
+    method, body = encode_request(request)
     is_open = False
     try:
-        async with open_stream(MONITOR, body) as pieces:
+        async with open_stream(method, body) as pieces:
             is_open = True
             async with aclosing(_pieces(pieces)) as checked:
                 yield checked

@@ -57,6 +57,9 @@ class StreamWriter(Protocol):
             trio.BrokenResourceError: The caller is gone or has taken nothing for too long.
         """
 
+    async def send_event(self, payload: bytes | None) -> None:
+        """As `send`, in the wrapper of the event stream."""
+
     async def fail(self, code: int | None, message: str) -> None:
         """Tell the caller an error, as the last thing."""
 

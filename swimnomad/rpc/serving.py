@@ -333,6 +333,9 @@ class _Writer:
         assert not self._has_failed, "an error is the last thing"
         await self._send(StreamPayload(payload))
 
+    async def send_event(self, payload: bytes | None) -> None:
+        await self._send(StreamPayload(payload, is_event=True))
+
     async def fail(self, code: int | None, message: str) -> None:
         assert not self._has_failed, "an error is the last thing"
         self._has_failed = True

@@ -9,6 +9,8 @@ is the last. Either side closes to stop.
     caller  the request
     callee  {"Error": nil, "Payload": …} …
 
+The event stream has `"Event": {"Data": …}` in place of `Payload`.
+
 Source: nomad v1.0.4, nomad/structs/streaming_rpc.go; client/structs/structs.go, StreamErrWrapper.
 """
 
@@ -53,6 +55,7 @@ class StreamPayload(Value, frozen=True):
     """One wrapper with payload; None is a heartbeat of plain streams."""
 
     data: bytes | None
+    is_event: bool = False
 
 
 class StreamFailure(Value, frozen=True):
@@ -89,6 +92,10 @@ _WRAPPER: Final[Record[Any]] = Record(
     Field("Error", "failure", _FAILURE.nullable),
     Field("Payload", "payload", BYTES),
 )
+_EVENT: Final = Schema(StreamPayload, "Data", Field("Data", "data", BYTES))
+_EVENT_WRAPPER: Final[Schema[StreamPayload]] = Schema(
+    lambda event: event, "Event", Field("Event", "event", _EVENT.nested)
+)
 _PAYLOAD_PREFIX: Final = b"\x82\xa5Error\xc0\xa7Payload"
 
 
@@ -96,6 +103,8 @@ def encode_wrapper(wrapper: StreamPayload | StreamFailure) -> bytes:
     """The bytes of one wrapper."""
     if isinstance(wrapper, StreamFailure):
         return _WRAPPER.encode(_Wrapper(wrapper, None))
+    if wrapper.is_event:
+        return pack({"Error": None, "Event": {"Data": wrapper.data}})
     return _PAYLOAD_PREFIX + pack(wrapper.data)
 
 
@@ -203,6 +212,8 @@ class WrapperReader:
                     self._is_over = True
                     wrappers.append(failure)
                     break
+                if payload is None:
+                    payload = _EVENT_WRAPPER.decode_untrusted(item).data
                 wrappers.append(StreamPayload(payload))
         except MalformedMessage as error:
             self._failure = error

@@ -19,7 +19,7 @@ _MARKER = "nomad_cluster"
 
 def pytest_configure(config: pytest.Config) -> None:
     """Make the marker known."""
-    text = f"{_MARKER}(count=3, *, profile, scale, elects, config): what the cluster shall be like"
+    text = f"{_MARKER}(count=3, **options): the cluster, with the arguments of running_cluster"
     config.addinivalue_line("markers", text)
 
 

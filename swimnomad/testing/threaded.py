@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Awaitable, Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator, Mapping
 from concurrent.futures import FIRST_COMPLETED, Future, ThreadPoolExecutor, wait
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -52,6 +52,10 @@ class RunningCluster:
     def statuses(self, name: str = "s1") -> dict[str, str]:
         """How one agent sees each member it remembers: alive, leaving, left, failed; by name."""
         return self._do(lambda: self.in_loop.statuses(name))
+
+    def token(self, policy: str | None = None) -> str:
+        """The secret of the token for one of the policies in `acl`, or of the management token."""
+        return self.in_loop.token(policy)
 
     def start(self, name: str) -> None:
         """Start an agent that was stopped or has left, at its address and with its data."""
@@ -115,10 +119,21 @@ def running_cluster(
     scale: float = 1.0,
     elects: bool = True,
     config: Callable[[AgentConfig], AgentConfig] | None = None,
+    clients: int = 0,
+    fake_jobs: bool = False,
+    acl: Mapping[str, str] | None = None,
 ) -> Iterator[RunningCluster]:
     """A cluster for the length of the block, beside whatever the test does; see `local_cluster`."""
     cluster = partial(
-        local_cluster, count, profile=profile, scale=scale, elects=elects, config=config
+        local_cluster,
+        count,
+        profile=profile,
+        scale=scale,
+        elects=elects,
+        config=config,
+        clients=clients,
+        fake_jobs=fake_jobs,
+        acl=acl,
     )
     loop = Future[trio.lowlevel.TrioToken]()
     ready = Future[RunningCluster]()

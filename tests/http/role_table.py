@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping, Sequence
+from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
@@ -19,19 +20,21 @@ from swimnomad.api.operations import Right
 from swimnomad.config.blocks import AclConfig
 from swimnomad.http.app import create_app
 from swimnomad.http.routes import ENDPOINTS
+from swimnomad.live.state_watch import StateWatch
 from swimnomad.nomad.state.commands import UpsertPolicies, UpsertTokens
 from swimnomad.nomad.state.records import CLIENT, MANAGEMENT
 from tests.agent_world import AgentWorld
 from tests.http.asgi_client import call, stream
 from tests.http.http_support import dev
-from tests.nomad.consensus_fakes import LoneRaft, WatchedState, apply, replicated
+from tests.nomad.consensus_fakes import LoneRaft, apply, replicated
 from tests.nomad.state.state_support import uuid
 
 DOCUMENT = Path(__file__).parent.parent.parent / "docs" / "access.md"
 BEGIN, END = "<!-- roles -->\n", "<!-- end of roles -->\n"
 
 ALL_READ = "\n".join(
-    f'{section} {{ policy = "read" }}' for section in ("agent", "node", "operator")
+    f'{section} {{ policy = "read" }}'
+    for section in ("agent", "node", "operator", 'namespace "default"')
 )
 ROLES: Mapping[str, str] = {
     "no token": "",
@@ -46,10 +49,11 @@ ROLES: Mapping[str, str] = {
 SINGLE = {right: uuid(20 + number) for number, right in enumerate(Right)}
 """Secrets of tokens that allow one thing, and what it implies."""
 
-STREAMS = ("/v1/swimnomad/events", "/v1/agent/monitor")
+STREAMS = ("/v1/swimnomad/events", "/v1/agent/monitor", "/v1/event/stream?topic=Node")
 """Answers without an end."""
 
 
+AUTOPILOT = "/v1/operator/autopilot/configuration"
 OTHERS = uuid(14)
 """Accessor of a token that is not the caller's."""
 
@@ -82,6 +86,10 @@ SAMPLES: Mapping[str, Sequence[Sample]] = {
             "/v1/operator/raft/transfer-leadership?id=x",
         ),
     ),
+    "/v1/operator/autopilot/configuration": tuple(
+        Sample(AUTOPILOT, method, AUTOPILOT) for method in ("GET", "PUT")
+    ),
+    "/v1/namespace/{name}": (Sample("/v1/namespace/NAME", "GET", "/v1/namespace/default"),),
     "/v1/acl/policy/{name:path}": (
         Sample("/v1/acl/policy/NAME", "GET", "/v1/acl/policy/other"),
         Sample("/v1/acl/policy/NAME", "PUT", "/v1/acl/policy/new"),
@@ -101,12 +109,17 @@ SAMPLES: Mapping[str, Sequence[Sample]] = {
 """Endpoints whose path says more than one thing."""
 
 PARAMETERS = {
+    "/v1/event/stream": "topic=Node",
     "/v1/agent/join": "address=127.0.0.1",
     "/v1/agent/force-leave": "node=nobody.global",
     "/v1/agent/servers": "address=127.0.0.1:4647",
     "/v1/client/stats": f"node_id={uuid(5)}",
 }
 BODIES = {
+    **{
+        path: {"Job": {"ID": "{name}"}}
+        for path in ("/v1/jobs", "/v1/job/{name}", "/v1/validate/job")
+    },
     "/v1/acl/policy/new": {"Name": "new", "Rules": ALL_READ},
     "/v1/acl/token": {"Name": "new", "Type": MANAGEMENT},
     f"/v1/acl/token/{uuid(15)}": {"AccessorID": uuid(15), "Name": "new", "Type": MANAGEMENT},
@@ -143,6 +156,8 @@ def served(*, acl: bool, anonymous: bool = False) -> Starlette:
             section, level = right.value.split(":")
             name = f"{section}-{level}"
             rules[name], secrets[name] = f'{section} {{ policy = "{level}" }}', secret
+            if section == "namespace":
+                rules[name] = f'namespace "*" {{ capabilities = ["{level}"] }}'
     policies = tuple(Policy(name=name, rules=text) for name, text in rules.items())
     tokens = [
         Token(accessor_id=uuid(100 + number), secret_id=secret, type=CLIENT, policies=(name,))
@@ -153,10 +168,18 @@ def served(*, acl: bool, anonymous: bool = False) -> Starlette:
     apply(raft.state, UpsertPolicies(policies))
     apply(raft.state, UpsertTokens(tuple(tokens)))
     world = AgentWorld()
-    watch = WatchedState(raft.state, world.world.run_for)
+    watch = StateWatch(raft.state)
     agent = world.start(config, None, replicated(raft, watch, acl_enabled=acl))
     world.world.run_for(0.1)
     return create_app(agent.agent)
+
+
+_only_read = cache(served)
+
+
+def app_for(sample: Sample, **settings: bool) -> Starlette:
+    """An agent that nobody has changed; reads can share one."""
+    return (_only_read if sample.method == "GET" else served)(**settings)
 
 
 async def is_served(app: Starlette, sample: Sample, secret: str) -> bool:
@@ -176,10 +199,10 @@ async def is_served(app: Starlette, sample: Sample, secret: str) -> bool:
 
 async def needed_for(sample: Sample) -> str:
     """The least that a token must allow."""
-    if await is_served(served(acl=True), sample, ""):
+    if await is_served(app_for(sample, acl=True), sample, ""):
         return "nothing"
     for right, secret in SINGLE.items():
-        if await is_served(served(acl=True), sample, secret):
+        if await is_served(app_for(sample, acl=True), sample, secret):
             return right.value
     raise AssertionError(f"nobody may ask for {sample}")
 
@@ -191,14 +214,15 @@ async def table() -> str:
         f"|---|---|{'---|' * (len(ROLES) + 1)}\n",
     ]
     for sample in samples():
-        # Each caller finds an agent that nobody has changed.
         cells = [
-            await is_served(served(acl=True, anonymous=role == "`anonymous`"), sample, secret)
+            await is_served(
+                app_for(sample, acl=True, anonymous=role == "`anonymous`"), sample, secret
+            )
             for role, secret in ROLES.items()
         ]
         # Without ACLs tokens make no difference, whatever they are.
         off = [
-            await is_served(served(acl=False), sample, secret)
+            await is_served(app_for(sample, acl=False), sample, secret)
             for secret in ("", "malformed", uuid(9), uuid(2))
         ]
         assert len(set(off)) == 1, sample

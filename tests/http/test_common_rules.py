@@ -16,7 +16,9 @@ from swimnomad.nomad.failures import RequestFailed
 from tests.agent_world import FakeRaft
 from tests.http.http_support import Served, alone, dev, server
 
-PLAIN = [one for one in ENDPOINTS if not one.path.endswith(("/events", "/leave", "/monitor"))]
+PLAIN = [
+    one for one in ENDPOINTS if not one.path.endswith(("/events", "/stream", "/leave", "/monitor"))
+]
 
 
 @pytest.fixture

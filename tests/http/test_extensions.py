@@ -83,10 +83,12 @@ async def test_callers_learn_their_rights_without_being_refused() -> None:
     assert sorted(open_to_all.pop("rights")) == everything
     assert open_to_all == {"faults": True, "problem": ""}
 
+    names = ("any", "csi-list-volume", "list-jobs", "list-scaling-policies", "read-job")
+    reads_jobs = [f"namespace:{name}" for name in names]
     app = served(acl=True)
     for secret, rights, problem in (
         ("", [], ""),
-        (uuid(2), ["agent:read", "node:read", "operator:read"], ""),
+        (uuid(2), ["agent:read", *reads_jobs, "node:read", "operator:read"], ""),
         (uuid(4), everything, ""),
         (uuid(9), [], "ACL token not found"),
     ):

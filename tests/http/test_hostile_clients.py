@@ -294,7 +294,7 @@ NAMES = (
     *("timeout", "type", "wait"),
 )
 """Parameters of all endpoints."""
-ENDLESS = "/events", "/leave", "/monitor"
+ENDLESS = "/events", "/stream", "/leave", "/monitor"
 """How the paths end that do not answer and go on."""
 
 

@@ -38,12 +38,6 @@ EMPTY_HOST = "an empty host is shown as the address it stands for"
 DIFFERENT: dict[str, tuple[str, ...]] = {
     EMPTY_HOST: ("c1/POST /v1/agent/servers?address=",),
     "the page for people is another one": ("hd1/GET /ui/", "dev1/GET /ui/nope"),
-    "this version runs no tasks, so none are kept off a node": (
-        "dev1/PUT /v1/node/b651d636-4792-1f6f-1677-a8e708a22567/eligibility [back]",
-        "dev1/PUT /v1/node/b651d636-4792-1f6f-1677-a8e708a22567/eligibility [bad]",
-    ),
-    "what a page may ask is answered by a library, in words": ("hd1/OPTIONS /v1/client/stats",),
-    "this version has no namespaces": ("dev1/GET /v1/namespaces",),
 }
 """Reason to the names of the exchanges whose answer is another one here."""
 

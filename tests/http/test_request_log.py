@@ -24,8 +24,8 @@ def logged(caplog: pytest.LogCaptureFixture) -> list[tuple[str, dict[str, Any]]]
 async def test_a_wrong_method_is_a_failure(caplog: pytest.LogCaptureFixture) -> None:
     caplog.set_level(logging.DEBUG, "swimnomad.http")
     one = alone(server(1))
-    assert (await one.send("DELETE", "/v1/agent/members")).status == 405
-    about = {"method": "DELETE", "path": "/v1/agent/members"}
+    assert (await one.send("DELETE", "/v1/agent/members?stale")).status == 405
+    about = {"method": "DELETE", "path": "/v1/agent/members?stale"}
     assert logged(caplog) == [
         ("request failed", about | {"error": "Invalid method", "code": 405}),
         ("request complete", about),

@@ -188,6 +188,10 @@ async def test_a_node_is_purged() -> None:
         "EvalIDs": None,
         "Index": 2,
         "NodeModifyIndex": 2,
+        **dict.fromkeys(("Features", "HeartbeatTTL", "LastContact", "NumNodes"), 0),
+        "KnownLeader": False,
+        "LeaderRPCAddr": "",
+        "Servers": None,
     }
     assert response.headers["x-nomad-index"] == "2"
     assert await refused(found, "PUT", f"/v1/node/{uuid(1)}/purge") == (500, "node not found")
@@ -352,8 +356,13 @@ async def test_leadership_is_handed_over() -> None:
             500,
             "all servers must have raft_protocol set to 3 or higher to use this endpoint",
         ),
-        ("DELETE", "autopilot/configuration", 405, "Invalid method"),
-        ("PUT", "autopilot/configuration", 400, "Request body is empty"),
+        ("DELETE", "autopilot/configuration", 404, "Invalid method"),
+        (
+            "PUT",
+            "autopilot/configuration",
+            400,
+            "Error parsing autopilot config: Request body is empty",
+        ),
         ("GET", "autopilot/configuration", 500, "autopilot config not initialized yet"),
     ],
 )
@@ -397,8 +406,8 @@ async def test_names_in_a_body_are_taken_in_any_case_and_null_as_nothing() -> No
         ("?cas=x", {}, 'Error parsing cas value: strconv.ParseUint: parsing "x": invalid syntax'),
         ("", {"LastContactThreshold": "soon"}, "Error parsing autopilot config: 'soon' is not"),
         ("", {"MinQuorum": -1}, "Error parsing autopilot config: a count is negative"),
-        ("", {"MinQuorum": "x"}, "Expected `int`"),
-        ("", b"{", "unexpected EOF"),
+        ("", {"MinQuorum": "x"}, "Error parsing autopilot config: Expected `int`"),
+        ("", b"{", "Error parsing autopilot config: unexpected EOF"),
     ],
 )
 async def test_autopilot_does_not_take_anything(cas: str, body: object, text: str) -> None:
@@ -542,7 +551,7 @@ async def test_tokens_are_written_as_recorded() -> None:
         ),
         ("POST", "tokens", None, 405, "Invalid method"),
         ("GET", "token", None, 405, "Invalid method"),
-        ("GET", "token/", None, 400, "Missing Token Accessor ID"),
+        ("GET", "token/", None, 400, "Missing Token Accessor"),
         ("PUT", "token/self", {}, 405, "Invalid method"),
         ("PUT", "token", b"{", 500, "unexpected EOF"),
         (

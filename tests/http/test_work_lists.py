@@ -1,11 +1,15 @@
-"""Lists of what agents do not run."""
+"""Lists of jobs and their like, search, and the rights for them."""
 
 from __future__ import annotations
 
 import pytest
+import trio
+import trio.testing
 
+from swimnomad.nomad.policies import rules_flaw
 from swimnomad.nomad.state.commands import RegisterNode
 from tests.http.http_support import alone, server
+from tests.http.job_support import JobSite, job
 from tests.http.test_state_endpoints import site
 from tests.nomad.consensus_fakes import apply
 from tests.nomad.state.state_support import node, uuid
@@ -38,15 +42,85 @@ async def test_a_search_finds_nodes_by_the_beginning_of_their_ids() -> None:
         apply(found.region.state, RegisterNode(node(number)))
     answer = await found.ask("PUT", "/v1/search", {"prefix": "0000000A-", "Context": "all"})
     assert answer.json["Matches"] == {
-        **{kind: [] for kind in ("allocs", "deployment", "evals", "jobs", "plugins", "volumes")},
+        **dict.fromkeys(("allocs", "deployment", "evals", "jobs", "plugins", "volumes")),
+        **dict.fromkeys(("namespaces", "scaling_policy")),
         "nodes": [uuid(10)],
     }
-    assert answer.json["Index"] == 22
+    assert answer.json["Index"] == int(answer.headers["x-nomad-index"]) == 22
     answer = await found.ask("PUT", "/v1/search", {"Prefix": "000", "Context": "nodes"})
     assert len(answer.json["Matches"]["nodes"]) == 20
     assert answer.json["Truncations"] == {"nodes": True}
 
 
-@pytest.mark.parametrize("body", [b"", b"{", b'{"Prefix": 1}', b'{"Context": "x"}', b'"\xff"'])
+@pytest.mark.parametrize("body", [b"", b"{", b'{"Prefix": 1}', b'"\xff"'])
 async def test_a_search_for_nonsense_is_refused(body: bytes) -> None:
     assert (await (await site()).ask("PUT", "/v1/search", body)).status == 400
+
+
+@pytest.mark.parametrize(
+    "path", ["jobs", "evaluations", "allocations", "deployments", f"node/{uuid(1)}/allocations"]
+)
+async def test_a_blocking_query_waits_for_a_change(path):
+    one, found = JobSite(), []
+
+    async def read():
+        found.extend(await one.read(f"{path}?index=1"))
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(read)
+        await trio.testing.wait_all_tasks_blocked()
+        await one.write("jobs", job())
+    assert found
+
+
+async def test_a_list_comes_filtered_and_in_pages():
+    one = JobSite(4)
+    first = await one.get("/v1/nodes?per_page=2&filter=Name!=c2")
+    rest = await one.read(f"nodes?next_token={first.headers['x-nomad-nexttoken']}")
+    assert [[row["Name"] for row in page] for page in (first.json, rest)] == [["c1", "c3"], ["c4"]]
+
+
+@pytest.mark.parametrize(
+    ("rules", "statuses"),
+    [
+        ('namespace "default" { policy = "write" }', [200, 200, 200]),
+        ('namespace "default" { capabilities = ["list-jobs"] }', [200, 403, 403]),
+        ('namespace "other" { policy = "write" }', [403, 403, 403]),
+        ('namespace "*" { policy = "write" } namespace "de*" { policy = "read" }', [200, 200, 403]),
+        (
+            'namespace "default*" { policy = "write" } namespace "default" { policy = "deny" }',
+            [403] * 3,
+        ),
+        # Refused today, but version 0.1.0 stored it.
+        ('namespace "default" { capabilities = ["fly", "read-job"] }', [403, 200, 403]),
+    ],
+)
+async def test_jobs_need_the_capabilities_of_their_namespace(rules, statuses):
+    one = JobSite(acl=True)
+    secret = one.token_for(rules)
+    asked = (("GET", "/v1/jobs"), ("GET", "/v1/allocations"), ("PUT", "/v1/jobs", job()))
+    assert [(await one.ask(*each, X_Nomad_Token=secret)).status for each in asked] == statuses
+
+
+async def test_rights_in_another_namespace_show_no_job():
+    one = JobSite(acl=True)
+    secret = one.token_for('namespace "default" { policy = "write" }')
+    assert (await one.ask("PUT", "/v1/jobs", job(), X_Nomad_Token=secret)).status == 200
+    await one.settle()
+    one.token_for('namespace "other" { policy = "write" } node { policy = "read" }')
+    for path in ("jobs", "allocations", "namespaces", f"node/{uuid(1)}/allocations"):
+        assert (
+            await one.ask("GET", f"/v1/{path}?namespace=other", X_Nomad_Token=secret)
+        ).json == []
+    found = await one.ask("PUT", "/v1/search", {"Context": "all"}, X_Nomad_Token=secret)
+    assert list(found.json["Matches"]) == ["nodes"]
+
+
+def test_a_policy_with_an_unknown_capability_is_refused():
+    assert rules_flaw('namespace "default" { capabilities = ["fly"] }') == (
+        "Invalid namespace capability 'fly': "
+        '&acl.NamespacePolicy{Name:"default", Policy:"", Capabilities:[]string{"fly"}}'
+    )
+    assert rules_flaw('host_volume "a" { policy = "all" }').startswith("Invalid host volume policy")
+    assert rules_flaw('namespace "a b" { policy = "read" }').startswith("Invalid namespace name")
+    assert rules_flaw('plugin { policy = "write" }').startswith("Invalid plugin policy")

@@ -23,7 +23,8 @@ LEFT_OUT = (
     "/v1/agent/profile",
     "/v1/agent/trace",
     "/v1/swimnomad/events",  # has no end
-    "/v1/agent/monitor",  # nor has this
+    "/v1/agent/monitor",  # nor have these
+    "/v1/event/stream",
 )
 
 
@@ -78,6 +79,8 @@ def ask_for_one(operation: Any, url: str) -> None:
     )
     @given(case=operation.as_strategy())
     def ask(case: Any) -> None:
+        if "index" in (case.query or {}):
+            case.query["wait"] = "1ms"  # else a blocking query waits for minutes
         response = case.call(base_url=url)
         if response.content or response.status_code < 300:  # what was not found may have no words
             case.validate_response(response, checks=conformance)

@@ -15,7 +15,7 @@ from swimnomad.lab.guard import Guard
 from swimnomad.lab.server import create_lab
 from swimnomad.lab.settings import plain_scenario
 from swimnomad.lab.sim_session import SimSession
-from swimnomad.lab.tabs import EventStream, Tab
+from swimnomad.lab.tabs import Tab, TabEvents
 from swimnomad.names import Address
 from swimnomad.scenario.loader import load_text
 
@@ -121,7 +121,7 @@ async def test_two_tabs_are_told_the_same(lab: Lab, autojump_clock: MockClock) -
 
 
 async def test_events_come_ten_times_a_second(lab: Lab, autojump_clock: MockClock) -> None:
-    events = EventStream(lab.session)
+    events = TabEvents(lab.session)
     assert (await anext(events)).startswith(b'data: {"type":"begin"')
     start = trio.current_time()
     for _ in range(10):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import msgspec
 
 from swimnomad.api.agents import AgentMonitor
+from swimnomad.api.events import EventStream
 from swimnomad.api.operations import OPERATIONS, Done
 from swimnomad.api.operators import (
     AutopilotConfig,
@@ -177,10 +178,10 @@ RECORDED_KEYS = {
 }
 
 
-async def test_a_server_answers_every_operation_but_the_stream_of_logs() -> None:
+async def test_a_server_answers_every_operation_but_the_streams() -> None:
     agent = (await region(1)).agents[0].agent
     refusals = []
-    for kind in set(OPERATIONS) - {AgentMonitor}:
+    for kind in set(OPERATIONS) - {AgentMonitor, EventStream}:
         try:
             await agent.ask(kind())
         except OperationError as error:

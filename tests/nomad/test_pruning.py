@@ -2,7 +2,6 @@
 
 import pytest
 
-from swimnomad.nomad.pruning import wait_until_pruned
 from swimnomad.serf.events import Status
 from tests.http.http_support import server, several
 
@@ -14,7 +13,6 @@ async def test_the_wait_ends_when_the_member_is_gone_or_has_refuted(is_dead):
         world.kill(third.agent)
     serf, began = first.agent.core.serf, world.world.now
     await first.put("/v1/agent/force-leave?node=s3.global&prune=true")
-    await wait_until_pruned("s3.global", serf, first.agent.services)
     if is_dead:
         assert "s3.global" not in serf.members
         assert world.world.now - began == pytest.approx(6.0, abs=0.1)

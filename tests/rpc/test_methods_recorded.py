@@ -54,7 +54,21 @@ NOT_RECORDED = {
     "ACL.ListTokens",
     "ACL.UpsertPolicies",
     "ACL.UpsertTokens",
+    *(
+        name
+        for name in METHODS
+        if name.startswith(("Alloc.", "Deployment.", "Eval.", "Job."))
+        and not name.endswith(".List")
+    ),
+    "Namespace.GetNamespace",
+    "Namespace.ListNamespaces",
     "Node.Deregister",
+    "Node.Evaluate",
+    "Node.UpdateDrain",
+    "Node.UpdateEligibility",
+    "Operator.SchedulerSetConfiguration",
+    "Scaling.ListPolicies",
+    "System.ReconcileJobSummaries",
     "Operator.AutopilotSetConfiguration",
     "Operator.RaftRemovePeerByID",
     "Swimnomad.Identity",
@@ -290,6 +304,14 @@ def _without_index(body: dict[bytes, Any]) -> object:
     return {**body, b"Index": 0}
 
 
+def _scheduler(body: dict[bytes, Any]) -> object:
+    """Logs differ in length."""
+    config = body[b"SchedulerConfig"]
+    assert config[b"CreateIndex"] == config[b"ModifyIndex"] == body[b"Index"]
+    config = {**config, b"CreateIndex": 0, b"ModifyIndex": 0}
+    return _without_index({**body, b"SchedulerConfig": config})
+
+
 def _bootstrap(body: dict[bytes, Any]) -> object:
     (token,) = body[b"Tokens"]
     assert token[b"CreateIndex"] == token[b"ModifyIndex"] == body[b"Index"]
@@ -314,6 +336,8 @@ _COMPARABLE: dict[str, Callable[[Any], object]] = {
     "Node.UpdateStatus": _update,
     "Node.GetClientAllocs": _allocs,
     "ACL.Bootstrap": _bootstrap,
+    "CSIPlugin.List": _without_index,
+    "Operator.SchedulerGetConfiguration": _scheduler,
     "ACL.GetPolicies": _without_index,
     "ACL.ResolveToken": _without_index,
 }

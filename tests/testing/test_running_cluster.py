@@ -6,6 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import httpx
 import nomad
 import pytest
 
@@ -83,3 +84,20 @@ def test_pytest_gives_each_test_the_cluster_that_its_marker_wants(tmp_path: Path
     command = [sys.executable, "-m", "pytest", "--strict-markers", "-q", "--rootdir=.", "."]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
     assert "2 passed" in done.stdout, done.stdout + done.stderr
+
+
+def test_a_client_node_that_is_cut_off_goes_down_and_a_restart_brings_it_back() -> None:
+    with running_cluster(1, clients=1) as cluster, httpx.Client(timeout=30) as http:
+
+        def statuses() -> list[str]:
+            return [one["Status"] for one in http.get(f"{cluster.http_url()}/v1/nodes").json()]
+
+        assert statuses() == ["ready"]
+        cluster.partition("c1")
+        cluster.wait_until(lambda: statuses() == ["down"])
+        cluster.stop("c1")
+        cluster.heal()
+        cluster.start("c1")
+        cluster.wait_until(lambda: statuses() == ["ready"])
+        with pytest.raises(UsageError, match="has no ACLs"):
+            cluster.token()

@@ -22,11 +22,12 @@ import msgspec
 
 from swimnomad.api.acl import Policy, Token
 from swimnomad.api.fields import Index
-from swimnomad.api.nodes import Node, NodeEvent
-from swimnomad.api.operators import AutopilotConfig
+from swimnomad.api.nodes import DrainStrategy, Node, NodeEvent
+from swimnomad.api.operators import AutopilotConfig, SchedulerConfig
 from swimnomad.errors import SwimnomadError, UsageError
 from swimnomad.names import Value
 from swimnomad.nomad.state.records import ClusterId, KeyringRecord, Seconds, is_plain
+from swimnomad.nomad.state.work import WorkRecords
 
 COMMAND_BYTES_MAX: Final = 1_048_576
 """Longest command; Raft takes no longer entries than 8 MiB."""
@@ -65,6 +66,25 @@ class SetNodeStatus(Command, frozen=True):
     status: str
     time: Seconds
     event: NodeEvent | None = None
+
+
+class SetNodeDrain(Command, frozen=True):
+    """Drain a node, which makes it ineligible; without a strategy end that."""
+
+    node_id: str
+    time: Seconds
+    event: NodeEvent | None = None
+    strategy: DrainStrategy | None = None
+    mark_eligible: bool = False
+
+
+class SetNodeEligibility(Command, frozen=True):
+    """Let a node get new allocations, or not."""
+
+    node_id: str
+    time: Seconds
+    event: NodeEvent
+    is_eligible: bool
 
 
 class UpsertPolicies(Command, frozen=True):
@@ -122,18 +142,39 @@ class SetKeyring(Command, frozen=True):
     keyring: KeyringRecord
 
 
+class SetSchedulerConfig(Command, frozen=True):
+    """Store the settings of the scheduler; `cas` as for `SetAutopilot`."""
+
+    config: SchedulerConfig
+    cas: bool = False
+
+
+class ChangeWork(Command, frozen=True):
+    """Write and delete records of one fake job, if those are still at `revision`."""
+
+    event_type: str
+    job_id: str
+    revision: tuple[Index, int]
+    written: WorkRecords
+    removed: tuple[str, ...] = ()
+
+
 KINDS: Final[dict[int, type[Command]]] = {
     0: RegisterNode,
     1: DeregisterNodes,
     2: SetNodeStatus,
+    3 | IGNORABLE: SetNodeDrain,
     19: UpsertPolicies,
     20: DeletePolicies,
     21: UpsertTokens,
     22: DeleteTokens,
     23: BootstrapAcl,
     24: SetAutopilot,
+    28 | IGNORABLE: SetNodeEligibility,
+    30 | IGNORABLE: SetSchedulerConfig,
     32: SetClusterId,
     64 | IGNORABLE: SetKeyring,
+    65 | IGNORABLE: ChangeWork,
 }
 VERSION: Final = 1
 """Of every kind so far."""

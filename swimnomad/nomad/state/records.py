@@ -34,7 +34,7 @@ KEYS_MAX = 64
 
 INITIALIZING, READY, DOWN = "initializing", "ready", "down"
 NODE_STATUSES = (INITIALIZING, READY, DOWN)
-ELIGIBLE = "eligible"
+ELIGIBLE, INELIGIBLE = "eligible", "ineligible"
 
 CLIENT, MANAGEMENT = "client", "management"
 """Types of tokens."""
@@ -82,6 +82,14 @@ def with_event(node: Node, event: NodeEvent) -> Node:
     """The node with one event more, and without the oldest if there are too many."""
     events = (*(node.events or ()), event)[-EVENTS_MAX:]
     return msgspec.structs.replace(node, events=events)
+
+
+def with_drain(node: Node, strategy: object) -> Node:
+    """The node with this drain strategy, in the form of `Node.details`; None for no drain."""
+    details = {**node.details, "DrainStrategy": strategy}
+    if strategy is None:
+        del details["DrainStrategy"]
+    return msgspec.structs.replace(node, drain=strategy is not None, details=details)
 
 
 def is_plain(value: object, depth: int = 0) -> bool:

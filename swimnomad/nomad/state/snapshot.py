@@ -19,7 +19,7 @@ import msgspec
 from swimnomad.api.acl import Policy, Token
 from swimnomad.api.fields import Index
 from swimnomad.api.nodes import Node
-from swimnomad.api.operators import AutopilotConfig
+from swimnomad.api.operators import AutopilotConfig, SchedulerConfig
 from swimnomad.errors import SwimnomadError
 from swimnomad.names import Value
 from swimnomad.nomad.identifiers import key_of
@@ -32,7 +32,8 @@ from swimnomad.nomad.state.records import (
     KeyringRecord,
     is_plain,
 )
-from swimnomad.nomad.state.tables import Table
+from swimnomad.nomad.state.tables import LATER_TABLES, Table
+from swimnomad.nomad.state.work import WorkRecords
 
 MAGIC: Final = b"swimnomad-state\n"
 VERSION: Final = 1
@@ -51,6 +52,14 @@ class DamagedSnapshot(SwimnomadError):
     """A snapshot of the state cannot be read; the text is one sentence."""
 
 
+class LaterTables(Value, frozen=True, kw_only=True):
+    """The `LATER_TABLES`. Version 0.1.0 skips this field, but would refuse their indexes."""
+
+    indexes: Mapping[str, Index] = {}
+    scheduler: SchedulerConfig | None = None
+    work: WorkRecords = WorkRecords()
+
+
 class Image(Value, frozen=True, kw_only=True):
     """All tables; records in the order of their keys."""
 
@@ -62,6 +71,19 @@ class Image(Value, frozen=True, kw_only=True):
     autopilot: AutopilotConfig | None = None
     cluster: ClusterId | None = None
     keyring: KeyringRecord | None = None
+    later: LaterTables | msgspec.UnsetType = msgspec.UNSET
+
+    @property
+    def all_indexes(self) -> dict[str, int]:
+        """Of all tables."""
+        return {**self.indexes, **(self.later or LaterTables()).indexes}
+
+    def with_indexes(self, indexes: Mapping[Table, int]) -> Image:
+        """The same with these indexes, each in its place; later tables without any are left out."""
+        first = {table.value: indexes[table] for table in sorted(indexes) if indexes[table]}
+        rest = {table.value: first.pop(table) for table in LATER_TABLES if table in first}
+        later = msgspec.structs.replace(self.later or LaterTables(), indexes=rest)
+        return msgspec.structs.replace(self, indexes=first, later=later if rest else msgspec.UNSET)
 
 
 _ENCODER: Final = msgspec.msgpack.Encoder()
@@ -132,17 +154,15 @@ def replacement(running: Running, data: bytes, index: int) -> tuple[Image, int]:
     if image.last_index > INDEX_MAX:
         raise _damaged(f"its last entry is {image.last_index}")
     index = max(index, image.last_index + 1)
-    indexes = {table.value: index for table in sorted(Table)}
-    bootstrap = Table.BOOTSTRAP.value
-    indexes[bootstrap] = image.indexes.get(bootstrap, 0)
+    indexes = dict.fromkeys(Table, index)
+    indexes[Table.BOOTSTRAP] = image.indexes.get(Table.BOOTSTRAP, 0)
     replaced = msgspec.structs.replace(
         image,
         last_index=index,
-        indexes={name: written for name, written in indexes.items() if written},
         cluster=running.cluster or image.cluster,
         keyring=running.keyring,
     )
-    return replaced, index
+    return replaced.with_indexes(indexes), index
 
 
 def _damaged(reason: str) -> DamagedSnapshot:
@@ -155,7 +175,7 @@ def _digest(body: bytes) -> bytes:
 
 def _flaw(image: Image) -> str:
     """What in an image no server can have written."""
-    for name, index in image.indexes.items():
+    for name, index in image.all_indexes.items():
         if name not in _TABLES or index > image.last_index:
             return (
                 f"table {name!r} was written at {index}, and the last entry is {image.last_index}"

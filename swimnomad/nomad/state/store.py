@@ -15,10 +15,12 @@ import msgspec
 
 from swimnomad.api.acl import Policy, Token
 from swimnomad.api.nodes import Node, NodeEvent
-from swimnomad.api.operators import AutopilotConfig
+from swimnomad.api.operators import AutopilotConfig, PreemptionConfig, SchedulerConfig
 from swimnomad.nomad.identifiers import key_of, uuid_flaw
+from swimnomad.nomad.state.changes import RecentChanges
 from swimnomad.nomad.state.commands import (
     BootstrapAcl,
+    ChangeWork,
     Command,
     DeletePolicies,
     DeleteTokens,
@@ -27,7 +29,10 @@ from swimnomad.nomad.state.commands import (
     SetAutopilot,
     SetClusterId,
     SetKeyring,
+    SetNodeDrain,
+    SetNodeEligibility,
     SetNodeStatus,
+    SetSchedulerConfig,
     UpsertPolicies,
     UpsertTokens,
     decode_command,
@@ -37,6 +42,7 @@ from swimnomad.nomad.state.outcomes import Outcome, Refused, Unchanged, Written
 from swimnomad.nomad.state.records import (
     DOWN,
     ELIGIBLE,
+    INELIGIBLE,
     KEYS_MAX,
     NODE_STATUSES,
     NODES_MAX,
@@ -44,19 +50,33 @@ from swimnomad.nomad.state.records import (
     TOKENS_MAX,
     ClusterId,
     KeyringRecord,
+    with_drain,
     with_event,
 )
-from swimnomad.nomad.state.snapshot import Image, read_image, write_image
+from swimnomad.nomad.state.snapshot import Image, LaterTables, read_image, write_image
 from swimnomad.nomad.state.tables import Listener, Records, Table
+from swimnomad.nomad.state.work import TABLE_OF, WorkTables, stamped
 
 WRONG_SECRET = "node secret ID does not match. Not registering node."
 NODE_NOT_FOUND = "node not found"
 
 NANOSECONDS: Final = 1_000_000_000
+_FIRST_SCHEDULER: Final = SchedulerConfig(
+    scheduler_algorithm="binpack",
+    preemption_config=PreemptionConfig(system_scheduler_enabled=True),
+    create_index=1,
+    modify_index=1,
+)
 
 
 class StateStore:
-    """The tables of one server. Empty at first; then as the log or a snapshot has it."""
+    """The tables of one server. Empty at first; then as the log or a snapshot has it.
+
+    Attributes:
+        scheduler: The settings of the scheduler.
+        work: Fake jobs; only to be read.
+        changes: What the last entries did; only to be read.
+    """
 
     def __init__(self) -> None:
         self._nodes: Records[Node] = Records()
@@ -66,6 +86,9 @@ class StateStore:
         self._autopilot: AutopilotConfig | None = None
         self._cluster: ClusterId | None = None
         self._keyring: KeyringRecord | None = None
+        self.scheduler = _FIRST_SCHEDULER
+        self.work = WorkTables()
+        self.changes = RecentChanges()
         self._indexes: dict[Table, int] = {}
         self._last_index = 0
         self._listeners: list[Listener] = []
@@ -73,6 +96,10 @@ class StateStore:
             RegisterNode: self._register_node,
             DeregisterNodes: self._deregister_nodes,
             SetNodeStatus: self._set_node_status,
+            SetNodeDrain: self._set_drain,
+            SetNodeEligibility: self._set_eligibility,
+            SetSchedulerConfig: self._set_scheduler,
+            ChangeWork: self._change_work,
             UpsertPolicies: self._upsert_policies,
             DeletePolicies: self._delete_policies,
             UpsertTokens: self._upsert_tokens,
@@ -117,14 +144,15 @@ class StateStore:
         return write_image(
             Image(
                 last_index=self._last_index,
-                indexes={table.value: self._indexes[table] for table in sorted(self._indexes)},
+                indexes={},
                 nodes=tuple(self._nodes),
                 policies=tuple(self._policies),
                 tokens=tuple(self._tokens),
                 autopilot=self._autopilot,
                 cluster=self._cluster,
                 keyring=self._keyring,
-            )
+                later=LaterTables(scheduler=self.scheduler, work=self.work.records()),
+            ).with_indexes(self._indexes)
         )
 
     def restore(self, data: bytes) -> None:
@@ -154,7 +182,11 @@ class StateStore:
         self._autopilot = image.autopilot
         self._cluster = image.cluster
         self._keyring = image.keyring
-        self._indexes = {Table(name): index for name, index in image.indexes.items()}
+        self._indexes = {Table(name): index for name, index in image.all_indexes.items()}
+        later = image.later or LaterTables()
+        self.scheduler = later.scheduler or _FIRST_SCHEDULER
+        self.work = WorkTables(later.work)
+        self.changes.reset(image.last_index)
         self._last_index = image.last_index
         self._tell(tuple(Table))
 
@@ -266,7 +298,7 @@ class StateStore:
                 return Refused(WRONG_SECRET)
             # What operators decided about a node is not for the node to say.
             node = msgspec.structs.replace(
-                node,
+                with_drain(node, known.details.get("DrainStrategy")),
                 eligibility=known.eligibility,
                 drain=known.drain,
                 events=known.events,
@@ -276,30 +308,60 @@ class StateStore:
             if known.status == DOWN and node.status != DOWN:
                 node = with_event(node, msgspec.structs.replace(time, message="Node re-registered"))
         self._nodes.put(key, node)
+        self.changes.add(index, "NodeRegistration", node)
         return self._write(index, Table.NODES)
 
     def _deregister_nodes(self, command: DeregisterNodes, index: int) -> Outcome:
         keys = dict.fromkeys(map(key_of, command.node_ids))
         if not keys or any(key not in self._nodes for key in keys):
             return Refused(NODE_NOT_FOUND)
-        for key in keys:
-            self._nodes.remove(key)
+        self.changes.add(index, "NodeDeregistration", *map(self._nodes.remove, keys))
         return self._write(index, Table.NODES)
 
     def _set_node_status(self, command: SetNodeStatus, index: int) -> Outcome:
-        key = key_of(command.node_id)
-        node = self._nodes.get(key)
+        node = self.node(command.node_id)
         if node is None:
             return Refused(NODE_NOT_FOUND)
         if command.status not in NODE_STATUSES:
             return Refused("invalid status for node")
-        node = msgspec.structs.replace(
-            node, status=command.status, status_updated_at=command.time, modify_index=index
-        )
+        node = msgspec.structs.replace(node, status=command.status)
+        return self._update_node(node, command, index, "NodeStreamEvent")
+
+    def _set_drain(self, command: SetNodeDrain, index: int) -> Outcome:
+        node, strategy = self.node(command.node_id), command.strategy
+        if node is None:
+            return Refused(NODE_NOT_FOUND)
+        node = with_drain(node, strategy and strategy.as_detail())
+        if strategy or command.mark_eligible:
+            node = msgspec.structs.replace(node, eligibility=INELIGIBLE if strategy else ELIGIBLE)
+        return self._update_node(node, command, index, "NodeDrain")
+
+    def _set_eligibility(self, command: SetNodeEligibility, index: int) -> Outcome:
+        node = self.node(command.node_id)
+        if node is None:
+            return Refused(NODE_NOT_FOUND)
+        if node.drain and command.is_eligible:
+            return Refused(
+                "can not set node's scheduling eligibility to eligible while it is draining"
+            )
+        eligibility = ELIGIBLE if command.is_eligible else INELIGIBLE
+        if node.eligibility == eligibility:
+            return Unchanged()
+        node = msgspec.structs.replace(node, eligibility=eligibility)
+        return self._update_node(node, command, index, "NodeDrain")  # as Nomad 1.0.4 calls it
+
+    def _update_node(
+        self,
+        node: Node,
+        command: SetNodeStatus | SetNodeDrain | SetNodeEligibility,
+        index: int,
+        event_type: str,
+    ) -> Written:
+        node = msgspec.structs.replace(node, status_updated_at=command.time, modify_index=index)
         if command.event is not None:
-            event = msgspec.structs.replace(command.event, create_index=index)
-            node = with_event(node, event)
-        self._nodes.put(key, node)
+            node = with_event(node, msgspec.structs.replace(command.event, create_index=index))
+        self._nodes.put(key_of(node.id), node)
+        self.changes.add(index, event_type, node)
         return self._write(index, Table.NODES)
 
     # --- ACL ----------------------------------------------------------------------------------
@@ -319,11 +381,11 @@ class StateStore:
                 policy.hashed(), create_index=created, modify_index=index
             )
             self._policies.put(policy.name, policy)
+        self.changes.add(index, "ACLPolicyUpserted", *map(self._policies.get, policies))
         return self._write(index, Table.POLICIES) if policies else Unchanged()
 
     def _delete_policies(self, command: DeletePolicies, index: int) -> Outcome:
-        for name in command.names:
-            self._policies.remove(name)
+        self.changes.add(index, "ACLPolicyDeleted", *map(self._policies.remove, command.names))
         return self._write(index, Table.POLICIES)
 
     def _upsert_tokens(self, command: UpsertTokens, index: int) -> Outcome:
@@ -342,6 +404,7 @@ class StateStore:
         if not tokens:
             return Unchanged()
         written = [self._put_token(key, token, index) for key, token in tokens.items()]
+        self.changes.add(index, "ACLTokenUpserted", *written)
         self._write(index, Table.TOKENS)
         return Written(index, tuple(written))
 
@@ -365,6 +428,7 @@ class StateStore:
         return token
 
     def _delete_tokens(self, command: DeleteTokens, index: int) -> Outcome:
+        self.changes.add(index, "ACLTokenDeleted", *map(self.token, command.accessor_ids))
         for accessor_id in command.accessor_ids:
             token = self._tokens.remove(key_of(accessor_id))
             if token is not None:
@@ -400,6 +464,26 @@ class StateStore:
             modify_index=index,
         )
         return self._write(index, Table.AUTOPILOT)
+
+    def _set_scheduler(self, command: SetSchedulerConfig, index: int) -> Outcome:
+        known = self.scheduler
+        if command.cas and known.modify_index != command.config.modify_index:
+            return Unchanged()
+        self.scheduler = msgspec.structs.replace(
+            command.config, create_index=known.create_index, modify_index=index
+        )
+        return self._write(index, Table.SCHEDULER)
+
+    def _change_work(self, command: ChangeWork, index: int) -> Outcome:
+        if command.revision != self.work.revision(command.job_id):
+            return Unchanged()
+        written = [stamped(record, index) for record in command.written]
+        for record in written:
+            self.work.put(record)
+        removed = filter(None, map(self.work.remove, command.removed))
+        tables = {TABLE_OF[type(record)] for record in (*written, *removed)}
+        self.changes.add(index, command.event_type, *written)
+        return self._write(index, *sorted(tables))
 
     def _set_cluster(self, command: SetClusterId, index: int) -> Outcome:
         if self._cluster is not None:

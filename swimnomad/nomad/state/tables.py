@@ -19,6 +19,15 @@ class Table(enum.StrEnum):
     AUTOPILOT = "autopilot-config"
     KEYRING = "keyring"
     CLUSTER = "cluster_meta"
+    SCHEDULER = "scheduler_config"
+    JOBS = "jobs"
+    EVALS = "evals"
+    ALLOCS = "allocs"
+    DEPLOYMENTS = "deployment"
+
+
+LATER_TABLES = (Table.SCHEDULER, Table.JOBS, Table.EVALS, Table.ALLOCS, Table.DEPLOYMENTS)
+"""Those that version 0.1.0 does not have."""
 
 
 Listener = Callable[[tuple[Table, ...]], None]

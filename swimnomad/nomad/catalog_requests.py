@@ -1,0 +1,153 @@
+"""Search, the default namespace, and the lists that are always empty here.
+
+Source: nomad v1.0.4, nomad/search_endpoint.go, search_endpoint_oss.go, namespace_endpoint.go.
+"""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Callable, Iterable
+from typing import Final
+
+from swimnomad.api.catalog import (
+    CSIPluginList,
+    CSIVolumeList,
+    JobNamespace,
+    MatchesFound,
+    NamespaceFound,
+    NamespaceGetNamespace,
+    NamespaceListNamespaces,
+    NamespacesFound,
+    PluginsFound,
+    ScalingListPolicies,
+    ScalingPoliciesFound,
+    SearchPrefixSearch,
+    VolumesFound,
+)
+from swimnomad.api.operations import DEFAULT_NAMESPACE, Read, Right, namespace_of
+from swimnomad.nomad.access import Access
+from swimnomad.nomad.failures import RequestFailed, permission_denied
+from swimnomad.nomad.forwarding import Forwarding
+from swimnomad.nomad.replicated import Found, Replicated
+from swimnomad.nomad.services import Services
+from swimnomad.nomad.state.tables import Table
+from swimnomad.nomad.state.work import TABLE_OF
+
+_DESCRIPTION: Final = "Default shared namespace"
+_DEFAULT: Final = JobNamespace(
+    name=DEFAULT_NAMESPACE,
+    description=_DESCRIPTION,
+    hash=hashlib.blake2b(f"{DEFAULT_NAMESPACE}{_DESCRIPTION}".encode(), digest_size=32).digest(),
+)
+CONTEXTS: Final = {
+    "allocs": Right.READ_JOB,
+    "jobs": Right.READ_JOB,
+    "nodes": Right.NODE_READ,
+    "evals": Right.READ_JOB,
+    "deployment": Right.READ_JOB,
+    "plugins": Right.PLUGIN_LIST,
+    "volumes": Right.LIST_VOLUMES,
+    "scaling_policy": Right.LIST_SCALING,
+    "namespaces": Right.NAMESPACE,
+}
+"""What can be searched for, with the right to see it."""
+MATCHES_MAX: Final = 20
+
+
+class CatalogRequests:
+    """What one server answers to them."""
+
+    def __init__(
+        self, services: Services, forwarding: Forwarding, replicated: Replicated, access: Access
+    ) -> None:
+        self._services = services
+        self._forwarding = forwarding
+        self._replicated = replicated
+        self._state = replicated.state
+        self._access = access
+
+    async def search(self, request: SearchPrefixSearch) -> MatchesFound:
+        """Identifiers by prefix, in the contexts that the caller may see."""
+
+        async def answer() -> MatchesFound:
+            rights = await self._access.rights_of(request.token, namespace_of(request))
+            asked = [request.context] if request.context in CONTEXTS else list(CONTEXTS)
+            contexts = [one for one in asked if rights.allow(CONTEXTS[one])]
+            if not contexts:
+                raise permission_denied()
+            if request.context not in (*CONTEXTS, "all"):
+                allowed = f"[{' '.join(CONTEXTS)}] or 'all' for all contexts"
+                raise RequestFailed(f'context must be one of {allowed}; got "{request.context}"')
+            at_once: Read[MatchesFound] = Read(stale=request.stale)
+            return await self._read(at_once, lambda: self._matches(request, contexts))
+
+        return await self._forwarding.at_leader(request, answer)
+
+    def _matches(self, request: SearchPrefixSearch, contexts: list[str]) -> MatchesFound:
+        found = {}
+        for context in contexts:
+            prefix = request.prefix.lower() if context == "nodes" else request.prefix
+            names = self._names(context, namespace_of(request))
+            found[context] = tuple(name for name in names if name.startswith(prefix))
+        index = self._state.index_of(*(table for table in Table if table in contexts))
+        return MatchesFound(
+            matches={context: names[:MATCHES_MAX] or None for context, names in found.items()},
+            truncations={context: len(names) > MATCHES_MAX for context, names in found.items()},
+            **self._replicated.about(
+                max(index, _DEFAULT.modify_index if "namespaces" in contexts else 0)
+            ),
+        )
+
+    def _names(self, context: str, namespace: str) -> Iterable[str]:
+        if context == "nodes":
+            return (node.id for node in self._state.nodes())
+        if namespace != DEFAULT_NAMESPACE:
+            return ()
+        if context == "namespaces":
+            return (DEFAULT_NAMESPACE,)
+        kinds = (kind for kind, table in TABLE_OF.items() if table == context)
+        return dict.fromkeys(one.id for kind in kinds for one in self._state.work.find(kind))
+
+    async def namespaces(self, request: NamespaceListNamespaces) -> NamespacesFound:
+        """The default namespace, if the caller may do anything in it."""
+
+        async def answer() -> NamespacesFound:
+            rights = await self._access.rights_of(request.token)
+            is_shown = rights.allow(Right.NAMESPACE) and _DEFAULT.name.startswith(request.prefix)
+            about = self._replicated.about(_DEFAULT.modify_index)
+            found = NamespacesFound(namespaces=(_DEFAULT,) if is_shown else (), **about)
+            return await self._read(request, lambda: found)
+
+        return await self._forwarding.at_leader(request, answer)
+
+    async def namespace(self, request: NamespaceGetNamespace) -> NamespaceFound:
+        """One namespace."""
+
+        async def answer() -> NamespaceFound:
+            await self._access.require(request.token, Right.NAMESPACE, request.name)
+            about = self._replicated.about(_DEFAULT.modify_index)
+            found = _DEFAULT if request.name == _DEFAULT.name else None
+            return await self._read(request, lambda: NamespaceFound(namespace=found, **about))
+
+        return await self._forwarding.at_leader(request, answer)
+
+    async def plugins(self, request: CSIPluginList) -> PluginsFound:
+        """None."""
+        return await self._nothing(request, PluginsFound, 1)
+
+    async def volumes(self, request: CSIVolumeList) -> VolumesFound:
+        """None."""
+        return await self._nothing(request, VolumesFound, 0)
+
+    async def scaling_policies(self, request: ScalingListPolicies) -> ScalingPoliciesFound:
+        """None."""
+        return await self._nothing(request, ScalingPoliciesFound, 1)
+
+    async def _nothing(self, request: Read[Found], reply: type[Found], index: int) -> Found:
+        return await self._forwarding.at_leader(
+            request, lambda: self._read(request, lambda: reply(**self._replicated.about(index)))
+        )
+
+    async def _read(self, request: Read[Found], look: Callable[[], Found]) -> Found:
+        """A read of what never changes: a blocking one waits until its time is up."""
+        return await self._replicated.read(request, (), look, self._services)

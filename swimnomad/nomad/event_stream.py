@@ -1,0 +1,100 @@
+"""Nomad's event stream: the changes of the replicated state, one JSON object for each log entry.
+
+Source: nomad v1.0.4, nomad/stream/subscription.go, filter; event_broker.go, aclAllowsSubscription;
+nomad/state/events.go, eventFromChange.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncGenerator, Callable, Mapping
+from typing import Any, Final
+
+import msgspec
+
+from swimnomad.api.acl import Policy, Token
+from swimnomad.api.events import EventStream
+from swimnomad.api.fields import ApiRecord, Json, to_json
+from swimnomad.api.job_records import Allocation, Deployment, Evaluation, NomadJob
+from swimnomad.api.nodes import Node
+from swimnomad.api.operations import Right, namespace_of
+from swimnomad.errors import OperationError
+from swimnomad.nomad.access import Access
+from swimnomad.nomad.failures import PERMISSION_DENIED, TOKEN_NOT_FOUND
+from swimnomad.nomad.remote import RemoteStreamFailed
+from swimnomad.nomad.replicated import Replicated
+from swimnomad.nomad.state.changes import StateChange
+from swimnomad.nomad.state.tables import Table
+
+HEARTBEAT_INTERVAL: Final = 30.0
+ANY: Final = "*"
+_TOPICS: Final[Mapping[type[ApiRecord], tuple[str, str, Right]]] = {
+    Node: ("Node", "id", Right.NODE_READ),
+    NomadJob: ("Job", "id", Right.READ_JOB),
+    Evaluation: ("Evaluation", "id", Right.READ_JOB),
+    Allocation: ("Allocation", "id", Right.READ_JOB),
+    Deployment: ("Deployment", "id", Right.READ_JOB),
+    Token: ("ACLToken", "accessor_id", Right.MANAGEMENT),
+    Policy: ("ACLPolicy", "name", Right.MANAGEMENT),
+}
+"""Kind of record to its topic, the attribute that is its key, and the right to see it."""
+_RIGHTS: Final = {topic: right for topic, _, right in _TOPICS.values()}
+
+
+async def state_events(
+    request: EventStream, replicated: Replicated, access: Access, now: Callable[[], float]
+) -> AsyncGenerator[bytes, None]:
+    """The events that a request asks for; `{}` at the start and as a heartbeat.
+
+    Raises:
+        RemoteStreamFailed: The token does not allow them (any more), or the reader fell behind.
+    """
+    state, tables = replicated.state, tuple(Table)
+    sent, heartbeat_at = max(request.index - 1, state.changes.dropped_until), now()
+    while True:
+        written = state.index_of(*tables)
+        if sent < state.changes.dropped_until:
+            raise RemoteStreamFailed("event dropped from buffer", code=500)
+        changes = state.changes.after(sent)
+        await _check_rights(request, access)
+        if now() >= heartbeat_at:
+            heartbeat_at = now() + HEARTBEAT_INTERVAL
+            yield b"{}"
+        for change in changes:
+            sent = change.at
+            found = (_event(change, record, request) for record in change.records)
+            if events := [event for event in found if event is not None]:
+                yield msgspec.json.encode({"Events": events, "Index": sent}, order="sorted")
+        await replicated.watch.changed(tables, written, heartbeat_at - now())
+
+
+async def _check_rights(request: EventStream, access: Access) -> None:
+    needed = {_RIGHTS.get(topic, Right.MANAGEMENT) for topic in request.topics or (ANY,)}
+    try:
+        for right in needed:
+            await access.require(request.token, right, namespace_of(request))
+    except OperationError as error:
+        code = 403 if str(error) in (PERMISSION_DENIED, TOKEN_NOT_FOUND) else 500
+        raise RemoteStreamFailed(str(error), code=code) from None
+
+
+def _event(change: StateChange, record: Any, request: EventStream) -> Json | None:  # noqa: ANN401
+    """The event about one record of any kind; None if the request does not ask for it."""
+    topic, key_name, _ = _TOPICS[type(record)]
+    key, namespace = getattr(record, key_name), getattr(record, "namespace", "")
+    related = [name for name in ("job_id", "deployment_id") if name in record.__struct_fields__]
+    filter_keys = [getattr(record, name) for name in related]
+    topics = request.topics or {}
+    wanted = {*topics.get(ANY, ()), *topics.get(topic, ())}
+    if namespace not in ("", namespace_of(request)) or wanted.isdisjoint((ANY, key, *filter_keys)):
+        return None
+    if isinstance(record, Node | Token):
+        record = msgspec.structs.replace(record, secret_id="")
+    return {
+        "Topic": topic,
+        "Type": change.type,
+        "Key": key,
+        "Namespace": namespace,
+        "FilterKeys": filter_keys or None,
+        "Index": change.at,
+        "Payload": {topic: to_json(record)},
+    }

@@ -1,0 +1,176 @@
+"""One change of one job and its records, as the leader prepares and writes it."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final, TypeVar
+
+from msgspec.structs import replace
+
+from swimnomad.api.fields import NANOSECONDS
+from swimnomad.api.job_records import (
+    DEAD,
+    PENDING,
+    RUNNING,
+    Allocation,
+    Deployment,
+    Evaluation,
+    NomadJob,
+)
+from swimnomad.nomad.replicated import Replicated
+from swimnomad.nomad.services import Services
+from swimnomad.nomad.state.commands import ChangeWork
+from swimnomad.nomad.state.outcomes import Written
+from swimnomad.nomad.state.work import THIS_ENTRY, W, Work, WorkRecords, key_of_work
+
+T = TypeVar("T")
+
+VERSIONS_KEPT: Final = 6
+FINISHED_KEPT: Final = 200
+"""Finished evaluations, allocations and deployments of a job, each."""
+
+
+class JobDraft:
+    """The records of a job with changes that are not written yet.
+
+    Attributes:
+        state: The rest of the state, only to be read.
+        now: Nanoseconds since the epoch.
+    """
+
+    def __init__(self, replicated: Replicated, job_id: str, now: int) -> None:
+        self.state = replicated.state
+        self.new_id = replicated.new_id
+        self.job_id = job_id
+        self.now = now
+        self._before = self.state.work.of_job(job_id)
+        self._records = dict(self._before)
+
+    def all(self, kind: type[W]) -> list[W]:
+        """The records of a kind, the oldest first."""
+        found = [one for one in self._records.values() if isinstance(one, kind)]
+        return sorted(found, key=lambda one: (one.create_index, key_of_work(one)))
+
+    @property
+    def job(self) -> NomadJob | None:
+        """The latest version; None if the job was purged or never registered."""
+        return next(reversed(self.all(NomadJob)), None)
+
+    def version(self, number: int) -> NomadJob | None:
+        """A version of the job, if it is still kept."""
+        return next((one for one in self.all(NomadJob) if one.version == number), None)
+
+    @property
+    def stable_version(self) -> NomadJob | None:
+        """The latest stable version; it is kept however old it is."""
+        return next((one for one in reversed(self.all(NomadJob)) if one.stable), None)
+
+    @property
+    def deployment(self) -> Deployment | None:
+        """The latest deployment."""
+        return next(reversed(self.all(Deployment)), None)
+
+    def put(self, record: W, **changes: Any) -> W:  # noqa: ANN401 - fields of any type
+        """Write a record, with some fields changed."""
+        changes |= {"create_index": record.create_index or THIS_ENTRY, "modify_index": THIS_ENTRY}
+        if isinstance(record, Evaluation | Allocation):
+            changes |= {"create_time": record.create_time or self.now, "modify_time": self.now}
+        written: Any = replace(record, **changes)
+        self._records[key_of_work(written)] = written
+        return written  # type: ignore[no-any-return]
+
+    def remove(self, record: Work) -> None:
+        """Delete a record."""
+        del self._records[key_of_work(record)]
+
+    def add_version(self, job: NomadJob) -> None:
+        """Make `job` the latest version."""
+        last = self.job
+        self.put(
+            replace(job, create_index=last.create_index if last else 0),
+            version=last.version + 1 if last else 0,
+            job_modify_index=THIS_ENTRY,
+            submit_time=self.now,
+            stable=False,
+        )
+
+    def evaluate(self, reason: str, **fields: Any) -> Evaluation:  # noqa: ANN401 - as above
+        """Add an evaluation."""
+        job = self.job or NomadJob(type="service", priority=50, job_modify_index=THIS_ENTRY)
+        evaluation = Evaluation(
+            id=self.new_id(),
+            job_id=self.job_id,
+            triggered_by=reason,
+            type=job.type,
+            priority=job.priority,
+            job_modify_index=job.job_modify_index,
+        )
+        return self.put(evaluation, **fields)
+
+    def forget_finished(self, keep: int) -> None:
+        """Delete all but the latest `keep` finished records of each kind."""
+        job = self.job
+        # Without these a job would be deployed again, and a batch job would run again.
+        deployment = self.deployment if job else None
+        for finished in (
+            [one for one in self.all(Evaluation) if not one.is_active],
+            [one for one in self.all(Allocation) if not (one.is_active or (job and one.is_wanted))],
+            [one for one in self.all(Deployment) if not one.is_active and one is not deployment],
+        ):
+            for record in finished[: max(len(finished) - keep, 0)]:
+                self.remove(record)
+
+    def command(self, event_type: str) -> ChangeWork | None:
+        """The changes as a command; None if there are none."""
+        before, records = self._before, self._records
+        if records == before:
+            return None
+        if (job := self.job) and (status := self._status_of(job)) != job.status:
+            self.put(job, status=status)
+        older = self.all(NomadJob)[:-1]
+        stable, surplus = self.stable_version, max(len(older) + 1 - VERSIONS_KEPT, 0)
+        for version in [one for one in older if one is not stable][:surplus]:
+            self.remove(version)
+        self.forget_finished(FINISHED_KEPT)
+        written = [one for key, one in records.items() if one is not before.get(key)]
+        removed = tuple(key for key in before if key not in records)
+        revision = self.state.work.revision(self.job_id)
+        return ChangeWork(event_type, self.job_id, revision, WorkRecords.of(written), removed)
+
+    def _status_of(self, job: NomadJob) -> str:
+        if job.type == "system":
+            return DEAD if job.stop else RUNNING
+        if any(one.is_active and one.is_wanted for one in self.all(Allocation)):
+            return RUNNING
+        return PENDING if any(one.is_active for one in self.all(Evaluation)) else DEAD
+
+
+class JobWriter:
+    """Changes jobs at the leader."""
+
+    def __init__(self, replicated: Replicated, services: Services) -> None:
+        self._replicated = replicated
+        self._services = services
+
+    async def change(
+        self, job_id: str, event_type: str, edit: Callable[[JobDraft], T]
+    ) -> tuple[T, int]:
+        """Write what `edit` does to a draft; again if another change of the job came first.
+
+        Returns:
+            What `edit` returned, and the index of the write: 0 if it changed nothing.
+
+        Raises:
+            OperationError: From `edit`, or the change could not be written.
+        """
+        while True:
+            draft = JobDraft(
+                self._replicated, job_id, int(self._services.wall_time() * NANOSECONDS)
+            )
+            result = edit(draft)
+            command = draft.command(event_type)
+            if command is None:
+                return result, 0
+            outcome = await self._replicated.write(command, self._services.now())
+            if isinstance(outcome, Written):
+                return result, outcome.index

@@ -1,0 +1,306 @@
+"""What a server answers about jobs, evaluations, allocations and deployments.
+
+All are in the default namespace. Every read may block until its table changes.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable
+from typing import Any, TypeVar
+
+import msgspec
+
+from swimnomad.api.fields import ApiRecord, first_field
+from swimnomad.api.job_records import (
+    BLOCKED,
+    COMPLETE,
+    LOST,
+    PENDING,
+    RUNNING,
+    Allocation,
+    AllocStub,
+    Deployment,
+    Evaluation,
+    GroupCounts,
+    JobCounts,
+    JobStub,
+    NomadJob,
+    WorkRecord,
+)
+from swimnomad.api.jobs import (
+    AllocFound,
+    AllocGetAlloc,
+    AllocList,
+    AllocsFound,
+    DeploymentAllocations,
+    DeploymentFound,
+    DeploymentGetDeployment,
+    DeploymentList,
+    DeploymentsFound,
+    EvalAllocations,
+    EvalFound,
+    EvalGetEval,
+    EvalList,
+    EvalsFound,
+    JobAllocations,
+    JobDeployments,
+    JobEvaluations,
+    JobFound,
+    JobGetJob,
+    JobGetJobVersions,
+    JobLatestDeployment,
+    JobList,
+    JobsFound,
+    JobSummary,
+    NodeAllocsFound,
+    NodeGetAllocs,
+    SummaryFound,
+    VersionsFound,
+)
+from swimnomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, namespace_of
+from swimnomad.nomad.access import Access
+from swimnomad.nomad.failures import RequestFailed
+from swimnomad.nomad.forwarding import Forwarding
+from swimnomad.nomad.identifiers import key_of, prefix_flaw, uuid_flaw
+from swimnomad.nomad.replicated import Found, Replicated
+from swimnomad.nomad.services import Services
+from swimnomad.nomad.state.work import TABLE_OF, WORK_TABLES, W, Work, WorkTables
+
+Stub = TypeVar("Stub", bound=ApiRecord)
+
+
+class JobReads:
+    """The reads of one server."""
+
+    def __init__(
+        self, services: Services, forwarding: Forwarding, replicated: Replicated, access: Access
+    ) -> None:
+        self._services = services
+        self._forwarding = forwarding
+        self._replicated = replicated
+        self._access = access
+
+    async def jobs(self, request: JobList) -> JobsFound:
+        """Jobs by prefix."""
+
+        def look(work: WorkTables) -> tuple[JobStub, ...]:
+            found = (work.job(one) for one in work.job_ids() if one.startswith(request.prefix))
+            flags = {"periodic": False, "parameterized_job": False}
+            return tuple(
+                _stub(JobStub, job, job_summary=_summary(work, job), **flags)
+                for job in found
+                if job
+            )
+
+        return await self._read(request, None, look)
+
+    async def job(self, request: JobGetJob) -> JobFound:
+        """One job."""
+        return await self._read(request, NomadJob, lambda work: work.job(request.job_id))
+
+    async def summary(self, request: JobSummary) -> SummaryFound:
+        """The summary of a job."""
+        return await self._read(
+            request, None, lambda work: _summary(work, work.job(request.job_id))
+        )
+
+    async def versions(self, request: JobGetJobVersions) -> VersionsFound:
+        """The versions of a job."""
+        return await self._read(
+            request, NomadJob, lambda work: tuple(work.find(NomadJob, request.job_id)[::-1])
+        )
+
+    async def evaluations(self, request: EvalList) -> EvalsFound:
+        """Evaluations by prefix."""
+        return await self._read(
+            request, Evaluation, lambda work: _by_prefix(work, Evaluation, request.prefix)
+        )
+
+    async def evaluation(self, request: EvalGetEval) -> EvalFound:
+        """One evaluation."""
+        return await self._read(
+            request, Evaluation, lambda work: look_up(work, Evaluation, request.eval_id)
+        )
+
+    async def job_evaluations(self, request: JobEvaluations) -> EvalsFound:
+        """The evaluations of a job."""
+        return await self._read(
+            request, Evaluation, lambda work: tuple(work.find(Evaluation, request.job_id))
+        )
+
+    async def allocations(self, request: AllocList) -> AllocsFound:
+        """Allocations by prefix."""
+
+        def look(work: WorkTables) -> tuple[AllocStub, ...]:
+            return _stubs(_by_prefix(work, Allocation, request.prefix), resources=request.resources)
+
+        return await self._read(request, Allocation, look)
+
+    async def allocation(self, request: AllocGetAlloc) -> AllocFound:
+        """One allocation."""
+
+        def look(work: WorkTables) -> Allocation | None:
+            found = look_up(work, Allocation, request.alloc_id)
+            return found and _with_job(work, found)
+
+        return await self._read(request, Allocation, look)
+
+    async def job_allocations(self, request: JobAllocations) -> AllocsFound:
+        """The allocations of a job."""
+        return await self._read(
+            request, Allocation, lambda work: _stubs(work.find(Allocation, request.job_id))
+        )
+
+    async def evaluation_allocations(self, request: EvalAllocations) -> AllocsFound:
+        """The allocations of an evaluation."""
+        return await self._allocations(request, lambda one: one.eval_id == request.eval_id)
+
+    async def deployment_allocations(self, request: DeploymentAllocations) -> AllocsFound:
+        """The allocations of a deployment."""
+        return await self._allocations(
+            request, lambda one: one.deployment_id == request.deployment_id
+        )
+
+    async def _allocations(
+        self, request: Read[AllocsFound], is_meant: Callable[[Allocation], bool]
+    ) -> AllocsFound:
+        return await self._read(
+            request, Allocation, lambda work: _stubs(filter(is_meant, work.find(Allocation)))
+        )
+
+    async def node_allocations(self, request: NodeGetAllocs) -> NodeAllocsFound:
+        """The allocations of a node; none for a caller who may not read jobs."""
+
+        def look(work: WorkTables) -> tuple[Allocation, ...]:
+            if flaw := uuid_flaw(request.node_id):
+                raise RequestFailed(f"index error: {flaw}")
+            allocs, key = work.find(Allocation), key_of(request.node_id)
+            return tuple(_with_job(work, one) for one in allocs if key_of(one.node_id) == key)
+
+        async def answer() -> NodeAllocsFound:
+            may_see = (await self._access.rights_of(request.token)).allow(Right.READ_JOB)
+            found = await self._read_here(request, Allocation, look, is_visible=may_see)
+            return msgspec.structs.replace(found, index=found.index or 1)
+
+        return await self._forwarding.at_leader(request, answer)
+
+    async def deployments(self, request: DeploymentList) -> DeploymentsFound:
+        """Deployments by prefix."""
+        return await self._read(
+            request, Deployment, lambda work: _by_prefix(work, Deployment, request.prefix)
+        )
+
+    async def deployment(self, request: DeploymentGetDeployment) -> DeploymentFound:
+        """One deployment."""
+        return await self._read(
+            request, Deployment, lambda work: look_up(work, Deployment, request.deployment_id)
+        )
+
+    async def job_deployments(self, request: JobDeployments) -> DeploymentsFound:
+        """The deployments of a job."""
+        return await self._read(
+            request, Deployment, lambda work: tuple(work.find(Deployment, request.job_id))
+        )
+
+    async def latest_deployment(self, request: JobLatestDeployment) -> DeploymentFound:
+        """The latest deployment of a job."""
+
+        def look(work: WorkTables) -> Deployment | None:
+            found = work.find(Deployment, request.job_id)
+            return max(found, key=lambda one: one.create_index, default=None)
+
+        return await self._read(request, Deployment, look)
+
+    async def _read(
+        self, request: Read[Found], kind: type[Work] | None, look: Callable[[WorkTables], object]
+    ) -> Found:
+        """Answer with what `look` finds in the table of a kind; None for all tables."""
+        is_visible = namespace_of(request) == DEFAULT_NAMESPACE
+        return await self._forwarding.at_leader(
+            request, lambda: self._read_here(request, kind, look, is_visible=is_visible)
+        )
+
+    async def _read_here(
+        self,
+        request: Read[Found],
+        kind: type[Work] | None,
+        look: Callable[[WorkTables], object],
+        *,
+        is_visible: bool,
+    ) -> Found:
+        state, tables = self._replicated.state, (TABLE_OF[kind],) if kind else WORK_TABLES
+        reply: type[Found] = OPERATIONS[type(request)].reply_type
+
+        def answer() -> Found:
+            found = look(state.work if is_visible else WorkTables())
+            index = found.modify_index if isinstance(found, WorkRecord) else state.index_of(*tables)
+            return reply(**self._replicated.about(index) | {first_field(reply)[0]: found or None})
+
+        return await self._replicated.read(request, tables, answer, self._services)
+
+
+def look_up(work: WorkTables, kind: type[W], uuid: str) -> W | None:
+    """An evaluation, an allocation or a deployment.
+
+    Raises:
+        RequestFailed: The identifier is no UUID.
+    """
+    if flaw := uuid_flaw(uuid):
+        raise RequestFailed(
+            f"{TABLE_OF[kind].removesuffix('s')} lookup failed: index error: {flaw}"
+        )
+    return work.get(kind, uuid.lower())
+
+
+def _by_prefix(work: WorkTables, kind: type[W], prefix: str) -> tuple[W, ...]:
+    if flaw := prefix_flaw(prefix):
+        raise RequestFailed(
+            f"{TABLE_OF[kind].removesuffix('s')} lookup failed: index error: {flaw}"
+        )
+    return tuple(one for one in work.find(kind) if key_of(one.id).startswith(key_of(prefix)))
+
+
+def _stub(kind: type[Stub], record: ApiRecord, **given: Any) -> Stub:  # noqa: ANN401 - any fields
+    copied = {name: getattr(record, name) for name in kind.__struct_fields__ if name not in given}
+    return kind(**copied, **given)
+
+
+def _stubs(allocs: Iterable[Allocation], *, resources: bool = False) -> tuple[AllocStub, ...]:
+    hidden = {} if resources else {"allocated_resources": None}
+    return tuple(_stub(AllocStub, one, **hidden) for one in allocs)
+
+
+def _with_job(work: WorkTables, alloc: Allocation) -> Allocation:
+    """With the version of its job; clients expect one even if that is no longer kept."""
+    versions = {one.version: one for one in work.find(NomadJob, alloc.job_id)}
+    gone = NomadJob(
+        id=alloc.job_id, name=alloc.job_id, type=alloc.job_type, version=alloc.job_version
+    )
+    return msgspec.structs.replace(alloc, job=versions.get(alloc.job_version, gone))
+
+
+def _summary(work: WorkTables, job: NomadJob | None) -> JobCounts | None:
+    if job is None:
+        return None
+    allocs = [one for one in work.find(Allocation, job.id) if one.create_index > job.create_index]
+    counts = Counter((one.task_group, one.client_status) for one in allocs)
+    blocked = (one for one in work.find(Evaluation, job.id) if one.status == BLOCKED)
+    queued = next(blocked, Evaluation()).queued_allocations or {}
+    return JobCounts(
+        job_id=job.id,
+        namespace=job.namespace,
+        summary={
+            group.name: GroupCounts(
+                queued=queued.get(group.name, 0),
+                starting=counts[group.name, PENDING],
+                running=counts[group.name, RUNNING],
+                complete=counts[group.name, COMPLETE],
+                lost=counts[group.name, LOST],
+            )
+            for group in job.task_groups
+        },
+        children={"Pending": 0, "Running": 0, "Dead": 0},
+        create_index=job.create_index,
+        modify_index=work.revision(job.id)[0],
+    )

@@ -1,0 +1,179 @@
+"""The leader's loop that takes fake jobs and drains forward.
+
+It keeps nothing: each round reads the state and writes the next step of each job, so a new leader
+goes on where the last one stopped. The steps are log entries of their own, as in Nomad, so watchers
+see an evaluation before its allocations, and those pending before they run.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Mapping
+from typing import Final
+
+from swimnomad.api.fields import NANOSECONDS
+from swimnomad.api.job_records import BLOCKED, COMPLETE, PENDING, Allocation, Deployment, Evaluation
+from swimnomad.api.nodes import Node, NodeEvent
+from swimnomad.errors import OperationError
+from swimnomad.nomad.jobs import deployments
+from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
+from swimnomad.nomad.jobs.lifecycle import advance_allocations
+from swimnomad.nomad.jobs.placement import (
+    is_drained,
+    place,
+    ready_nodes,
+    reason_to_move,
+    uncovered_nodes,
+)
+from swimnomad.nomad.replicated import Replicated
+from swimnomad.nomad.services import Services
+from swimnomad.nomad.state.commands import SetNodeDrain
+from swimnomad.nomad.state.tables import Table
+from swimnomad.nomad.state.work import WORK_TABLES, Work
+
+ROUND_INTERVAL: Final = 0.05
+LEADER_CHECK_INTERVAL: Final = 1.0
+_WATCHED: Final = (Table.NODES, *WORK_TABLES)
+
+
+class JobScheduler:
+    """Runs at every server, and acts while that leads."""
+
+    def __init__(self, replicated: Replicated, services: Services) -> None:
+        self._replicated = replicated
+        self._state = replicated.state
+        self._services = services
+        self._writer = JobWriter(replicated, services)
+        self._settled: Mapping[str, object] = {}
+        """Jobs with nothing to do, each with the state for which that was found."""
+
+    async def run(self) -> None:
+        """Work until cancelled."""
+        state = self._state
+        while True:
+            index, wait = state.index_of(*_WATCHED), LEADER_CHECK_INTERVAL
+            if not (state.work.job_ids() or self._draining()):
+                wait = math.inf
+            elif self._replicated.consensus.leads and not await self.run_round():
+                wait = 0.0
+            await self._services.sleep(ROUND_INTERVAL)
+            await self._replicated.watch.changed(_WATCHED, index, wait)
+
+    async def run_round(self) -> bool:
+        """Do what is due; returns whether nothing is left until the state changes."""
+        work, settled = self._state.work, {}
+        for job_id in work.job_ids():
+            before = self._state.index_of(Table.NODES), work.revision(job_id)
+            if self._settled.get(job_id) == before or await self._advance(job_id):
+                settled[job_id] = before
+        self._settled = settled
+        for node_id in self._draining():
+            await self._finish_drain(node_id)
+        return len(settled) == len(work.job_ids())
+
+    async def _advance(self, job_id: str) -> bool:
+        """Take one job forward; returns whether it had nothing to do and waits for no time."""
+        has_changed = False
+        try:
+            for event_type, step in _STEPS:
+                _, index = await self._writer.change(job_id, event_type, step)
+                has_changed = has_changed or index > 0
+        except OperationError as error:
+            await self._back_off(f"job {job_id!r}", error)
+            return False
+        await self._services.sleep(0)  # many jobs must not hold up heartbeats
+        return not (has_changed or any(map(_waits, self._state.work.of_job(job_id).values())))
+
+    def _draining(self) -> list[str]:
+        return [node.id for node in self._state.nodes() if node.drain]
+
+    async def _finish_drain(self, node_id: str) -> None:
+        node = self._state.node(node_id)
+        if node is None or not node.drain or self._has_allocations(node):
+            return
+        time = int(self._services.wall_time())
+        event = NodeEvent("Node drain complete", time * NANOSECONDS, "Drain")
+        try:
+            await self._replicated.write(SetNodeDrain(node.id, time, event), self._services.now())
+        except OperationError as error:
+            await self._back_off(f"the drain of node {node.id}", error)
+
+    def _has_allocations(self, node: Node) -> bool:
+        allocs = self._state.work.find(Allocation)
+        return any(a.node_id == node.id and a.is_active and is_drained(a, node) for a in allocs)
+
+    async def _back_off(self, what: str, error: OperationError) -> None:
+        if self._replicated.consensus.leads:  # else the next leader goes on
+            self._replicated.warn(f"failed to update {what}: {error}")
+            await self._services.sleep(LEADER_CHECK_INTERVAL)
+
+
+def _waits(record: Work) -> bool:
+    """Whether time alone can change a record."""
+    if isinstance(record, Allocation):
+        return record.is_active and record.job_type == "batch"
+    return isinstance(record, Deployment) and record.is_active
+
+
+def _notice_nodes(draft: JobDraft) -> None:
+    """Add an evaluation if nodes have come, gone, or are drained."""
+    job, state = draft.job, draft.state
+    active = [one for one in draft.all(Evaluation) if one.is_active]
+    if job is None or job.stop or any(one.status == PENDING for one in active):
+        return
+    allocs = [one for one in draft.all(Allocation) if one.is_wanted]
+    node_ids = [one.node_id for one in allocs if reason_to_move(state, one)]
+    if job.type == "system":
+        node_ids += [n.id for group in job.task_groups for n in uncovered_nodes(draft, job, group)]
+    if node_ids:
+        node = state.node(node_ids[0]) or Node(id=node_ids[0])
+        reason = "node-drain" if node.drain else "node-update"
+        draft.evaluate(reason, node_id=node.id, node_modify_index=node.modify_index)
+    elif active and ready_nodes(state, job):
+        draft.put(active[0], status=PENDING)
+
+
+def _process_evaluation(draft: JobDraft) -> None:
+    """Carry out the oldest pending evaluation; what finds no node waits in a blocked one."""
+    evaluations = draft.all(Evaluation)
+    evaluation = next((one for one in evaluations if one.status == PENDING), None)
+    if evaluation is None:
+        return
+    deployment = deployments.current_deployment(draft)
+    queued = place(draft, evaluation, deployment)
+    deployments.count_allocations(draft)
+    for older in evaluations:
+        if older.status == BLOCKED:
+            draft.put(older, status="canceled")
+    failed = {
+        name: {"NodesEvaluated": 0, "CoalescedFailures": count - 1}
+        for name, count in queued.items()
+        if count
+    }
+    blocked_id = ""
+    if failed:
+        blocked_id = draft.evaluate(
+            "queued-allocs",
+            status=BLOCKED,
+            status_description="created to place remaining allocations",
+            previous_eval=evaluation.id,
+            queued_allocations=queued,
+        ).id
+    draft.put(
+        evaluation,
+        status=COMPLETE,
+        deployment_id=deployment.id if deployment else "",
+        queued_allocations=queued,
+        failed_allocs=failed or None,
+        blocked_eval=blocked_id,
+        snapshot_index=draft.state.last_index,
+    )
+
+
+_STEPS: Final = (
+    ("DeploymentStatusUpdate", deployments.conclude),
+    ("AllocationUpdated", advance_allocations),
+    ("EvaluationUpdated", _notice_nodes),
+    ("PlanResult", _process_evaluation),
+)
+"""With the types of their events. What one of them causes follows in the next round."""

@@ -1,0 +1,136 @@
+"""What a job must be like to be faked, and what is read from its tasks.
+
+Source: nomad v1.0.4, nomad/structs/structs.go, Job.Validate, Job.SpecChanged.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Any, Final
+
+import msgspec
+
+from swimnomad.api.job_records import NomadJob, TaskGroup
+from swimnomad.names import Value
+
+JOBS_MAX: Final = 1_000
+TASKS_MAX: Final = 200
+"""Tasks in all allocations of a job: replacing them all must fit into one log entry."""
+JOB_BYTES_MAX: Final = 65_536
+NAME_BYTES_MAX: Final = 64
+
+
+class _Resources(Value, frozen=True, rename={"cpu": "CPU", "memory_mb": "MemoryMB"}):
+    cpu: int = 0
+    memory_mb: int = 0
+
+
+class TaskSpec(Value, frozen=True, rename="pascal"):
+    """The fields of a task that matter here."""
+
+    name: str = ""
+    driver: str = ""
+    resources: _Resources = _Resources()
+
+
+class _Disk(Value, frozen=True, rename={"size_mb": "SizeMB"}):
+    size_mb: int = 0
+
+
+def tasks_of(group: TaskGroup) -> list[TaskSpec]:
+    """The tasks of a group without flaws."""
+    return msgspec.convert(group.tasks, list[TaskSpec])
+
+
+def resources_of(group: TaskGroup) -> dict[str, Any]:
+    """The fields of an allocation that show what its group asks for."""
+    asked = {task.name: task.resources for task in tasks_of(group)}
+    disk = {"DiskMB": msgspec.convert(group.ephemeral_disk or {}, _Disk).size_mb}
+    total = _Resources(
+        sum(one.cpu for one in asked.values()), sum(one.memory_mb for one in asked.values())
+    )
+    tasks = {
+        name: {"Cpu": {"CpuShares": one.cpu}, "Memory": {"MemoryMB": one.memory_mb}}
+        for name, one in asked.items()
+    }
+    return {
+        "resources": msgspec.to_builtins(total) | disk,
+        "shared_resources": disk,
+        "task_resources": msgspec.to_builtins(asked),
+        "allocated_resources": {"Tasks": tasks, "Shared": disk},
+    }
+
+
+def is_same_spec(one: NomadJob, other: NomadJob) -> bool:
+    """Whether two jobs differ only in what servers set."""
+    names = "status status_description stable version submit_time"
+    names += " create_index modify_index job_modify_index"
+    return msgspec.structs.replace(one, **{n: getattr(other, n) for n in names.split()}) == other
+
+
+def job_flaws(job: NomadJob) -> Iterator[str]:
+    """All that is wrong with a job; in Nomad's words where Nomad refuses it too."""
+    for what, value in (
+        ("ID", job.id),
+        ("name", job.name),
+        ("datacenters", job.datacenters),
+        ("task groups", job.task_groups),
+    ):
+        if not value:
+            yield f"Missing job {what}"
+    if " " in job.id:
+        yield "Job ID contains a space"
+    if job.type not in ("service", "batch", "system"):
+        yield f'Invalid job type: "{job.type}"'
+    if not 1 <= job.priority <= 100:
+        yield "Job priority must be between [1, 100]"
+    try:
+        if limit := _limit_passed(job):
+            yield f"Fake jobs cannot have {limit}"
+            return
+        yield from _name_flaws("Job task group", [group.name for group in job.task_groups])
+        for group in job.task_groups:
+            for flaw in _group_flaws(job, group):
+                yield f"Task group {group.name} validation failed: {flaw}"
+    except (msgspec.ValidationError, UnicodeError) as error:
+        yield f"Job cannot be read: {error}"
+
+
+def _limit_passed(job: NomadJob) -> str:
+    groups = job.task_groups
+    if len(msgspec.msgpack.encode(job)) > JOB_BYTES_MAX:
+        return f"more than {JOB_BYTES_MAX} bytes"
+    if sum(max(group.count, 1) * len(group.tasks) for group in groups) > TASKS_MAX:
+        return f"more than {TASKS_MAX} tasks in all allocations"
+    names = [job.id, *(group.name for group in groups)]
+    names += [task.name for group in groups for task in tasks_of(group)]
+    if "/" in job.id or any(len(name.encode()) > NAME_BYTES_MAX for name in names):
+        return f"a slash in their ID, or names of more than {NAME_BYTES_MAX} bytes"
+    if (job.periodic, job.parameterized_job, job.multiregion) != (None, None, None):
+        return "a periodic, parameterized or multiregion block"
+    return "canaries" if any(group.update and group.update.canary for group in groups) else ""
+
+
+def _group_flaws(job: NomadJob, group: TaskGroup) -> Iterator[str]:
+    if group.count < 0:
+        yield "Task group count can't be negative"
+    if job.type == "system" and group.count > 1:
+        yield "Count cannot exceed 1 with system scheduler"
+    if not group.tasks:
+        yield "Missing tasks for task group"
+    if group.update and min(group.update.max_parallel, group.update.progress_deadline) < 0:
+        yield "Max parallel and progress deadline can not be less than zero"
+    if not all(0 <= amount < 2**63 for amount in resources_of(group)["resources"].values()):
+        yield "Resources are out of range"
+    tasks = tasks_of(group)
+    yield from _name_flaws("Task", [task.name for task in tasks])
+    if not all(task.driver for task in tasks):
+        yield "Missing task driver"
+
+
+def _name_flaws(what: str, names: list[str]) -> Iterator[str]:
+    for place, name in enumerate(names):
+        if not name:
+            yield f"{what} {place + 1} missing name"
+        elif name in names[:place]:
+            yield f"{what} {place + 1} redefines '{name}'"

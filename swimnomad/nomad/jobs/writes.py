@@ -1,0 +1,353 @@
+"""What a server is asked to do to jobs, allocations and deployments. The errors are Nomad's.
+
+Source: nomad v1.0.4, nomad/job_endpoint.go, alloc_endpoint.go, deployment_endpoint.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from functools import partial
+from typing import TypeVar
+
+from msgspec.structs import replace
+
+from swimnomad.api.job_records import (
+    DEAD,
+    PAUSED,
+    RUNNING,
+    Allocation,
+    Deployment,
+    DesiredTransition,
+    NomadJob,
+)
+from swimnomad.api.jobs import (
+    AllocStop,
+    AllocStopped,
+    DeploymentFail,
+    DeploymentPause,
+    DeploymentSetAllocHealth,
+    DeploymentWritten,
+    JobDeregister,
+    JobEvaluate,
+    JobRegister,
+    JobRevert,
+    JobStable,
+    JobValidate,
+    JobValidated,
+    JobWritten,
+    SystemReconcileJobSummaries,
+)
+from swimnomad.api.nodes import Node
+from swimnomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_of
+from swimnomad.nomad.failures import RequestFailed, coded, no_jobs
+from swimnomad.nomad.forwarding import Forwarding
+from swimnomad.nomad.jobs import deployments
+from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
+from swimnomad.nomad.jobs.reads import look_up
+from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_flaws
+from swimnomad.nomad.joining import errors_text
+from swimnomad.nomad.replicated import Replicated
+from swimnomad.nomad.services import Services
+
+Reply = TypeVar("Reply")
+
+
+class JobWrites:
+    """The writes of one server; it refuses them unless it `fakes_jobs`."""
+
+    def __init__(
+        self,
+        services: Services,
+        forwarding: Forwarding,
+        replicated: Replicated,
+        *,
+        fakes_jobs: bool,
+    ) -> None:
+        self._forwarding = forwarding
+        self._state = replicated.state
+        self._writer = JobWriter(replicated, services)
+        self._fakes_jobs = fakes_jobs
+
+    async def _at_leader(
+        self, request: Write[Reply], answer: Callable[[], Awaitable[Reply]]
+    ) -> Reply:
+        async def checked() -> Reply:
+            if not self._fakes_jobs:
+                raise no_jobs()
+            if namespace_of(request) != DEFAULT_NAMESPACE:
+                raise RequestFailed(f'nonexistent namespace "{request.namespace}"')
+            return await answer()
+
+        return await self._forwarding.at_leader(request, checked)
+
+    # --- jobs ---------------------------------------------------------------------------------
+
+    async def validate(self, request: JobValidate) -> JobValidated:
+        """Check a job."""
+
+        async def answer() -> JobValidated:
+            flaws = tuple(job_flaws(request.job or NomadJob()))
+            return JobValidated(
+                validation_errors=flaws or None, error=errors_text(flaws) if flaws else ""
+            )
+
+        return await self._at_leader(request, answer)
+
+    async def register(self, request: JobRegister) -> JobWritten:
+        """Register a job."""
+        job_id = request.job.id if request.job else ""
+        return await self._change_job(request, job_id, "JobRegistered", partial(_register, request))
+
+    async def deregister(self, request: JobDeregister) -> JobWritten:
+        """Stop a job."""
+
+        def edit(draft: JobDraft) -> str:
+            job = draft.job
+            if job is None:
+                return ""
+            draft.add_version(replace(job, stop=True))
+            evaluation = draft.evaluate("job-deregister")
+            if request.purge:
+                _purge(draft)
+            return evaluation.id
+
+        return await self._change_job(request, request.job_id, "JobDeregistered", edit)
+
+    async def evaluate(self, request: JobEvaluate) -> JobWritten:
+        """Evaluate a job."""
+
+        def edit(draft: JobDraft) -> str:
+            if draft.job is None:
+                raise RequestFailed("job not found")
+            return draft.evaluate("job-register").id
+
+        return await self._change_job(request, request.job_id, "EvaluationUpdated", edit)
+
+    async def revert(self, request: JobRevert) -> JobWritten:
+        """Go back to an earlier version."""
+
+        def edit(draft: JobDraft) -> str:
+            job, prior = draft.job, request.enforce_prior_version
+            if job is None:
+                raise RequestFailed(f'job "{request.job_id}" not found')
+            if request.job_version == job.version:
+                raise RequestFailed("can't revert to current version")
+            earlier = _version(draft, request.job_version)
+            if prior not in (None, job.version):
+                raise RequestFailed(
+                    f"Current job has version {job.version}; enforcing version {prior}"
+                )
+            return _register(JobRegister(job=earlier), draft)
+
+        return await self._change_job(request, request.job_id, "JobRegistered", edit)
+
+    async def set_stable(self, request: JobStable) -> JobWritten:
+        """Mark a version."""
+
+        def edit(draft: JobDraft) -> str:
+            draft.put(_version(draft, request.job_version), stable=request.stable)
+            return ""
+
+        return await self._change_job(request, request.job_id, "", edit)
+
+    async def _change_job(
+        self,
+        request: Write[JobWritten],
+        job_id: str,
+        event_type: str,
+        edit: Callable[[JobDraft], str],
+    ) -> JobWritten:
+        """`edit` returns the identifier of the evaluation that it has added, if any."""
+
+        async def answer() -> JobWritten:
+            eval_id, index = await self._writer.change(job_id, event_type, edit)
+            job = self._state.work.job(job_id)
+            return JobWritten(
+                eval_id=eval_id,
+                eval_create_index=index if eval_id else 0,
+                job_modify_index=job.job_modify_index if job else index,
+                index=index or self._state.last_index,
+            )
+
+        return await self._at_leader(request, answer)
+
+    async def reconcile_summaries(self, request: SystemReconcileJobSummaries) -> Done:
+        """Nothing is left to do: summaries are counted whenever they are read."""
+
+        async def answer() -> Done:
+            return Done()
+
+        return await self._forwarding.at_leader(request, answer)
+
+    # --- allocations and deployments ----------------------------------------------------------
+
+    async def stop_allocation(self, request: AllocStop) -> AllocStopped:
+        """Replace an allocation."""
+
+        def find() -> Allocation:
+            alloc = look_up(self._state.work, Allocation, request.alloc_id)
+            if alloc is None:
+                raise coded(404, "Unknown allocation")
+            return alloc
+
+        def edit(draft: JobDraft) -> str:
+            draft.put(find(), desired_transition=DesiredTransition(migrate=True))
+            return draft.evaluate("alloc-stop").id
+
+        async def answer() -> AllocStopped:
+            event_type = "AllocationUpdateDesiredStatus"
+            eval_id, index = await self._writer.change(find().job_id, event_type, edit)
+            return AllocStopped(eval_id=eval_id, index=index)
+
+        return await self._at_leader(request, answer)
+
+    async def fail(self, request: DeploymentFail) -> DeploymentWritten:
+        """Fail a deployment."""
+        return await self._change_deployment(
+            request, "fail", lambda draft, _: deployments.fail(draft, "Deployment marked as failed")
+        )
+
+    async def pause(self, request: DeploymentPause) -> DeploymentWritten:
+        """Pause or resume a deployment."""
+
+        def edit(draft: JobDraft, deployment: Deployment) -> None:
+            status = PAUSED if request.pause else RUNNING
+            draft.put(deployment, status=status, status_description=f"Deployment is {status}")
+
+        return await self._change_deployment(request, "pause" if request.pause else "resume", edit)
+
+    async def set_health(self, request: DeploymentSetAllocHealth) -> DeploymentWritten:
+        """Decide the health of allocations; an unhealthy one fails the deployment."""
+        verb = "set health of allocations for a"
+        return await self._change_deployment(
+            request, verb, partial(_set_health, request), "DeploymentAllocHealth"
+        )
+
+    async def _change_deployment(
+        self,
+        request: DeploymentFail | DeploymentPause | DeploymentSetAllocHealth,
+        verb: str,
+        edit: Callable[[JobDraft, Deployment], int | None],
+        event_type: str = "DeploymentStatusUpdate",
+    ) -> DeploymentWritten:
+        """`edit` returns the version that it has reverted the job to, if any."""
+
+        def find() -> Deployment:
+            deployment = look_up(self._state.work, Deployment, request.deployment_id)
+            if deployment is None:
+                raise RequestFailed("deployment not found")
+            if not deployment.is_active:
+                raise RequestFailed(f"can't {verb} terminal deployment")
+            return deployment
+
+        def change(draft: JobDraft) -> tuple[int | None, str]:
+            return edit(draft, find()), deployments.evaluate_deployment(draft).id
+
+        async def answer() -> DeploymentWritten:
+            (version, eval_id), index = await self._writer.change(find().job_id, event_type, change)
+            return DeploymentWritten(
+                eval_id=eval_id,
+                eval_create_index=index,
+                deployment_modify_index=index,
+                reverted_job_version=version,
+                index=index,
+            )
+
+        return await self._at_leader(request, answer)
+
+    # --- for other requests, at the leader ----------------------------------------------------
+
+    async def evaluate_node(self, node: Node) -> tuple[tuple[str, ...] | None, int]:
+        """Evaluate system jobs and those on a node; returns the evaluations and the last index."""
+        work = self._state.work
+        job_ids = {one.job_id for one in work.find(Allocation) if one.node_id == node.id}
+        job_ids |= {one.id for one in work.find(NomadJob) if one.type == "system"}
+
+        def edit(draft: JobDraft) -> str:
+            return draft.evaluate(
+                "node-update", node_id=node.id, node_modify_index=node.modify_index
+            ).id
+
+        made = [
+            await self._writer.change(one, "EvaluationUpdated", edit) for one in sorted(job_ids)
+        ]
+        return (tuple(eval_id for eval_id, _ in made), made[-1][1]) if made else (None, 0)
+
+    async def collect_garbage(self) -> None:
+        """Forget what has finished, with the jobs that will not run again."""
+
+        def edit(draft: JobDraft) -> None:
+            job = draft.job
+            if job and job.status == DEAD and (job.stop or job.type == "batch"):
+                _purge(draft)
+            draft.forget_finished(0)
+
+        for job_id in self._state.work.job_ids():
+            await self._writer.change(job_id, "", edit)
+
+
+def _register(request: JobRegister, draft: JobDraft) -> str:
+    job, known = request.job, draft.job
+    if job is None:
+        raise RequestFailed("missing job for registration")
+    if flaws := list(job_flaws(job)):
+        raise RequestFailed(errors_text(flaws))
+    if request.enforce_index:
+        _check_index(request.job_modify_index, known)
+    if known is None and len(draft.state.work.job_ids()) >= JOBS_MAX:
+        raise RequestFailed(
+            f"no more than {JOBS_MAX} jobs are allowed; `system gc` forgets old ones"
+        )
+    if known and known.type != job.type:
+        raise RequestFailed(f'cannot update job from type "{known.type}" to "{job.type}"')
+    if known and request.preserve_counts:
+        counts = {group.name: group.count for group in known.task_groups}
+        groups = [replace(one, count=counts.get(one.name, one.count)) for one in job.task_groups]
+        return _register(JobRegister(job=replace(job, task_groups=tuple(groups))), draft)
+    job = replace(job, namespace=DEFAULT_NAMESPACE, consul_token="", vault_token="")
+    if known is None or not is_same_spec(job, known):
+        draft.add_version(job)
+    return draft.evaluate("job-register").id
+
+
+def _check_index(wanted: int, known: NomadJob | None) -> None:
+    if wanted == (known.job_modify_index if known else 0):
+        return
+    if known is None:
+        found = "job does not exist"
+    elif not wanted:
+        found = "job already exists"
+    else:
+        found = f"job exists with conflicting job modify index: {known.job_modify_index}"
+    raise RequestFailed(f"Enforcing job modify index {wanted}: {found}")
+
+
+def _version(draft: JobDraft, number: int) -> NomadJob:
+    found = draft.version(number)
+    if found is None:
+        where = f'in namespace "{DEFAULT_NAMESPACE}" at version {number}'
+        raise RequestFailed(f'job "{draft.job_id}" {where} not found')
+    return found
+
+
+def _purge(draft: JobDraft) -> None:
+    for version in draft.all(NomadJob):
+        draft.remove(version)
+
+
+def _set_health(
+    request: DeploymentSetAllocHealth, draft: JobDraft, deployment: Deployment
+) -> int | None:
+    health = dict.fromkeys(request.healthy_allocation_ids, True)
+    health |= dict.fromkeys(request.unhealthy_allocation_ids, False)
+    if not health:
+        raise RequestFailed("must specify at least one healthy/unhealthy allocation ID")
+    allocs = {one.id: one for one in draft.all(Allocation) if one.deployment_id == deployment.id}
+    for alloc_id, is_healthy in health.items():
+        if alloc_id not in allocs:
+            raise RequestFailed(f'alloc "{alloc_id}" is not part of deployment "{deployment.id}"')
+        deployments.set_health(draft, allocs[alloc_id], is_healthy=is_healthy)
+    deployments.count_allocations(draft)
+    if request.unhealthy_allocation_ids:
+        return deployments.fail(draft, "Failed due to unhealthy allocations")
+    return None

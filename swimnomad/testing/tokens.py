@@ -1,0 +1,41 @@
+"""ACL policies and tokens that a cluster for tests begins with."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from swimnomad.api.acl import ACLBootstrap, ACLUpsertPolicies, ACLUpsertTokens, Policy, Token
+from swimnomad.errors import UsageError
+from swimnomad.nomad.agent import Agent
+from swimnomad.nomad.policies import rules_flaw
+from swimnomad.nomad.state.limits import policy_flaw
+from swimnomad.nomad.state.records import CLIENT
+
+
+def check_policies(policies: Mapping[str, str]) -> None:
+    """Check policies, name to rules, before any agent is started.
+
+    Raises:
+        UsageError: If servers would refuse one.
+    """
+    for name, rules in policies.items():
+        if flaw := policy_flaw(Policy(name=name, rules=rules)) or rules_flaw(rules):
+            raise UsageError(f"policy {name!r}: {flaw}")
+
+
+async def load_policies(agent: Agent, policies: Mapping[str, str]) -> dict[str | None, str]:
+    """Bootstrap ACLs, and write each policy with a token.
+
+    Returns:
+        Secrets by the name of their policy; that of the management token by None.
+    """
+    region = agent.config.region
+    (first,) = (await agent.ask(ACLBootstrap(region=region))).tokens or ()
+    secret = first.secret_id
+    if not policies:
+        return {None: secret}
+    written = tuple(Policy(name=name, rules=rules) for name, rules in policies.items())
+    await agent.ask(ACLUpsertPolicies(region=region, token=secret, policies=written))
+    tokens = tuple(Token(name=name, type=CLIENT, policies=(name,)) for name in policies)
+    made = await agent.ask(ACLUpsertTokens(region=region, token=secret, tokens=tokens))
+    return {None: secret, **{token.name: token.secret_id for token in made.tokens or ()}}

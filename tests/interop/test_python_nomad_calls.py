@@ -1,0 +1,134 @@
+"""Every call of python-nomad gets Nomad's answer or the sentence about jobs."""
+
+from __future__ import annotations
+
+import inspect
+import json
+
+import httpx
+import pytest
+import requests
+
+from swimnomad.nomad.failures import NO_JOBS
+from swimnomad.testing import running_cluster
+from tests.http.job_support import job
+from tests.interop.test_python_nomad import Refused, library
+from tests.nomad.state.state_support import uuid
+
+pytestmark = pytest.mark.live
+
+REFUSALS = {
+    (501, NO_JOBS): """allocation.stop client.allocation. client.cat. client.gc_ client.ls.
+        client.read_at. client.stat. client.stream_ deployment.deployment_ deployment.fail
+        deployment.pause deployment.promote job.deregister job.dispatch job.evaluate job.periodic
+        job.plan job.re job.stable jobs.parse jobs.register namespace.create namespace.delete
+        namespace.update scaling.get_scaling_policy( validate.""",
+    (501, "Nomad Enterprise only endpoint"): "sentinel.",
+    (404, ""): "variable search.fuzzy",  # of later versions
+    (404, "alloc not found"): "allocation.get",
+    (404, "deployment not found"): "deployment.get_deployment(",
+    (404, "eval not found"): "evaluation.get_evaluation",
+    (404, "job not found"): "job.get_job job.get_summary",
+    (404, "job versions not found"): "job.get_versions",
+    (400, "ACL bootstrap already done"): "acl.generate",
+    (500, 'address "x" was not found in the Raft configuration'): "operator.delete_peer",
+}
+"""Answers, with how the names of the calls begin that get them. All other calls succeed."""
+
+
+def calls_of(holder, prefix=""):
+    for name, value in inspect.getmembers(holder):
+        if name.startswith("_") or name == "request":
+            continue
+        if inspect.ismethod(value):
+            yield f"{prefix}{name}(", value
+        elif type(value).__module__.startswith("nomad.api"):
+            yield from calls_of(value, f"{prefix}{name}.")
+
+
+def outcome_of(call, arguments):
+    taken = inspect.signature(call).parameters.items()
+    given = {name: arguments.get(name, "x") for name, one in taken if one.default is one.empty}
+    try:
+        call(**given)
+    except Refused as error:
+        answer = error.nomad_resp
+        return answer.status_code, answer.text.removeprefix("rpc error: ").partition(" (")[0]
+    return None
+
+
+def test_every_call_is_answered():
+    with running_cluster(1, clients=1, acl={}) as cluster, requests.Session() as session:
+        server, client = (
+            library.Nomad(
+                address=cluster.http_url(name), token=cluster.token(), timeout=30, session=session
+            )
+            for name in ("s1", "c1")
+        )
+        node, config = client.nodes.get_nodes()[0]["ID"], cluster.in_loop["s1"].config
+        token = client.acl.create_token({"Type": "management"})
+        policy = {"Name": token["AccessorID"], "Rules": ""}
+        usual = {
+            "id_": uuid(1),
+            "job": job(),
+            "nomad_job_dict": job(),
+            "version": 0,
+            "stable": True,
+            "pause": True,
+            "context": "all",
+            "drain_spec": {"Deadline": 1},
+        }
+        special = {
+            "acl.": {"id_": token["AccessorID"], "token": token, "policy": policy},
+            "acl.create_token": {"token": {"Type": "management"}},
+            "agent.join": {"addresses": str(config.advertised("serf"))},
+            "agent.update": {"addresses": str(config.advertised("rpc"))},
+            "job.": {"id_": "web"},
+            "namespace.": {"id_": "default"},
+            "node.": {"id_": node},
+        }
+        # Through a client node, so that each travels over RPC too; but only servers gossip.
+        calls = dict(calls_of(client))
+        calls["agent.join_agent("], calls["agent.force_leave("] = (
+            server.agent.join_agent,
+            server.agent.force_leave,
+        )
+        calls["node.eligible_node("] = lambda: client.node.eligible_node(node, ineligible=True)
+        found, expected = {}, {}
+        for name in sorted(calls, key=lambda name: "delete" in name or "purge" in name):
+            arguments = dict(usual)
+            for prefix, more in special.items():
+                arguments |= more if name.startswith(prefix) else {}
+            found[name] = outcome_of(calls[name], arguments)
+            fitting = (
+                one for one, names in REFUSALS.items() if name.startswith(tuple(names.split()))
+            )
+            expected[name] = next(fitting, None)
+        assert found == expected
+        assert len(found) > 90
+
+
+def test_a_job_moves_under_a_new_leader_and_a_client_node_streams_its_events():
+    with (
+        running_cluster(3, clients=2, fake_jobs=True) as cluster,
+        httpx.Client(base_url=f"{cluster.http_url('c1')}/v1", timeout=60) as http,
+    ):
+        http.put("/jobs", json=job(2, Update={"MinHealthyTime": 0})).raise_for_status()
+        with http.stream("GET", "/event/stream?topic=Deployment") as answer:
+            events = (
+                one for line in answer.iter_lines() for one in json.loads(line).get("Events", ())
+            )
+            assert any(one["Payload"]["Deployment"]["Status"] == "successful" for one in events)
+        nodes = {one["Name"]: one["ID"] for one in http.get("/nodes").json()}
+        cluster.stop(cluster.leader)
+        cluster.wait_until(lambda: cluster.leader is not None)
+        leader = f"{cluster.http_url(cluster.leader)}/v1"
+        http.put(f"{leader}/node/{nodes['c2']}/drain?enable=true").raise_for_status()
+
+        def running():
+            found = http.get(
+                f"{leader}/allocations", params={"filter": 'ClientStatus == "running"'}
+            )
+            return [one["NodeName"] for one in found.json()]
+
+        cluster.wait_until(lambda: running() == ["c1", "c1"])

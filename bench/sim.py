@@ -2,7 +2,8 @@
 
     python -m bench sim          all in less than a minute
     python -m bench sim --full   longer runs, and a cluster of 5,000
-    python -m bench sim --against DIR    this checkout against another one
+    python -m bench sim --against DIR    this checkout, plain and compiled, against another one;
+                                         then `bench large`, its join only with --full
 
 Clusters begin converged and send real encoded bytes. CPU time of one core is counted, building
 apart. Memory is what this process holds after building, so each cluster gets a process of its own.
@@ -13,13 +14,13 @@ from __future__ import annotations
 import argparse
 import gc
 import json
-import math
 import multiprocessing
 import os
 import random
 import statistics
 import subprocess
 import sys
+import tempfile
 import time
 from collections.abc import Callable
 from pathlib import Path
@@ -44,7 +45,7 @@ STORM_MEMBERS = 150
 COMPARED_TIMES = 3
 ANOMALY_MEMBERS = 128
 ANOMALY_SECONDS = 300.0
-MEMORY_LIMIT_BYTES = 20e9
+ROOT = Path(__file__).resolve().parent.parent
 
 
 class Run(NamedTuple):
@@ -173,16 +174,9 @@ def speed_row(
 
 
 def memory_rows(table: Table, label: str, run: Run, size: int) -> None:
-    """What a cluster takes, and the largest that would fit, by bytes a table entry."""
-    entry_bytes = run.memory_bytes / size**2
-    largest = math.isqrt(int(MEMORY_LIMIT_BYTES / entry_bytes))
-    table.add_row(
-        label,
-        f"{run.build:.1f}",
-        f"{run.memory_bytes / 1e9:.2f}",
-        f"{entry_bytes:.0f}",
-        f"{largest:,}",
-    )
+    """What a cluster takes."""
+    each = run.memory_bytes / size / 1e3
+    table.add_row(label, f"{run.build:.1f}", f"{run.memory_bytes / 1e9:.2f}", f"{each:.0f}")
 
 
 COMPARED: tuple[tuple[str, Build, int, Scene, float], ...] = (
@@ -193,23 +187,35 @@ COMPARED: tuple[tuple[str, Build, int, Scene, float], ...] = (
     (f"{STORM_MEMBERS} Nomad servers join", nobody, STORM_MEMBERS, join_storm, 5.0),
 )
 """What two checkouts are compared by."""
+WANTED = ("2.5", "3", "4", "", "5")
+"""For each of them, times faster than version 0.1.0."""
 
 
 def compare(other: Path) -> None:
-    """Measure this checkout and another one in turn, on one core, and print the ratios."""
-    here = Path(__file__).resolve().parent.parent
+    """Measure another checkout, this one and a compiled copy of it in turn, on one core."""
     if not (other / "swimnomad" / "sim").is_dir():
         sys.exit(f"{other} is no checkout of swimnomad")
-    table = Table(title=f"this checkout against {other}", title_justify="left")
-    for column in ("", "CPU s there", "CPU s here", "times faster", "least", "most"):
-        table.add_column(column, justify="right" if column else "left")
-    for number, (label, *_) in enumerate(COMPARED):
-        pairs = [(run_in(other, number), run_in(here, number)) for _ in range(COMPARED_TIMES)]
-        there, now = (statistics.median(times) for times in zip(*pairs, strict=True))
-        ratios = sorted(old / new for old, new in pairs)
-        found = statistics.median(ratios), ratios[0], ratios[-1]
-        table.add_row(label, f"{there:.2f}", f"{now:.2f}", *(f"{ratio:.2f}" for ratio in found))
+    with tempfile.TemporaryDirectory() as folder:
+        ours = {"this checkout": ROOT, "compiled core": Path(folder) / "compiled"}
+        print("compiling the core, which takes about two minutes")
+        command = [sys.executable, str(ROOT / "scripts" / "compile_core.py")]
+        if subprocess.run([*command, ours["compiled core"]], check=False).returncode:
+            del ours["compiled core"]
+        title = f"times faster than {other}: median (least to most)"
+        table = Table("", "CPU s there", *ours, "wanted", title=title, title_justify="left")
+        for number, (label, *_) in enumerate(COMPARED):
+            table.add_row(label, *compared_cells(number, other, *ours.values()), WANTED[number])
     Console().print(table)
+
+
+def compared_cells(number: int, *checkouts: Path) -> list[str]:
+    """CPU seconds of the first checkout, and how many times faster each other one is."""
+    rounds = [[run_in(one, number) for one in checkouts] for _ in range(COMPARED_TIMES)]
+    cells = [f"{statistics.median(times[0] for times in rounds):.2f}"]
+    for place in range(1, len(checkouts)):
+        ratios = sorted(times[0] / times[place] for times in rounds)
+        cells.append(f"{statistics.median(ratios):.2f} ({ratios[0]:.1f} to {ratios[-1]:.1f})")
+    return cells
 
 
 def run_in(checkout: Path, number: int) -> float:
@@ -244,6 +250,9 @@ def main() -> None:
         return
     if given.against is not None:
         compare(given.against)
+        for case in ("model", "crash --journal", *(("join",) if given.full else ())):
+            command = [sys.executable, "-m", "bench", "large", *case.split()]
+            subprocess.run(command, cwd=ROOT, check=False)
         return
     full = given.full
     seconds = 120.0 if full else 20.0
@@ -262,21 +271,15 @@ def main() -> None:
     wanted = ANOMALY_MEMBERS * ANOMALY_SECONDS / 15.0
     speed_row(speed, label, gossip_nodes, ANOMALY_MEMBERS, anomalies, ANOMALY_SECONDS, wanted)
     memory = Table(title="memory of converged clusters", title_justify="left")
-    for column in ("", "build CPU s", "GB", "bytes a known member", "largest in 20 GB"):
+    for column in ("", "build CPU s", "GB", "kB a member"):
         memory.add_column(column, justify="right" if column else "left")
     memory_rows(memory, "1,000 gossip nodes", runs[rows[0][0]], 1000)
     memory_rows(memory, "1,000 Serf nodes", runs[rows[2][0]], 1000)
     if full:
         for build, name in ((gossip_nodes, "gossip nodes"), (serf_nodes, "Serf nodes")):
-            memory_rows(
-                memory, f"5,000 {name}, 8 GB wanted", measure(build, 5000, quiet, 1.0), 5000
-            )
+            memory_rows(memory, f"5,000 {name}", measure(build, 5000, quiet, 1.0), 5000)
     Console().print(speed)
     Console().print(memory)
-    Console().print(
-        "The largest cluster is extrapolated: its memory taken as bytes a known member, times "
-        "members squared."
-    )
 
 
 if __name__ == "__main__":

@@ -13,6 +13,11 @@ from typing import Final
 from swimnomad.api.fields import NANOSECONDS, Json
 from swimnomad.errors import MalformedMessage
 
+PARTS_MAX: Final = 500
+"""Task groups in a job, and tasks. Each gets its defaults, so `{}` in a request takes a kilobyte."""
+_WORD_MAX: Final = 64
+"""Of fields such as `Mode`, which every part inherits."""
+
 _SECOND: Final = NANOSECONDS
 _MINUTE: Final = 60 * _SECOND
 _HOUR: Final = 60 * _MINUTE
@@ -89,20 +94,28 @@ def completed_job(given: object) -> Json:
     """A job with defaults for what it leaves out.
 
     Raises:
-        MalformedMessage: A field has another type than its default.
+        MalformedMessage: A field has another type than its default, or there are too many parts.
     """
     job = _completed(given, _JOB, "Job")
     job["Name"] = job["Name"] or job["ID"]
     defaults = _GROUP | _OF_TYPES.get(job["Type"], {})
     if job["Update"] is not None or job["Type"] == "service":
         # Groups inherit the job's strategy, and the job keeps only these two fields of it.
-        defaults["Update"] = update = _completed(job["Update"], _UPDATE, "Update")
+        update = _completed(job["Update"], _UPDATE, "Update")
+        defaults["Update"] = {key: update[key] for key in _UPDATE}
         job["Update"] = {key: update[key] for key in ("Stagger", "MaxParallel")}
+    _check_count(len(job["TaskGroups"]), "task groups")
     job["TaskGroups"] = [_completed(one, defaults, "TaskGroups") for one in job["TaskGroups"]]
+    _check_count(sum(len(group["Tasks"]) for group in job["TaskGroups"]), "tasks")
     for group in job["TaskGroups"]:
-        task = _TASK | {"RestartPolicy": group["RestartPolicy"]}
+        task = _TASK | {"RestartPolicy": {key: group["RestartPolicy"][key] for key in _RESTART}}
         group["Tasks"] = [_completed(one, task, "Tasks") for one in group["Tasks"]]
     return job
+
+
+def _check_count(count: int, what: str) -> None:
+    if count > PARTS_MAX:
+        raise MalformedMessage(f"a job has at most {PARTS_MAX} {what}, not {count}")
 
 
 def _completed(given: object, defaults: Mapping[str, object], where: str) -> Json:
@@ -119,5 +132,7 @@ def _completed(given: object, defaults: Mapping[str, object], where: str) -> Jso
         elif value is not None:
             if default is not None and type(value) is not type(default):
                 raise MalformedMessage(f"{where}.{name}: expected {type(default).__name__}")
+            if default and isinstance(value, str) and len(value) > _WORD_MAX:
+                raise MalformedMessage(f"{where}.{name}: more than {_WORD_MAX} characters")
             found[name] = value
     return found

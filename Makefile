@@ -29,7 +29,7 @@ define install  # $(1): the lock, of which $@ is a copy afterwards; $(2): megaby
 @touch $@
 endef
 
-.PHONY: setup demo test test-needed test-containers check format bench reproduce lock clean
+.PHONY: setup demo test test-needed test-containers test-nomad-api check format bench reproduce lock clean
 
 setup: $(DEV)
 
@@ -58,6 +58,9 @@ test-needed: $(DEV)  ## what `make test` skips where something is missing; here 
 
 test-containers: $(DEV)  ## real clusters in containers; the image must have been built
 	$(BIN)/python -m pytest tests/containers -m containers -q --needed
+
+test-nomad-api: $(DEV)  ## HashiCorp's tests of its Go client against our agents; needs Go and root
+	$(BIN)/python -m pytest tests/interop/test_nomad_api.py -m nomad_api -q --needed
 
 check: $(DEV)
 	$(BIN)/ruff format --check .

@@ -1,0 +1,61 @@
+"""HashiCorp's own tests of Nomad 1.0.4's Go client, unchanged, against our agents."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.interop.nomad_api_suite import ApiSuite
+
+pytestmark = [pytest.mark.nomad_api, pytest.mark.live, pytest.mark.needs("go", "namespaces", "ip")]
+
+SUBJECTS = [
+    *("acl", "agent", "event_stream", "namespace", "nodes", "operator", "operator_metrics"),
+    *("regions", "search", "status", "system", "jobs", "evaluations", "allocations"),
+]
+"""The package has no file for deployments. Its other files test the client library itself, or
+features that our agents lack: CSI, task files, scaling policies, quotas and Sentinel."""
+
+ONE_NAMESPACE = "only the default namespace exists, and no other can be registered"
+NO_SCALING = "fake jobs have no /scale endpoint"
+LEFT_OUT = {
+    "TestNodes_Allocations": "a node ID that is not a UUID gets an error instead of an empty list",
+    "TestNamespaces_Register": ONE_NAMESPACE,
+    "TestNamespace_Info": ONE_NAMESPACE,
+    "TestNamespaces_Delete": ONE_NAMESPACE,
+    "TestNamespaces_List": ONE_NAMESPACE,
+    "TestJobs_Register_PreserveCounts": NO_SCALING,
+    "TestJobs_Register_NoPreserveCounts": NO_SCALING,
+    "TestJobs_ScaleInvalidAction": NO_SCALING,
+    "TestJobs_ScaleAction": NO_SCALING,
+    "TestJobs_ScaleAction_Error": NO_SCALING,
+    "TestJobs_ScaleAction_Noop": NO_SCALING,
+    "TestJobs_ScaleStatus": NO_SCALING,
+    "TestJobs_Info": "its job ID has a slash, which fake jobs do not allow",
+    "TestJobs_PeriodicForce": "fake jobs have no /periodic/force endpoint",
+    "TestJobs_Plan": "fake jobs have no /plan endpoint",
+    "TestAllocations_ExecErrors": "exec answers 501, even for an unknown allocation",
+}
+"""Tests of these subjects that are not run, and why."""
+
+
+@pytest.fixture(scope="module")
+def suite(tmp_path_factory):
+    return ApiSuite(tmp_path_factory.mktemp("nomad-api"))
+
+
+@pytest.mark.parametrize("subject", SUBJECTS)
+def test_hashicorps_tests_pass(suite, subject):
+    names = [name for name in suite.tests_of(subject) if name not in LEFT_OUT]
+    assert names
+    with ThreadPoolExecutor(3) as pool:  # A test spends most of its time waiting for an election.
+        failures = [output for output in pool.map(suite.run, names) if output]
+    if failures:
+        pytest.fail("\n".join(failures), pytrace=False)
+
+
+def test_the_tests_left_out_exist(suite):
+    assert set(LEFT_OUT) <= {name for subject in SUBJECTS for name in suite.tests_of(subject)}
+
+
+def test_a_test_that_did_not_run_has_not_passed(suite):
+    assert "no tests to run" in suite.run("TestThatDoesNotExist")

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Annotated, Final
 
-from swimnomad.api.fields import OPTIONAL, ApiRecord, Int, Named, TimeNs
+from swimnomad.api.fields import OPTIONAL, UNSENT, ApiRecord, Int, Named, TimeNs
 from swimnomad.api.nodes import Detail
 from swimnomad.api.operations import DEFAULT_NAMESPACE
 
@@ -74,6 +74,19 @@ class TaskGroup(ApiRecord, frozen=True, kw_only=True):
     stop_after_client_disconnect: Int | None = None
 
 
+class ScalingEvent(ApiRecord, frozen=True, kw_only=True):
+    """A request to scale a task group, or a note of an autoscaler."""
+
+    time: Int
+    count: Int | None
+    previous_count: Int
+    message: str
+    error: bool
+    meta: Detail
+    eval_id: str | None
+    group: Annotated[str, UNSENT] = ""
+
+
 class _JobHead(WorkRecord, frozen=True, kw_only=True):
     parent_id: str = ""
     name: str = ""
@@ -109,6 +122,7 @@ class NomadJob(_JobHead, frozen=True, kw_only=True):
     nomad_token_id: str = ""
     stable: bool = False
     version: int = 0
+    scaling_events: Annotated[tuple[ScalingEvent, ...], UNSENT] = ()
 
     @property
     def job_id(self) -> str:

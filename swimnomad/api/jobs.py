@@ -6,7 +6,9 @@ deployment_endpoint.go.
 
 from __future__ import annotations
 
-from swimnomad.api.fields import ApiRecord
+from collections.abc import Mapping
+
+from swimnomad.api.fields import ApiRecord, Clean, Int
 from swimnomad.api.job_records import (
     Allocation,
     AllocStub,
@@ -15,6 +17,7 @@ from swimnomad.api.job_records import (
     JobCounts,
     JobStub,
     NomadJob,
+    ScalingEvent,
 )
 from swimnomad.api.nodes import Detail, WithResources
 from swimnomad.api.operations import Answered, Done, Read, Right, Write, operation
@@ -244,6 +247,55 @@ class JobStable(Write[JobWritten], frozen=True, kw_only=True):
 )
 class SystemReconcileJobSummaries(Write[Done], frozen=True, kw_only=True):
     """Count the summaries of jobs again."""
+
+
+class GroupScale(ApiRecord, frozen=True, kw_only=True):
+    """Wanted and actual allocations of a task group, and its scaling events, the newest first."""
+
+    desired: Int
+    placed: Int
+    running: Int
+    healthy: Int
+    unhealthy: Int
+    events: tuple[ScalingEvent, ...] | None
+
+
+class ScaleStatus(ApiRecord, frozen=True):
+    """The scale of a job, by task group."""
+
+    job_id: str
+    namespace: str
+    job_create_index: int
+    job_modify_index: int
+    job_stopped: bool
+    task_groups: Mapping[str, GroupScale]
+
+
+class ScaleFound(Answered, frozen=True, kw_only=True):
+    """The scale of a job, if there is one."""
+
+    job_scale_status: ScaleStatus | None = None
+
+
+@operation(
+    "Job.ScaleStatus", Right.READ_SCALING, http="GET /v1/job/{name}/scale", missing="job not found"
+)
+class JobScaleStatus(Read[ScaleFound], frozen=True, kw_only=True):
+    """Read the scale of a job."""
+
+    job_id: str = ""
+
+
+@operation("Job.Scale", Right.SCALE_JOB, http="PUT,POST /v1/job/{name}/scale")
+class JobScale(Write[JobWritten], frozen=True, kw_only=True):
+    """Set the count of the `Group` in `target`; without a count only note an event."""
+
+    job_id: str = ""
+    target: Mapping[str, str] | None = None
+    count: Int | None = None
+    message: Clean = ""
+    error: bool = False
+    meta: Detail = None
 
 
 # --- evaluations and allocations ------------------------------------------------------------------

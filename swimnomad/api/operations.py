@@ -36,6 +36,8 @@ class Right(Enum):
     """Any capability in the namespace of the request."""
     LIST_VOLUMES = "namespace:csi-list-volume"
     LIST_SCALING = "namespace:list-scaling-policies"
+    READ_SCALING = "namespace:read-job-scaling"
+    SCALE_JOB = "namespace:scale-job"
     LIST_JOBS = "namespace:list-jobs"
     READ_JOB = "namespace:read-job"
     SUBMIT_JOB = "namespace:submit-job"

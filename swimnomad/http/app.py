@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import msgspec
 import trio
 from starlette.applications import Starlette
+from starlette.convertors import PathConvertor, register_url_convertor
 from starlette.datastructures import Headers
 from starlette.requests import ClientDisconnect
 from starlette.routing import Route
@@ -39,6 +40,16 @@ if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
 
 logger = logging.getLogger("swimnomad.http")
+_JOB = "/v1/job/{name}"
+
+
+class _JobId(PathConvertor):
+    """The ID of a job may hold any character, also slashes."""
+
+    regex = r"[^/][\s\S]*"
+
+
+register_url_convertor("job_id", _JobId())
 
 
 def create_app(agent: Agent) -> Starlette:
@@ -48,7 +59,9 @@ def create_app(agent: Agent) -> Starlette:
     by_path: dict[str, list[HttpEndpoint]] = {}
     for endpoint in endpoints:
         by_path.setdefault(endpoint.path, []).append(endpoint)
-    routes += [Route(path, _ByMethod(agent, some)) for path, some in by_path.items()]
+    for path in sorted(by_path, key=lambda path: path == _JOB):  # which matches all below it, too
+        pattern = path.replace(_JOB, "/v1/job/{name:job_id}")
+        routes.append(Route(pattern, _ByMethod(agent, by_path[path])))
     app = Starlette(routes=routes)
     app.router.redirect_slashes = False
     app.router.default = _elsewhere

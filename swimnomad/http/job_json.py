@@ -14,7 +14,7 @@ from swimnomad.api.fields import NANOSECONDS, Json
 from swimnomad.errors import MalformedMessage
 
 PARTS_MAX: Final = 500
-"""Task groups in a job, and tasks. Each gets its defaults, so `{}` in a request takes a kilobyte."""
+"""Task groups in a job, and tasks. Each gets its defaults, so even `{}` takes a kilobyte."""
 _WORD_MAX: Final = 64
 """Of fields such as `Mode`, which every part inherits."""
 

@@ -56,7 +56,7 @@ PARAMETERS: Mapping[str, tuple[type, str]] = {
     "node": (str, "Name of a member, as s1.global."),
     "prune": (bool, "Forget the member, too."),
     "type": (list[str], "Role that is asked about, client or server; all that run unless given."),
-    "format": (str, "prometheus for its text format."),
+    "format": (str, "Metrics: prometheus for its text format. Traces: go for `go tool trace`."),
     "node_id": (str, "Id of a client node that shall answer."),
     "server_id": (str, "Name or id of a server that shall answer, or `leader`."),
     "seconds": (int, "How long to measure; 1 unless given."),
@@ -88,7 +88,7 @@ NEEDED = ("name", "ltime")
 READ = ("region", "stale", "pretty")
 BLOCKING = ("wait", "index")
 TARGET = ("node_id", "server_id", "region")
-PROFILE = (*TARGET, "seconds", "debug", "gc")
+PROFILE = (*TARGET, "seconds", "debug", "gc", "format")
 
 
 class Detail(NamedTuple):
@@ -220,6 +220,9 @@ BODIES: Mapping[str, Body] = {
     ),
     "/v1/job/{name}/revert": Body(
         body_type(jobs.JobRevert), {"JobVersion": 0}, "The version to go back to."
+    ),
+    "/v1/job/{name}/scale": Body(
+        body_type(jobs.JobScale), {"Target": {"Group": "app"}, "Count": 5}, "The new count."
     ),
     "/v1/job/{name}/stable": Body(
         body_type(jobs.JobStable), {"JobVersion": 0, "Stable": True}, "The version."

@@ -108,7 +108,8 @@ ENDPOINTS = (
 )
 
 _NEED_REAL_JOBS = (
-    *("jobs/parse", "job/*", "deployment/*", "namespace", "namespace/{name}", "scaling/policy/*"),
+    *("jobs/parse", "deployment/*", "namespace", "namespace/{name}", "scaling/policy/*"),
+    *("job/{name}/plan", "job/{name}/dispatch", "job/{name}/periodic/force"),
     *("volume/csi/*", "plugin/csi/*", "client/fs/*", "client/allocation/*", "client/gc"),
 )
 _ENTERPRISE = (
@@ -133,7 +134,7 @@ FOR_DEBUGGING = (
 )
 """Further paths of an agent with `enable_debug`, open to everybody who reaches it."""
 
-SUBTREES = frozenset(["/ui", "/v1/evaluation", "/v1/allocation"]) | {
+SUBTREES = frozenset(["/ui", "/v1/job", "/v1/evaluation", "/v1/allocation"]) | {
     each.path.removesuffix("/{name:path}")
     for each in (*ENDPOINTS, *REFUSED, *FOR_DEBUGGING)
     if each.path.endswith("/{name:path}")

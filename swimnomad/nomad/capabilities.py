@@ -58,6 +58,12 @@ _KNOWN = {
     },
     "host_volume": {"deny", *_OF_VOLUMES["write"]},
 }
+_IMPLIED = {
+    **dict.fromkeys(("csi-read-volume", "csi-mount-volume", "list-jobs"), "csi-list-volume"),
+    "read-job": "read-job-scaling",
+    "submit-job": "scale-job",
+}
+"""Capabilities that Nomad's endpoints accept in place of another."""
 _NAME = re.compile(r"[a-zA-Z0-9*-]{1,128}")
 
 
@@ -122,8 +128,7 @@ def rights_in(namespace: str, rules: Iterable[NamedRule]) -> set[Right]:
     found = by_name.get(namespace, by_name.get(closest))
     if not found or "deny" in found:
         return set()
-    if found & {"csi-read-volume", "csi-mount-volume", "list-jobs"}:
-        found.add("csi-list-volume")
+    found |= {_IMPLIED[one] for one in found if one in _IMPLIED}
     if found >= {"list-jobs", "read-job"}:
         found.add("list-scaling-policies")
     names = {f"namespace:{capability}" for capability in found}

@@ -41,7 +41,7 @@ class RunCost(NamedTuple):
 _NODE = RunCost(55_000, 0.022)
 _JOINING_NODE = RunCost(55_000, 0.12)
 _PAIR = RunCost(8, 1e-6)
-_JOINING_PAIR = RunCost(700, 60e-6)
+_JOINING_PAIR = RunCost(650, 60e-6)
 _WATCHED_PAIR = RunCost(100, 60e-6)
 """Invariants look at a node's whole table after each of its inputs."""
 

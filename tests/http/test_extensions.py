@@ -83,7 +83,14 @@ async def test_callers_learn_their_rights_without_being_refused() -> None:
     assert sorted(open_to_all.pop("rights")) == everything
     assert open_to_all == {"faults": True, "problem": ""}
 
-    names = ("any", "csi-list-volume", "list-jobs", "list-scaling-policies", "read-job")
+    names = (
+        "any",
+        "csi-list-volume",
+        "list-jobs",
+        "list-scaling-policies",
+        "read-job",
+        "read-job-scaling",
+    )
     reads_jobs = [f"namespace:{name}" for name in names]
     app = served(acl=True)
     for secret, rights, problem in (

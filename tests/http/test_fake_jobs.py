@@ -140,6 +140,20 @@ async def test_an_unhealthy_allocation_fails_the_deployment_and_reverts_the_job(
     assert (await one.read("job/web"))["TaskGroups"][0]["Tasks"][0]["Config"] == {"image": "v1"}
 
 
+async def test_a_group_is_scaled_but_not_during_a_deployment():
+    one = await deployed(ID="shop/web")
+    path, body = "job/shop/web/scale", {"Target": {"Group": "app"}, "Count": 5}
+    assert (await refused(one, "PUT", f"/v1/{path}", {**body, "Count": 999}))[0] == 400
+    made = await one.write(path, body)
+    group = (await one.read(path))["TaskGroups"]["app"]
+    assert (group["Running"], [event["EvalID"] for event in group["Events"]]) == (
+        5,
+        [made["EvalID"]],
+    )
+    text = "job scaling blocked due to active deployment"
+    assert await refused(one, "PUT", f"/v1/{path}", body) == (400, text)
+
+
 async def test_a_batch_job_runs_once():
     one = await deployed(Type="batch")
     await one.write("job/web/evaluate")

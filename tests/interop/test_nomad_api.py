@@ -16,21 +16,11 @@ SUBJECTS = [
 features that our agents lack: CSI, task files, scaling policies, quotas and Sentinel."""
 
 ONE_NAMESPACE = "only the default namespace exists, and no other can be registered"
-NO_SCALING = "fake jobs have no /scale endpoint"
 LEFT_OUT = {
-    "TestNodes_Allocations": "a node ID that is not a UUID gets an error instead of an empty list",
     "TestNamespaces_Register": ONE_NAMESPACE,
     "TestNamespace_Info": ONE_NAMESPACE,
     "TestNamespaces_Delete": ONE_NAMESPACE,
     "TestNamespaces_List": ONE_NAMESPACE,
-    "TestJobs_Register_PreserveCounts": NO_SCALING,
-    "TestJobs_Register_NoPreserveCounts": NO_SCALING,
-    "TestJobs_ScaleInvalidAction": NO_SCALING,
-    "TestJobs_ScaleAction": NO_SCALING,
-    "TestJobs_ScaleAction_Error": NO_SCALING,
-    "TestJobs_ScaleAction_Noop": NO_SCALING,
-    "TestJobs_ScaleStatus": NO_SCALING,
-    "TestJobs_Info": "its job ID has a slash, which fake jobs do not allow",
     "TestJobs_PeriodicForce": "fake jobs have no /periodic/force endpoint",
     "TestJobs_Plan": "fake jobs have no /plan endpoint",
     "TestAllocations_ExecErrors": "exec answers 501, even for an unknown allocation",

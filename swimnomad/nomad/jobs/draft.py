@@ -92,6 +92,7 @@ class JobDraft:
             job_modify_index=THIS_ENTRY,
             submit_time=self.now,
             stable=False,
+            scaling_events=last.scaling_events if last else (),
         )
 
     def evaluate(self, reason: str, **fields: Any) -> Evaluation:  # noqa: ANN401 - as above

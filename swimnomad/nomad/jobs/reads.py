@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import Any, TypeVar
 
 import msgspec
@@ -51,10 +52,12 @@ from swimnomad.api.jobs import (
     JobGetJobVersions,
     JobLatestDeployment,
     JobList,
+    JobScaleStatus,
     JobsFound,
     JobSummary,
     NodeAllocsFound,
     NodeGetAllocs,
+    ScaleFound,
     SummaryFound,
     VersionsFound,
 )
@@ -63,6 +66,7 @@ from swimnomad.nomad.access import Access
 from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.identifiers import key_of, prefix_flaw, uuid_flaw
+from swimnomad.nomad.jobs.scaling import scale_status
 from swimnomad.nomad.replicated import Found, Replicated
 from swimnomad.nomad.services import Services
 from swimnomad.nomad.state.work import TABLE_OF, WORK_TABLES, W, Work, WorkTables
@@ -104,6 +108,10 @@ class JobReads:
         return await self._read(
             request, None, lambda work: _summary(work, work.job(request.job_id))
         )
+
+    async def scale(self, request: JobScaleStatus) -> ScaleFound:
+        """The scale of a job."""
+        return await self._read(request, None, partial(scale_status, request.job_id))
 
     async def versions(self, request: JobGetJobVersions) -> VersionsFound:
         """The versions of a job."""
@@ -173,8 +181,6 @@ class JobReads:
         """The allocations of a node; none for a caller who may not read jobs."""
 
         def look(work: WorkTables) -> tuple[Allocation, ...]:
-            if flaw := uuid_flaw(request.node_id):
-                raise RequestFailed(f"index error: {flaw}")
             allocs, key = work.find(Allocation), key_of(request.node_id)
             return tuple(_with_job(work, one) for one in allocs if key_of(one.node_id) == key)
 

@@ -63,7 +63,7 @@ def resources_of(group: TaskGroup) -> dict[str, Any]:
 
 def is_same_spec(one: NomadJob, other: NomadJob) -> bool:
     """Whether two jobs differ only in what servers set."""
-    names = "status status_description stable version submit_time"
+    names = "status status_description stable version submit_time scaling_events"
     names += " create_index modify_index job_modify_index"
     return msgspec.structs.replace(one, **{n: getattr(other, n) for n in names.split()}) == other
 
@@ -98,14 +98,14 @@ def job_flaws(job: NomadJob) -> Iterator[str]:
 
 def _limit_passed(job: NomadJob) -> str:
     groups = job.task_groups
-    if len(msgspec.msgpack.encode(job)) > JOB_BYTES_MAX:
+    if len(msgspec.msgpack.encode(msgspec.structs.replace(job, scaling_events=()))) > JOB_BYTES_MAX:
         return f"more than {JOB_BYTES_MAX} bytes"
     if sum(max(group.count, 1) * len(group.tasks) for group in groups) > TASKS_MAX:
         return f"more than {TASKS_MAX} tasks in all allocations"
     names = [job.id, *(group.name for group in groups)]
     names += [task.name for group in groups for task in tasks_of(group)]
-    if "/" in job.id or any(len(name.encode()) > NAME_BYTES_MAX for name in names):
-        return f"a slash in their ID, or names of more than {NAME_BYTES_MAX} bytes"
+    if job.id.startswith("/") or any(len(name.encode()) > NAME_BYTES_MAX for name in names):
+        return f"an ID that begins with a slash, or names of more than {NAME_BYTES_MAX} bytes"
     if (job.periodic, job.parameterized_job, job.multiregion) != (None, None, None):
         return "a periodic, parameterized or multiregion block"
     return "canaries" if any(group.update and group.update.canary for group in groups) else ""

@@ -31,6 +31,7 @@ from swimnomad.api.jobs import (
     JobEvaluate,
     JobRegister,
     JobRevert,
+    JobScale,
     JobStable,
     JobValidate,
     JobValidated,
@@ -41,7 +42,7 @@ from swimnomad.api.nodes import Node
 from swimnomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_of
 from swimnomad.nomad.failures import RequestFailed, coded, no_jobs
 from swimnomad.nomad.forwarding import Forwarding
-from swimnomad.nomad.jobs import deployments
+from swimnomad.nomad.jobs import deployments, scaling
 from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
 from swimnomad.nomad.jobs.reads import look_up
 from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_flaws
@@ -140,6 +141,13 @@ class JobWrites:
             return _register(JobRegister(job=earlier), draft)
 
         return await self._change_job(request, request.job_id, "JobRegistered", edit)
+
+    async def scale(self, request: JobScale) -> JobWritten:
+        """Scale a task group."""
+        event_type = "" if request.count is None else "JobRegistered"
+        return await self._change_job(
+            request, request.job_id, event_type, partial(scaling.scale, request)
+        )
 
     async def set_stable(self, request: JobStable) -> JobWritten:
         """Mark a version."""

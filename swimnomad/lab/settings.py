@@ -6,6 +6,7 @@ import inspect
 import types
 import typing
 from collections.abc import Mapping
+from itertools import chain
 from typing import Annotated, Any, Literal
 
 import msgspec
@@ -19,7 +20,7 @@ from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.requests import RepeatStep
 from swimnomad.scenario.targets import TARGET_FIELDS
 from swimnomad.scenario.units import write_duration, write_share
-from swimnomad.scenario.validate_cluster import cluster_problems
+from swimnomad.scenario.validate_cluster import cluster_problems, size_problems
 from swimnomad.suggestions import choices
 from swimnomad.swim.config import PROFILES, SwimConfig, profile_settings
 
@@ -170,6 +171,6 @@ def with_settings(
         profile=profile or cluster.profile,
         overrides={**cluster.overrides, **overrides},
     )
-    for problem in cluster_problems(changed, backend, ()):
+    for problem in chain(size_problems(changed, backend), cluster_problems(changed, backend, ())):
         raise ConfigError(f"{problem.key.removeprefix('cluster.')}: {problem.text}")
     return changed

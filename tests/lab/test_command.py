@@ -59,6 +59,7 @@ def test_it_serves_the_page_and_events(capsys: pytest.CaptureFixture[str]) -> No
         (("no-such-file",), "no-such-file: No such file"),
         (("kill-one", "-n", "7"), "the scenario says how many nodes there are"),
         (("--on", "live", "-n", "1000"), "found 1000 nodes; allowed are 1 to 250"),
+        (("-n", "10001"), "found 10001 nodes; allowed are 1 to 10000"),
         (("--bind", "example"), "'example' is not an IP address"),
     ],
 )

@@ -97,14 +97,15 @@ def test_a_job_that_ends_its_workers_is_named_and_so_is_a_cluster_without_any(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(dask_engine, "CHECK_INTERVAL", 0.05)
-    monkeypatch.setattr(dask_engine, "WORKERS_TIMEOUT", 0.1)
-    monkeypatch.setattr(dask_connection, "WORKERS_TIMEOUT", 0.1)
     told: list[str] = []
     with dask_cluster(tmp_path, workers=2, deaths_max=0) as cluster:
         with open_engine(cluster=cluster.address, tell=told.append) as engine:
             with pytest.raises(WorkerDied, match="1 in a row") as caught:
                 list(engine.run(die_or_square, range(20)))
             assert caught.value.number == 7
+            # Only now: the second worker may still be starting when the first one dies.
+            monkeypatch.setattr(dask_engine, "WORKERS_TIMEOUT", 0.1)
+            monkeypatch.setattr(dask_connection, "WORKERS_TIMEOUT", 0.1)
             with pytest.raises(OperationError, match="has had no workers"):
                 list(engine.run(square, range(2)))
         assert "lost all workers" in told[-1]

@@ -133,16 +133,16 @@ class LineMaker(RunObserver):
         accuser: str | None = None,
     ) -> None:
         """Note a view; of those that a node meets at one moment, as when it joins, one line."""
-        watcher, member = self._number(now, observer), self._number(now, subject)
+        watcher = self.numbers.get(observer) or self._number(now, observer)
+        member = self.numbers.get(subject) or self._number(now, subject)
         if seen == "alive" and incarnation is None and accuser is None:
             if self._met != (now, observer):
                 self.finish_line()
                 self._met = now, observer
             self._subjects.append(member)
             return
-        view = cast("Seen", seen)
-        who = self._accuser(accuser)
-        self._write(SeesLine(_time(now), watcher, member, view, incarnation, who))
+        who = None if accuser is None else self._accuser(accuser)
+        self._write(SeesLine(_time(now), watcher, member, cast("Seen", seen), incarnation, who))
 
     def all_see_all(self, now: float, nodes: Sequence[str]) -> None:
         """Note that a cluster begins converged: one line, and not one for each pair."""
@@ -177,13 +177,15 @@ class LineMaker(RunObserver):
         self._messages += len(packets)
         self.finish_line()
         numbers, take = self.numbers, self._take
+        is_clean = _are_clean([text for packet in packets for text in packet[-1]])
         for sent, source, target, way, arrived, texts in packets:
             sender = numbers.get(source) or self._number(sent, source)
             receiver = numbers.get(target) or self._number(sent, target)
             # In a quick network a packet takes less than a millisecond.
             left = floor(sent * 1e4 + 0.5) / 1e4
             at = None if arrived is None else floor(arrived * 1e4 + 0.5) / 1e4
-            take(MessageLine(left, sender, receiver, way, at, _texts(texts)))
+            contents = texts if is_clean else tuple(map(_text, texts))
+            take(MessageLine(left, sender, receiver, way, at, contents))
 
     # --- helpers ----------------------------------------------------------------------------------
 
@@ -194,9 +196,7 @@ class LineMaker(RunObserver):
             self._write(NodeLine(_time(now), number, _text(node), _text(region)))
         return number
 
-    def _accuser(self, name: str | None) -> int | str | None:
-        if name is None:
-            return None
+    def _accuser(self, name: str) -> int | str:
         number = self.numbers.get(name)
         return _text(name) if number is None else number
 
@@ -243,11 +243,18 @@ class Recorder(LineMaker):
         """
         try:
             self._writer = RecordWriter(self.path, header)
-            self._take = self._writer.write
+            # A simulation reports its traffic each second, which is often enough to write.
+            self._take = self._writer.add if header.backend == "sim" else self._writer.write
         except OSError as error:
             why = (error.strerror or str(error)).lower()
             text = f"the record {self.path} cannot be written: {why}"
             raise OperationError(text, may_have_happened=False) from None
+
+    def sent(self, now: float, kinds: Mapping[str, tuple[int, int]]) -> None:
+        """Note what was sent, and write the lines that have waited long enough."""
+        super().sent(now, kinds)
+        if self._writer is not None:
+            self._writer.write_due(now)
 
     def end(self, now: float, result: Result) -> None:
         """End the file with the result."""
@@ -290,9 +297,9 @@ def _time(seconds: float) -> float:
     return floor(seconds * 1e3 + 0.5) / 1e3 if abs(seconds) < 1e12 else seconds
 
 
-def _texts(texts: tuple[str, ...]) -> tuple[str, ...]:
-    whole = "".join(texts)
-    return texts if len(whole) <= TEXT_MAX and whole.isprintable() else tuple(map(_text, texts))
+def _are_clean(texts: Sequence[str]) -> bool:
+    """Whether `_text` would change none of them."""
+    return max(map(len, texts), default=0) <= TEXT_MAX and "".join(texts).isprintable()
 
 
 def _text(text: str) -> str:

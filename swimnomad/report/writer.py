@@ -17,6 +17,9 @@ PENDING_MAX = 1_000
 class RecordWriter:
     """A record under way. Once a line could not be written, nothing more is tried.
 
+    Attributes:
+        add: Takes a line in less time than `write`; it waits until `write_due` or `write`.
+
     Raises:
         OSError: If the file cannot be made.
     """
@@ -27,6 +30,7 @@ class RecordWriter:
         """Why the record is not whole."""
         self._file = path.open("wb")
         self._pending: list[RecordLine] = []
+        self.add = self._pending.append
         is_simulated = header.backend == "sim"
         self._interval = SIMULATED_FLUSH_INTERVAL if is_simulated else FLUSH_INTERVAL
         self._flush_at = self._interval
@@ -36,8 +40,12 @@ class RecordWriter:
     def write(self, line: RecordLine) -> None:
         """Add a line."""
         self._pending.append(line)
-        if line.time > self._flush_at or len(self._pending) >= PENDING_MAX:
-            self._flush_at = max(self._flush_at, line.time + self._interval)
+        self.write_due(line.time)
+
+    def write_due(self, now: float) -> None:
+        """Write the lines that wait, if they are many or old."""
+        if now > self._flush_at or len(self._pending) >= PENDING_MAX:
+            self._flush_at = max(self._flush_at, now + self._interval)
             self._write_pending()
 
     def close(self, ending: Ending | None = None) -> None:

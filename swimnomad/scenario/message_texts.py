@@ -47,12 +47,12 @@ def describe_message(message: PacketMessage | StreamMessage, shorten: Shorten = 
     match message:
         case Ping():
             return f"ping {shorten(message.node)} #{message.sequence}"
-        case IndirectPing(sequence, node):
-            return f"indirect-ping {shorten(node)} #{sequence}"
-        case Ack(sequence):
-            return f"ack #{sequence}"
-        case Nack(sequence):
-            return f"nack #{sequence}"
+        case Ack():
+            return f"ack #{message.sequence}"
+        case IndirectPing():
+            return f"indirect-ping {shorten(message.node)} #{message.sequence}"
+        case Nack():
+            return f"nack #{message.sequence}"
         case Suspect(node, incarnation, accuser):
             return f"suspect {shorten(node)} by {shorten(accuser)} (incarnation {incarnation})"
         case Alive(node, incarnation):

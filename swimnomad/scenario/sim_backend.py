@@ -29,27 +29,19 @@ from swimnomad.scenario.backend import (
 )
 from swimnomad.scenario.capacity import guard_memory
 from swimnomad.scenario.cluster import DiskCrash, NetworkSpec, ScenarioCluster
-from swimnomad.scenario.facts import Facts, Seen
+from swimnomad.scenario.facts import Facts
 from swimnomad.scenario.junk_sender import JunkSender
 from swimnomad.scenario.outside import OutsideClients
 from swimnomad.scenario.server_cluster import ServerCluster
 from swimnomad.scenario.settings import TunedAgent
+from swimnomad.scenario.sim_events import SimEvents
 from swimnomad.scenario.sim_watch import SimWatch
 from swimnomad.scenario.tokens import Then, TokenRequest
 from swimnomad.scenario.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.watching import NOBODY
 from swimnomad.scenario.wiring import default_link, links_of, sites_in_turn
 from swimnomad.serf.events import (
-    MemberEvent,
-    MemberFailed,
-    MemberJoined,
-    MemberLeft,
-    MemberReaped,
-    MessageDropped,
-    NameConflict,
     Outcome,
-    QueryReplied,
-    UserEventReceived,
 )
 from swimnomad.serf.inputs import (
     ChangeKeys,
@@ -74,19 +66,10 @@ from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.raft_settings import RaftSettings
 from swimnomad.sim.world import World
 from swimnomad.swim.effects import Event
-from swimnomad.swim.events import InputDropped, JoinFinished
+from swimnomad.swim.events import JoinFinished
 from swimnomad.swim.inputs import Join, Leave
 from swimnomad.swim.remarks import Remark, SuspicionEnded
 from swimnomad.wire.keyring import Keyring
-
-_SEEN: dict[type[Event], Seen] = {
-    MemberJoined: "alive",
-    MemberLeft: "left",
-    MemberFailed: "failed",
-    MemberReaped: "none",
-}
-_COMPLAINTS = (InputDropped, MessageDropped, NameConflict)
-
 
 TWIN_MARK = "+twin"
 """Ends the name of the machine that runs a second node of a name; no node can be called so."""
@@ -136,7 +119,6 @@ class SimBackend(Backend):
         self._clients: OutsideClients
         self._spec = ScenarioCluster()
         self._junk_sender: JunkSender | None = None
-        self._zero = 0.0
         self._checksums = Checksums()
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
@@ -149,7 +131,7 @@ class SimBackend(Backend):
     @property
     def now(self) -> float:
         """Seconds since the cluster stood."""
-        return self.world.now - self._zero
+        return self.world.now
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
         """Set up the links and boot every node; time counts from the first boot."""
@@ -157,11 +139,13 @@ class SimBackend(Backend):
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self._clients = OutsideClients(self.cluster)
-        self.world.observers.append(self._on_event)
+        events = SimEvents(self._facts, self._names)
+        self.world.observers.append(events.on_event)
         self._facts.close_calls.is_followed = True
         if self._facts.observer is not NOBODY:
             self.watch = SimWatch(self.world, self._facts.observer, self._names)
             self.watch.follow_servers(self.cluster)
+            events.add_handlers(self.watch.handlers)
         self._sites = sites_in_turn(network.sites)
         self._stand(*cluster.node_regions)
         self.world.network.default_link = default_link(network)
@@ -217,9 +201,9 @@ class SimBackend(Backend):
     async def wait_until(self, time: float) -> None:
         """Run the world."""
         if self.tasks is not None:
-            await TimePasses(self._zero + time, is_cut_short=True)
+            await TimePasses(time, is_cut_short=True)
         else:
-            await self._run_until(self._zero + time)
+            await self._run_until(time)
 
     def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Do something in virtual time, beside the caller."""
@@ -228,7 +212,7 @@ class SimBackend(Backend):
 
     def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
         """Do something in the middle of the world's course."""
-        self.world.schedule.at(self._zero + time, lambda: run_to_end(action()))
+        self.world.schedule.at(time, lambda: run_to_end(action()))
 
     async def start(self, name: str, region: str, join: Sequence[str], copy_of: str = "") -> None:
         """Boot a new node."""
@@ -571,26 +555,3 @@ class SimBackend(Backend):
 
     def _is_under_way(self, operation: Operation) -> bool:
         return self.cluster.outcome(operation) is None
-
-    def _on_event(self, now: float, node: str, event: Event) -> None:
-        time = now - self._zero
-        if isinstance(event, MemberEvent):
-            seen = _SEEN.get(type(event))
-            subject = self._names.get(event.member.name)
-            if seen and subject:
-                self._facts.saw(time, node, subject, seen)
-        elif isinstance(event, UserEventReceived):
-            self._facts.saw_user_event(time, node, event.name)
-        elif isinstance(event, QueryReplied):
-            if replier := self._names.get(event.node):
-                self._facts.saw_reply(time, replier, event.name)
-        elif isinstance(event, _COMPLAINTS):
-            self._facts.saw_error(time, node, _reason(event))
-        if self.watch is not None and (handler := self.watch.handlers.get(type(event))):
-            handler(now, node, event)
-
-
-def _reason(event: InputDropped | MessageDropped | NameConflict) -> str:
-    if isinstance(event, NameConflict):
-        return f"{event.existing} and {event.other} both claim the name {event.name}"
-    return event.reason

@@ -112,7 +112,6 @@ class SimMessages:
         if now >= self._tidy_at:
             self._tidy_at = now + TIDY_INTERVAL
             oldest = self._world.now - KEPT * self.interval
-            self._log.begin_batch()
             self._log.forget(min([oldest, *(window.start for window in self._windows)]))
             self._shown = set(filter(self._log.first_number.__le__, self._shown))
 
@@ -127,8 +126,8 @@ class SimMessages:
         self._addresses.update({host.address: name for name, host in self._world.hosts.items()})
         addresses = self._addresses
         for number, packet in self._log.between(start, self._world.now, addresses).items():
-            sent, node, source, to, data, arrived, way = packet
-            if number > after and to in addresses and source in addresses:
+            sent, source, to, data, arrived, way = packet
+            if number > after and to in addresses and (node := addresses.get(source)):
                 words = self._texts.get(data) or self._read(node, data, way)
                 yield number, sent, arrived, node, addresses[to], words
 
@@ -140,9 +139,10 @@ class SimMessages:
             is_whole, pair = window.accuser is None, (window.accused, window.accuser)
             near = {address for address, name in addresses.items() if is_whole or name in pair}
             for number, packet in self._log.between(window.start, window.end, near).items():
-                sent, node, source, to, data, arrived, way = packet
+                sent, source, to, data, arrived, way = packet
+                node, target = addresses.get(source), addresses.get(to)
                 # Other addresses are those of servers for Raft, or from outside the cluster.
-                if number in shown or not (target := addresses.get(to)) or source not in addresses:
+                if node is None or target is None or number in shown:
                     continue
                 if len(found) == PACKETS_MAX:
                     break

@@ -3,19 +3,15 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping
-from typing import Any
+from collections.abc import Mapping
 
 from swimnomad.raft.effects import Event as RaftEvent
 from swimnomad.raft.events import BecameLeader, LostLeadership
+from swimnomad.scenario.sim_events import SEEN, Handler
 from swimnomad.scenario.sim_messages import SimMessages
 from swimnomad.scenario.watching import RunObserver
 from swimnomad.serf.events import (
     MemberEvent,
-    MemberFailed,
-    MemberJoined,
-    MemberLeft,
-    MemberReaped,
 )
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.world import World
@@ -26,7 +22,6 @@ from swimnomad.swim.sent_kinds import SentCounts
 
 TICK = 1.0
 """Seconds between two looks at the traffic."""
-_SEEN = {MemberJoined: "alive", MemberFailed: "failed", MemberLeft: "left", MemberReaped: "none"}
 
 
 class SimWatch:
@@ -53,8 +48,8 @@ class SimWatch:
         """Node to when its health score changed last, from what and to what."""
         self._leaders: dict[str, str] = {}
         """Region to its leader."""
-        self.handlers: dict[type[Event], Callable[[float, str, Any], None]] = {
-            **dict.fromkeys(_SEEN, self._on_member),
+        self.handlers: dict[type[Event], Handler] = {
+            **dict.fromkeys(SEEN, self._on_member),
             NodeSuspected: self._on_suspected,
             NodeRecovered: self._on_recovered,
             SelfRefuted: self._on_refuted,
@@ -88,7 +83,7 @@ class SimWatch:
             return
         entry = self._nodes[node].table.get(name)
         incarnation = None if entry is None else entry.incarnation
-        seen = _SEEN[type(event)]
+        seen = SEEN[type(event)]
         if seen == "alive" and incarnation == 1:  # which says nothing, and there are many
             incarnation = None
         self._observer.saw(now, node, subject, seen, incarnation)

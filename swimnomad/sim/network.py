@@ -194,8 +194,9 @@ class Network:
         if way.is_usual and not delay:  # nearly always; the same as below, in less time
             arrival = schedule.now + (way.start + way.spread * self.rng.random())
             if self.log is not None:
-                now, source = schedule.now, sender.address
-                self.log.add((now, sender.name, source, to, data, arrival, "datagram"))
+                self.log.packets.append(
+                    (schedule.now, sender.address, to, data, arrival, "datagram")
+                )
             schedule.at(arrival, self._arrive, to, data, sender.address)
             return
         link = way.link
@@ -210,8 +211,7 @@ class Network:
             delay += wait
         arrival = schedule.now + delay + way.line.delay(link.latency, self.rng)
         if self.log is not None:
-            now, source = schedule.now, sender.address
-            self.log.add((now, sender.name, source, to, data, arrival, "datagram"))
+            self.log.packets.append((schedule.now, sender.address, to, data, arrival, "datagram"))
         schedule.at(arrival, self._arrive, to, data, sender.address)
 
     def _pass(self, way: _Way, data: bytes, to: Address) -> float | None:
@@ -317,13 +317,12 @@ class Network:
 
     def _lose_on_the_way(self, sender: Endpoint, to: Address, data: bytes, where: str) -> None:
         if self.log is not None:
-            now, source = self.schedule.now, sender.address
-            self.log.add((now, sender.name, source, to, data, None, "datagram"))
+            self.log.packets.append((self.schedule.now, sender.address, to, data, None, "datagram"))
         self._lose(sender.name, where, to)
 
     def _correct(self, source: Address, to: Address, data: bytes, arrived: float | None) -> None:
         if self.log is not None:
-            self.log.correct(source, to, data, arrived)
+            self.log.corrections.append((self.schedule.now, (data, source, to), arrived))
 
     def _lose(self, node: str, where: str, remote: Address) -> None:
         self.datagrams_lost += 1

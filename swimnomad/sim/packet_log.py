@@ -7,79 +7,61 @@ will arrive is known as it leaves, with some exceptions, which are corrected lat
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections import deque
-from collections.abc import Callable, Collection
-from typing import Any, Literal
+from collections.abc import Collection
+from operator import itemgetter
+from typing import Literal
 
 from swimnomad.names import Address
 
 Way = Literal["datagram", "request", "answer"]
 """How it travelled: by itself, or on a connection, from who opened it or back."""
 
+SentPacket = tuple[float, Address, Address, bytes, float | None, Way]
+"""A datagram, or what was written to a connection at one time: when it was sent, from and to which
+machine, its bytes, when it arrived (None if it was lost), and how."""
+Correction = tuple[float, tuple[bytes, Address, Address], float | None]
+"""When it became known; a datagram with its source and target; when that arrives after all."""
 
-SentPacket = tuple[float, str, Address, Address, bytes, float | None, Way]
-"""A datagram, or what was written to a connection at one time: when it was sent, by which node,
-from and to which machine, its bytes, when it arrived (None if it was lost), and how."""
-FIELDS = 7
-Fates = dict[tuple[bytes, Address, Address], float | None]
-"""By datagram, source and target: when it arrived after all."""
+_time = itemgetter(0)
 
 
 class PacketLog:
-    """Packets in the order of sending, in batches that are forgotten one by one.
+    """Packets in the order of sending, numbered from 0.
 
     Attributes:
-        add: Takes the fields of a packet that has left, or was lost on its way out. It is a method
-            of a list, which holds the fields and no tuples of them: those would set the garbage
-            collector to work, and that costs more than everything else here.
-        first_number: That of the oldest packet here; they are numbered from 0 as they come.
+        packets: The network appends each one that leaves, or is lost on its way out.
+        corrections: The network appends one if a datagram comes later than it seemed, or never.
+        first_number: That of the oldest packet here.
     """
 
-    add: Callable[[SentPacket], None]
+    __slots__ = ("corrections", "first_number", "packets")
 
     def __init__(self) -> None:
+        self.packets: list[SentPacket] = []
+        self.corrections: list[Correction] = []
         self.first_number = 0
-        self._batches: deque[list[Any]] = deque()
-        self._fates: deque[Fates] = deque()
-        """The fate of datagrams, by when that was known: a batch for each of packets."""
-        self.begin_batch()
-
-    def begin_batch(self) -> None:
-        """What comes from now on can be forgotten later than what has come."""
-        batch: list[Any] = []
-        self._batches.append(batch)
-        self._fates.append({})
-        self.add = batch.extend
-
-    def correct(self, source: Address, to: Address, data: bytes, arrived: float | None) -> None:
-        """A datagram comes later than it seemed when it left, or never."""
-        self._fates[-1][data, source, to] = arrived
 
     def between(
         self, start: float, end: float, machines: Collection[Address]
     ) -> dict[int, SentPacket]:
         """The packets of some seconds from or to some machines, by their numbers."""
-        found: dict[int, Any] = {}
-        number = self.first_number
-        for batch in self._batches:
-            if batch and batch[-FIELDS] >= start and batch[0] <= end:
-                places, time_at = range(0, len(batch), FIELDS), batch.__getitem__
-                first = bisect_left(places, start, key=time_at)
-                for at in places[first : bisect_right(places, end, key=time_at)]:
-                    if batch[at + 2] in machines or batch[at + 3] in machines:
-                        found[number + at // FIELDS] = batch[at : at + FIELDS]
-            number += len(batch) // FIELDS
-        fates: Fates = {}
-        for some in self._fates:  # the last word counts
-            fates |= some
-        for packet in found.values() if fates else ():
-            _, _, source, to, data, arrived, _ = packet
-            packet[5] = fates.get((data, source, to), arrived)
+        first = bisect_left(self.packets, start, key=_time)
+        packets = self.packets[first : bisect_right(self.packets, end, first, key=_time)]
+        found = {
+            number: packet
+            for number, packet in enumerate(packets, self.first_number + first)
+            if packet[1] in machines or packet[2] in machines
+        }
+        later = self.corrections[bisect_left(self.corrections, start, key=_time) :]
+        if fates := {datagram: arrived for _, datagram, arrived in later}:  # the last one counts
+            for number, (sent, source, to, data, _, way) in found.items():
+                if (data, source, to) in fates:
+                    found[number] = sent, source, to, data, fates[data, source, to], way
         return found
 
     def forget(self, before: float) -> None:
-        """Drop the batches that end before a time."""
-        batches = self._batches
-        while len(batches) > 1 and (not batches[0] or batches[0][-FIELDS] < before):
-            self.first_number += len(batches.popleft()) // FIELDS
-            self._fates.popleft()
+        """Drop what is older than a time."""
+        count = bisect_left(self.packets, before, key=_time)
+        del self.packets[:count]
+        self.first_number += count
+        del self.corrections[: bisect_left(self.corrections, before, key=_time)]

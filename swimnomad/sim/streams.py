@@ -221,7 +221,7 @@ class StreamNetwork:
         host, log = end.host, self._network.log
         if log is not None:
             way: Way = "answer" if end.stream.inbound else "request"
-            log.add((self._schedule.now, host.name, host.address, to, data, arrived, way))
+            log.packets.append((self._schedule.now, host.address, to, data, arrived, way))
 
     def _try_again(self, end: StreamEnd) -> None:
         end.waits = False

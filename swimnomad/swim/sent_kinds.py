@@ -43,25 +43,27 @@ _PLACES: Final = tuple(_NAMES.index(KINDS.get(number, OTHER)) for number in rang
 class SentCounts:
     """Messages and bytes by kind, of one node or of several."""
 
+    __slots__ = ("_bytes", "_messages")
+
     def __init__(self) -> None:
         self._messages = [0] * len(_NAMES)
         self._bytes = [0] * len(_NAMES)
 
     def add_datagram(self, message: bytes, size: int, parts: Sequence[bytes] | None = None) -> None:
         """Count a datagram of `size` bytes; if `message` is a compound, `parts` are in it."""
-        if parts is None:
-            place = _PLACES[message[0]]
-            self._messages[place] += 1
-            self._bytes[place] += size
-            return
-        whole, left = len(message), size
-        for part in parts:
-            # Compression may have made the datagram shorter than the messages in it.
-            place, share = _PLACES[part[0]], size * len(part) // whole
-            self._messages[place] += 1
-            self._bytes[place] += share
-            left -= share
-        self._bytes[_PLACES[parts[0][0]]] += left
+        messages, sizes, first = self._messages, self._bytes, message
+        if parts is not None:
+            whole, sent, first = len(message), size, parts[0]
+            for part in parts[1:]:
+                # Compression may have made the datagram shorter than the messages in it.
+                place, share = _PLACES[part[0]], sent * len(part) // whole
+                messages[place] += 1
+                sizes[place] += share
+                size -= share
+        # The first message also gets the bytes of the headers.
+        place = _PLACES[first[0]]
+        messages[place] += 1
+        sizes[place] += size
 
     def add_stream(self, message: StreamMessage, size: int) -> None:
         """Count what was written to a stream."""

@@ -189,3 +189,14 @@ def test_the_manual_describes_every_kind_of_line():
     manual = (Path(__file__).parents[2] / "docs" / "records.md").read_text()
     rows = [row.split("`")[1] for row in manual.splitlines() if row.startswith("| `")]
     assert rows == list(KINDS)
+
+
+def test_the_record_of_a_simulation_is_written_each_minute_even_if_nothing_is_sent(path):
+    recorder = Recorder(path)
+    recorder.start(Header(1, backend="sim"))
+    recorder.health(3.0, "node-1", 1)
+    recorder.sent(59.0, {})
+    assert read_record(path).lines == ()
+    recorder.sent(61.0, {})
+    assert read_record(path).lines[-1] == HealthLine(3.0, 0, 1)
+    recorder.close()

@@ -20,7 +20,8 @@ class Value(msgspec.Struct, frozen=True):
     """Base of messages, inputs, effects and events: immutable, compared and hashed by content.
 
     A msgspec struct and not a frozen dataclass: building one is several times cheaper, and a node
-    builds a handful for every datagram.
+    builds a handful for every datagram. Those have `gc=False`, which is safe for values that can
+    be no part of a cycle.
     """
 
 

@@ -289,8 +289,8 @@ class SerfNode:
         """
         if self._context.lifecycle is _SHUTDOWN:
             self._refuse(incoming)
-        elif isinstance(incoming, DatagramReceived) or (
-            isinstance(incoming, TimerFired) and not isinstance(incoming.timer, SerfTimer)
+        elif type(incoming) is DatagramReceived or (
+            type(incoming) is TimerFired and not isinstance(incoming.timer, SerfTimer)
         ):  # By far the most frequent.
             self._feed(incoming, now)
         else:

@@ -80,14 +80,12 @@ class StateWriter:
             | {name: ghost.status_ltime for name, ghost in self._ghosts.items()},
             left_members=self._table.left,
             event_ltime=self._clocks.event.time,
-            events=tuple(map(_wire_slot, self._events)),
+            events=tuple([None if slot is None else _wire_slot(slot) for slot in self._events]),
             query_ltime=self._clocks.query.time,
         )
 
 
-def _wire_slot(slot: RingSlot | None) -> EventSlot | None:
-    if slot is None:
-        return None
+def _wire_slot(slot: RingSlot) -> EventSlot:
     events = tuple(BufferedEvent(name, payload) for name, payload in slot.events)
     return EventSlot(slot.ltime, events)
 
@@ -138,7 +136,6 @@ def implied_intents(
 
 def buffered_events(state: MemberState) -> Iterator[UserEvent]:
     """The recent user events in a state, which does not contain their `coalesce` flag."""
-    for slot in state.events:
-        if slot is not None:
-            for event in slot.events:
-                yield UserEvent(slot.ltime, event.name, event.payload)
+    for slot in filter(None, state.events):
+        for event in slot.events:
+            yield UserEvent(slot.ltime, event.name, event.payload)

@@ -175,9 +175,21 @@ class Network:
 
     def send_datagram(self, sender: Endpoint, to: Address, data: bytes) -> None:
         """Send a datagram; whatever happens to it, the sender does not hear of it."""
-        if not (sender.faults.has_effect and sender.faults.applies("udp", False)):
-            self._transmit(sender, to, data, 0.0)
+        if sender.faults.has_effect and sender.faults.applies("udp", False):
+            self._send_through_faults(sender, to, data)
             return
+        way = self._way(sender, self._endpoints.get(to), "udp") if self._ways else self._default
+        if not way.is_usual:
+            self._transmit(sender, way, to, data, 0.0)
+            return
+        # Nearly always: what `_transmit` does, in less time.
+        schedule = self.schedule
+        arrival = schedule.now + (way.start + way.spread * self.rng.random())
+        if self.log is not None:
+            self.log.packets.append((schedule.now, sender.address, to, data, arrival, "datagram"))
+        schedule.at(arrival, self._arrive, to, data, sender.address)
+
+    def _send_through_faults(self, sender: Endpoint, to: Address, data: bytes) -> None:
         if sender.faults.holds(False, to.host):
             self._hold(sender, self.send_datagram, sender, to, data)
             return
@@ -185,21 +197,14 @@ class Network:
         deliveries = sender.faults.verdict("udp", False, to.host, data, self.rng, now)
         if not deliveries:
             self._lose_on_the_way(sender, to, data, "out")
+        way = self._way(sender, self._endpoints.get(to), "udp")
         for one in deliveries:
-            self._transmit(sender, to, one.data, one.delay)
+            self._transmit(sender, way, to, one.data, one.delay)
 
-    def _transmit(self, sender: Endpoint, to: Address, data: bytes, delay: float) -> None:
-        way = self._way(sender, self._endpoints.get(to), "udp") if self._ways else self._default
-        schedule = self.schedule
-        if way.is_usual and not delay:  # nearly always; the same as below, in less time
-            arrival = schedule.now + (way.start + way.spread * self.rng.random())
-            if self.log is not None:
-                self.log.packets.append(
-                    (schedule.now, sender.address, to, data, arrival, "datagram")
-                )
-            schedule.at(arrival, self._arrive, to, data, sender.address)
-            return
-        link = way.link
+    def _transmit(
+        self, sender: Endpoint, way: _Way, to: Address, data: bytes, delay: float
+    ) -> None:
+        schedule, link = self.schedule, way.link
         if link.loss and self.rng.random() < link.loss:
             self._lose_on_the_way(sender, to, data, "link")
             return

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import deque
+from collections import defaultdict, deque
 from collections.abc import Callable, Hashable, Mapping
 from heapq import heappop, heappush
 from typing import Any, Protocol
@@ -17,35 +17,13 @@ class TimerSetting(Protocol):
         ...
 
 
-_Entry = tuple[float, int, Callable[..., None], tuple[Any, ...], Mapping[Hashable, TimerSetting]]
-"""As in the heap, and the timers that are set where this one is."""
+_Lane = deque[tuple[float, int, Callable[[Any, int], None], Any, int, Mapping[Hashable, Any]]]
+"""Timers of one kind, such as the time limits of all probes: time, sequence, and the arguments of
+`Schedule.set_timer`.
 
-
-class _TimerLane:
-    """Timers of one kind, such as the time limits of all probes.
-
-    Most last equally long, so they are due in the order in which they were set, and most are
-    cancelled soon. So only the first one stands in the heap, and most others never get there.
-    """
-
-    __slots__ = ("_heap", "entries")
-
-    def __init__(self, heap: list[Any]) -> None:
-        self._heap = heap
-        self.entries: deque[_Entry] = deque()
-
-    def fire_first(self) -> None:
-        """The first timer is due: put the next one that is still set into the heap."""
-        entries = self.entries
-        _, _, fire, arguments, _ = entries.popleft()
-        while entries:
-            time, sequence, _, following, timers = entries[0]
-            setting = following[0]
-            if timers.get(setting.timer) is setting:
-                heappush(self._heap, (time, sequence, self.fire_first, ()))
-                break
-            entries.popleft()
-        fire(*arguments)
+Most last equally long, so they are due in the order in which they were set, and most are cancelled
+soon. So only the first one stands in the heap, and most others never get there.
+"""
 
 
 class Schedule:
@@ -65,7 +43,7 @@ class Schedule:
         """Actions carried out so far."""
         self._heap: list[tuple[float, int, Callable[..., None], tuple[Any, ...]]] = []
         self._sequence = 0
-        self._lanes: dict[type, _TimerLane] = {}
+        self._lanes: defaultdict[type, _Lane] = defaultdict(deque)
 
     def at(self, time: float, action: Callable[..., None], *arguments: object) -> None:
         """Call `action(*arguments)` at `time`; a time that has passed means now, after the rest."""
@@ -87,21 +65,27 @@ class Schedule:
         It may be called even if not; that only takes time.
         """
         self._sequence = sequence = self._sequence + 1
-        if time < self.now:
-            time = self.now
-        entry = time, sequence, fire, (setting, changes), timers
-        kind = type(setting.timer)
-        lane = self._lanes.get(kind)
-        if lane is None:
-            lane = self._lanes[kind] = _TimerLane(self._heap)
-        entries = lane.entries
-        if not entries:
-            entries.append(entry)
-            heappush(self._heap, (time, sequence, lane.fire_first, ()))
-        elif time >= entries[-1][0]:
-            entries.append(entry)
+        lane = self._lanes[type(setting.timer)]
+        if lane and time >= lane[-1][0]:
+            lane.append((time, sequence, fire, setting, changes, timers))
+            return
+        time = max(time, self.now)
+        if lane:
+            heappush(self._heap, (time, sequence, fire, (setting, changes)))
         else:
-            heappush(self._heap, entry[:4])
+            lane.append((time, sequence, fire, setting, changes, timers))
+            heappush(self._heap, (time, sequence, self._fire_first, (lane,)))
+
+    def _fire_first(self, lane: _Lane) -> None:
+        """The first timer of a lane is due: put the next one that is still set into the heap."""
+        _, _, fire, setting, changes, _ = lane.popleft()
+        while lane:
+            time, sequence, _, following, _, timers = lane[0]
+            if timers.get(following.timer) is following:
+                heappush(self._heap, (time, sequence, self._fire_first, (lane,)))
+                break
+            lane.popleft()
+        fire(setting, changes)
 
     def next_time(self) -> float | None:
         """When the next action is due; None if nothing is left to happen."""

@@ -61,6 +61,8 @@ class TransmitLimitedQueue:
         """Items waiting."""
         self._bytes = 0
         """Length of all messages waiting."""
+        self._shortest = 0
+        """No waiting message is shorter."""
         self._numbers = 0
         self.finished: list[object] = []
         """What `take_finished` will give."""
@@ -81,7 +83,10 @@ class TransmitLimitedQueue:
         """
         assert message
         self._numbers += 1
-        key = -((len(message) << _NUMBER_BITS) + self._numbers)
+        length = len(message)
+        key = -((length << _NUMBER_BITS) + self._numbers)
+        if length < self._shortest or not self.count:
+            self._shortest = length
         if name is not None:
             if name in self._by_name:
                 self._remove(self._by_name[name])
@@ -91,7 +96,7 @@ class TransmitLimitedQueue:
             self._tokens[key] = notify
         self._messages[key] = message
         insort(self._tiers[0], key)
-        self._bytes += len(message)
+        self._bytes += length
         self.count += 1
         if self.count > self._items_max:
             self._dropped += self.count - self._items_max
@@ -105,7 +110,7 @@ class TransmitLimitedQueue:
             budget: Bytes to fill.
             nodes: Present cluster size, which sets the retransmit limit.
         """
-        if not self.count:
+        if not self.count or budget - overhead < self._shortest:
             return []
         limit = max(retransmit_limit(self._multiplier, nodes), 1)
         if self._bytes + overhead * self.count <= budget:
@@ -115,19 +120,25 @@ class TransmitLimitedQueue:
             tiers.append([])
         taken: list[bytes] = []
         sent: list[tuple[int, int]] = []  # Moved at the end, so no item is sent twice in one fetch.
-        free = budget - overhead
-        for transmits, tier in enumerate(tiers):
+        free, shortest = budget - overhead, self._shortest
+        for transmits, tier in enumerate(tiers, 1):
             # Within a tier lengths fall from left to right, so what was skipped as too long stays
             # too long and the search can go on from `at`.
             at = 0
-            while at < len(tier):
-                message = messages[tier[at]]
-                if len(message) > free:
-                    at = bisect_left(tier, -(free + 1 << _NUMBER_BITS), at)
-                    continue
-                taken.append(message)
-                sent.append((transmits + 1, tier.pop(at)))
-                free -= overhead + len(message)
+            while tier and free >= shortest:
+                at = bisect_left(tier, -(free + 1 << _NUMBER_BITS), at)
+                if at == len(tier):
+                    break
+                # Those behind the first that fits are no longer, so this many fit for certain.
+                end = at + (free + overhead) // (len(messages[tier[at]]) + overhead)
+                for key in tier[at:end]:
+                    message = messages[key]
+                    free -= overhead + len(message)
+                    taken.append(message)
+                    sent.append((transmits, key))
+                del tier[at:end]
+            if free < shortest:
+                break
         for transmits, key in sent:
             if transmits < limit:
                 insort(tiers[transmits], key)

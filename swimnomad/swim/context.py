@@ -40,7 +40,8 @@ class SwimContext:
         now: The node's clock (seconds) while an input is handled.
         own: Our own entry in the table; set by `Start`.
         effects: Asked for so far while an input is handled.
-        counters: Name to number, for observers.
+        counters: Name to number, for observers. Those that change with every datagram are
+            attributes, see `udp_counters`.
         note_sample: Called with each measurement; None: not measured.
         note_remark: Called with each remark; None: not made.
         sent: Counters of sent messages by kind, see `sent_kinds`; None: not counted.
@@ -69,6 +70,9 @@ class SwimContext:
         self.protocol = config.versions[2]
         self.effects: list[Effect] = []
         self.counters: dict[str, int] = {}
+        self.udp_received = 0
+        self.udp_sent = 0
+        self.udp_datagrams = 0
         self.note_sample: NoteSample | None = None
         self.note_remark: NoteRemark | None = None
         self.sent: SentCounts | None = None
@@ -96,6 +100,15 @@ class SwimContext:
     def count(self, counter: str, by: int = 1) -> None:
         """Add to a counter."""
         self.counters[counter] = self.counters.get(counter, 0) + by
+
+    def udp_counters(self) -> dict[str, int]:
+        """Bytes received and sent, and datagrams sent; as with all counters, 0 is left out."""
+        found = {
+            "udp.received": self.udp_received,
+            "udp.sent": self.udp_sent,
+            "udp.datagrams": self.udp_datagrams,
+        }
+        return {name: number for name, number in found.items() if number}
 
     def sample(self, metric: str, value: float) -> None:
         """Report a measured value."""

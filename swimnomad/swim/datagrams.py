@@ -57,12 +57,8 @@ class Sender:
         context = self._context
         codec = self._codec if context.is_compressing else self._plain_codec
         data = codec.pack(message, with_crc, parts)
-        counters = context.counters
-        try:
-            counters["udp.sent"] += len(data)
-            counters["udp.datagrams"] += 1
-        except KeyError:  # the first one
-            counters["udp.sent"], counters["udp.datagrams"] = len(data), 1
+        context.udp_sent += len(data)
+        context.udp_datagrams += 1
         if context.sent is not None:
             context.sent.add_datagram(message, len(data), parts)
         context.effects.append(SendDatagram(to, data))
@@ -102,7 +98,7 @@ class Sender:
 
     def send_parts(self, to: Address, parts: list[bytes], entry: NodeEntry | None) -> None:
         """Send these messages together, and no broadcasts besides."""
-        # Rarely more than one datagram: only if the application has many tiny messages.
-        for start in range(0, len(parts), PARTS_MAX):
-            chunk = parts[start : start + PARTS_MAX]
-            self.send(to, chunk[0] if len(chunk) == 1 else make_compound(chunk), entry, chunk)
+        while len(parts) > PARTS_MAX:  # only if the application has many tiny messages
+            self.send_parts(to, parts[:PARTS_MAX], entry)
+            parts = parts[PARTS_MAX:]
+        self.send(to, parts[0] if len(parts) == 1 else make_compound(parts), entry, parts)

@@ -14,7 +14,7 @@ class Event(Value, frozen=True):
     """Base of everything a core announces to the layer above or to an observer."""
 
 
-class SendDatagram(Value, frozen=True):
+class SendDatagram(Value, frozen=True, gc=False):
     """Send `data` as one UDP datagram. A failure to send is a lost packet, nothing more."""
 
     to: Address
@@ -46,14 +46,14 @@ class CloseStream(Value, frozen=True):
     stream: Stream
 
 
-class SetTimer(Value, frozen=True):
+class SetTimer(Value, frozen=True, gc=False):
     """Feed `TimerFired(timer)` at `at` (seconds, the node's clock). Replaces the same timer."""
 
     timer: Timer
     at: float
 
 
-class CancelTimer(Value, frozen=True):
+class CancelTimer(Value, frozen=True, gc=False):
     """Forget the timer; cancelling an unknown one is fine."""
 
     timer: Timer

@@ -5,10 +5,12 @@ Each is a value, so a journal of `(now, input)` replays a node.
 
 from __future__ import annotations
 
+from typing import final
+
 from swimnomad.names import Address, Operation, Stream, Value
 
 
-class Timer(Value, frozen=True):
+class Timer(Value, frozen=True, gc=False):
     """Base of timer keys. A core's timers are values; setting one again replaces it."""
 
 
@@ -65,7 +67,8 @@ class LetTicksRest(Value, frozen=True):
     allowed: bool
 
 
-class DatagramReceived(Value, frozen=True):
+@final
+class DatagramReceived(Value, frozen=True, gc=False):
     """A UDP datagram arrived from `source`."""
 
     data: bytes
@@ -106,7 +109,8 @@ class DeferrableTimer(Timer, frozen=True):
     """A timer for work that no peer waits for. A busy driver does everything else first."""
 
 
-class TimerFired(Value, frozen=True):
+@final
+class TimerFired(Value, frozen=True, gc=False):
     """A deadline set by `SetTimer` has come. May be late; never early, twice or lost."""
 
     timer: Timer

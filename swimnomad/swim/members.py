@@ -282,6 +282,7 @@ class ClaimVerdict(enum.Enum):
 # Nearly all verdicts are these, and a member of an enumeration is slow to look up.
 STALE: Final = ClaimVerdict.STALE
 ADD: Final = ClaimVerdict.ADD
+REFUTE: Final = ClaimVerdict.REFUTE
 
 
 class Rules:
@@ -306,7 +307,7 @@ def judge(entry: NodeEntry | None, claim: Claim, rules: Rules, now: float) -> Cl
     a winning claim away.
     """
     if isinstance(claim, Alive):
-        return _judge_alive(entry, claim, rules, now)
+        return judge_alive(entry, claim, rules, now)
     if entry is None:
         return ClaimVerdict.UNKNOWN
     if claim.incarnation < entry.incarnation:
@@ -325,7 +326,8 @@ def judge(entry: NodeEntry | None, claim: Claim, rules: Rules, now: float) -> Cl
     return ClaimVerdict.ACCEPT
 
 
-def _judge_alive(entry: NodeEntry | None, claim: Alive, rules: Rules, now: float) -> ClaimVerdict:
+def judge_alive(entry: NodeEntry | None, claim: Alive, rules: Rules, now: float) -> ClaimVerdict:
+    """`judge` for an alive message."""
     if entry is None:
         if claim.incarnation > 0:
             return ADD
@@ -340,7 +342,7 @@ def _judge_alive(entry: NodeEntry | None, claim: Alive, rules: Rules, now: float
         return _judge_own_alive(entry, claim)
     if claim.incarnation > entry.incarnation or (has_moved and not rules.is_safe):
         return ClaimVerdict.ACCEPT
-    if rules.is_safe and entry.state is not _ALIVE:
+    if entry.state is not _ALIVE and rules.is_safe:
         return ClaimVerdict.REMIND
     return STALE
 

@@ -26,7 +26,7 @@ from swimnomad.swim.events import (
     NodeView,
     SelfRefuted,
 )
-from swimnomad.swim.members import ADD, STALE, ClaimVerdict, NodeEntry, judge
+from swimnomad.swim.members import ADD, REFUTE, STALE, ClaimVerdict, NodeEntry, judge, judge_alive
 from swimnomad.swim.remarks import SuspicionEnded
 from swimnomad.swim.suspicion import Suspicion
 from swimnomad.swim.timers import SuspicionTimeout
@@ -84,14 +84,13 @@ class Membership:
     def apply_alive(self, claim: Alive, source: Address) -> None:
         """Apply an alive that came in a datagram or a push/pull from `source`."""
         context = self._context
-        port = context.port_of(claim.port)
-        if port != claim.port:
-            claim = Alive(claim.node, claim.incarnation, claim.ip, port, claim.meta, claim.versions)
+        if not claim.port or context.protocol < 2:
+            claim = replace(claim, port=context.port_of(claim.port))
         entry = context.table.get(claim.node)
-        verdict = judge(entry, claim, context.rules, context.now)
+        verdict = judge_alive(entry, claim, context.rules, context.now)
         if verdict is STALE:
             return
-        if verdict is ClaimVerdict.REFUTE and len(claim.versions or b"") < 3:
+        if verdict is REFUTE and len(claim.versions or b"") < 3:
             # We cannot use it, but others store it as ours and then refuse every push/pull. Only a
             # higher incarnation replaces it there.
             self._refute(claim.incarnation, "alive", claim.node, source)
@@ -99,11 +98,13 @@ class Membership:
         if self._is_refused(claim, entry, source):
             return
         if verdict is ADD:
-            self._accept_alive(self._add(claim), claim)
+            entry = self._add(claim, claim.meta or b"", claim.incarnation, _ALIVE, context.now)
+            self._pass_on(claim)
+            context.emit(view_of(entry, NodeJoined))
             return
         match verdict:
             case ClaimVerdict.PLACEHOLDER:
-                self._add(claim)
+                self._add(claim, b"", 0, _DEAD, _NEVER)
             case ClaimVerdict.ACCEPT:
                 assert entry is not None
                 self._accept_alive(entry, claim)
@@ -134,12 +135,16 @@ class Membership:
             context.drop(source, kind, f"{problem} (alive of {claim.node!r})")
         return bool(problem)
 
-    def _add(self, claim: Alive) -> NodeEntry:
-        """A new entry, dead until the claim is accepted."""
+    def _add(
+        self, claim: Alive, meta: bytes, incarnation: int, state: NodeState, since: float
+    ) -> NodeEntry:
+        """A new entry with the name, address and versions of a claim."""
         assert claim.ip is not None
         assert claim.versions is not None
         versions = claim.versions[:VERSIONS_BYTES]
-        entry = NodeEntry(claim.node, claim.ip, claim.port, b"", versions, 0, _DEAD, _NEVER)
+        entry = NodeEntry(
+            claim.node, claim.ip, claim.port, meta, versions, incarnation, state, since
+        )
         self._context.table.insert(entry)
         return entry
 
@@ -148,10 +153,7 @@ class Membership:
         assert claim.ip is not None
         assert claim.versions is not None
         self._end_suspicion(entry, "refuted")
-        # A received empty meta goes on as nil, as the reference passes it on; the rest as it came.
-        relayed = replace(claim, meta=None) if claim.meta == b"" else claim
-        context.queue.queue(encode(relayed), name=claim.node)
-        context.count("msg.alive")
+        self._pass_on(claim)
         meta = claim.meta or b""
         has_new_meta = meta != entry.meta
         old_state = entry.state
@@ -169,6 +171,12 @@ class Membership:
             context.emit(view_of(entry, NodeRecovered))
         if has_new_meta:
             context.emit(view_of(entry, NodeUpdated))
+
+    def _pass_on(self, claim: Alive) -> None:
+        # A received empty meta goes on as nil, as the reference passes it on; the rest as it came.
+        relayed = replace(claim, meta=None) if claim.meta == b"" else claim
+        self._context.queue.queue(encode(relayed), name=claim.node)
+        self._context.count("msg.alive")
 
     def _remind(self, claim: Alive, entry: NodeEntry) -> None:
         """Send our view to the member that an outdated alive is about, so that it can refute.

@@ -73,7 +73,7 @@ from swimnomad.swim.timers import (
     StreamDeadline,
     SuspicionTimeout,
 )
-from swimnomad.wire.codec import decode_untrusted, encode
+from swimnomad.wire.codec import decode_untrusted, encode_ack
 from swimnomad.wire.encryption import NONCE_BYTES
 from swimnomad.wire.keyring import Keyring
 from swimnomad.wire.messages import (
@@ -141,12 +141,14 @@ class SwimNode:
             Ack: self._on_ack,
             Nack: lambda nack, _: self._prober.on_nack(nack.sequence),
             IndirectPing: self._relays.on_request,
-            Alive: self._on_alive,
+            Alive: (
+                self._on_restricted_alive
+                if self._context.allowed.is_restricted
+                else self._membership.apply_alive
+            ),
             Suspect: self._membership.apply_suspect,
             Dead: self._membership.apply_dead,
-            UserMessage: lambda message, source: self._on_user_message(
-                message.payload, source, False
-            ),
+            UserMessage: self._on_user_message,
         }
         self._on_timer: dict[type[Timer], Callable[[Any], None]] = {
             GossipTick: lambda _: self._gossiper.on_tick(),
@@ -215,8 +217,11 @@ class SwimNode:
     @property
     def counters(self) -> Mapping[str, int]:
         """Name to number: messages, bytes, drops (`dropped.…`), failures."""
-        counters, sent = self._context.counters, self._context.sent
-        return MappingProxyType(counters) if sent is None else counters | sent.counters()
+        context = self._context
+        counters = context.counters | context.udp_counters()
+        if context.sent is not None:
+            counters |= context.sent.counters()
+        return MappingProxyType(counters)
 
     def tell_samples(self, note_sample: NoteSample) -> None:
         """Call `note_sample` with each measured value: milliseconds, or bytes.
@@ -267,9 +272,9 @@ class SwimNode:
         context.now = now
         if context.is_stopped or not self._is_started:
             self._handle_when_inactive(incoming)
-        elif isinstance(incoming, DatagramReceived):
+        elif type(incoming) is DatagramReceived:  # `isinstance` is slow to say no of a struct
             self._on_datagram(incoming.data, incoming.source)
-        elif isinstance(incoming, TimerFired):
+        elif type(incoming) is TimerFired:
             timer = incoming.timer
             context.timers.pop(timer, False)
             self._on_timer.get(type(timer), _refuse_timer)(timer)
@@ -387,8 +392,7 @@ class SwimNode:
 
     def _on_datagram(self, data: bytes, source: Address) -> None:
         context = self._context
-        counters = context.counters
-        counters["udp.received"] = counters.get("udp.received", 0) + len(data)
+        context.udp_received += len(data)
         try:
             packet = self._packets.unpack_untrusted(data)
         except MalformedMessage as error:
@@ -407,9 +411,8 @@ class SwimNode:
         for problem in packet.problems:
             context.drop(source, "message", problem)
 
-    def _on_alive(self, alive: Alive, source: Address) -> None:
-        allowed = self._context.allowed
-        if not allowed.is_restricted or allowed.allow_host(source.host):
+    def _on_restricted_alive(self, alive: Alive, source: Address) -> None:
+        if self._context.allowed.allow_host(source.host):
             self._membership.apply_alive(alive, source)
         else:
             reason = f"alive of {alive.node!r} from outside the allowed networks"
@@ -428,13 +431,15 @@ class SwimNode:
 
     def _on_ping(self, ping: Ping, source: Address) -> None:
         if self._is_for_us(ping, source):
-            payload = self._context.delegate.ack_payload() or None
+            payload = self._context.delegate.ack_payload()
             to = reply_address(ping.source_ip, ping.source_port, source)
-            self._sender.send_piggybacked(to, encode(Ack(ping.sequence, payload)))
+            self._sender.send_piggybacked(to, encode_ack(ping.sequence, payload))
 
-    def _on_user_message(self, payload: bytes, source: Address, by_stream: bool) -> None:
-        if payload:
-            self._context.emit(UserMessageReceived(payload, source, by_stream))
+    def _on_user_message(
+        self, message: UserMessage, source: Address, by_stream: bool = False
+    ) -> None:
+        if message.payload:
+            self._context.emit(UserMessageReceived(message.payload, source, by_stream))
         else:
             self._context.drop(source, "message", "empty user message")
 
@@ -451,7 +456,7 @@ class SwimNode:
                 )
             case _:
                 assert isinstance(message, UserMessage)  # The reader takes nothing else.
-                self._on_user_message(message.payload, peer, True)
+                self._on_user_message(message, peer, True)
 
 
 def _refuse_timer(timer: Timer) -> None:

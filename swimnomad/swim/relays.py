@@ -12,8 +12,8 @@ from swimnomad.names import Address, address_at
 from swimnomad.swim.context import SwimContext
 from swimnomad.swim.datagrams import Sender
 from swimnomad.swim.timers import RelayTimeout
-from swimnomad.wire.codec import encode
-from swimnomad.wire.messages import Ack, IndirectPing, Nack, Ping
+from swimnomad.wire.codec import encode, encode_ack
+from swimnomad.wire.messages import IndirectPing, Nack, Ping
 
 
 class _Relay:
@@ -83,7 +83,7 @@ class Relays:
         relay = self._relays.pop(sequence, None)
         if relay is not None:
             self._context.cancel_timer(RelayTimeout(sequence))
-            self._sender.send_piggybacked(relay.requester, encode(Ack(relay.sequence)))
+            self._sender.send_piggybacked(relay.requester, encode_ack(relay.sequence))
 
     def on_timeout(self, timer: RelayTimeout) -> None:
         """Send the nack. If it is early (`nack_fraction`), go on waiting for the ack."""

@@ -20,11 +20,14 @@ typedef struct {
 } Output;
 
 static void put(Output *out, uint32_t code) {
+    /* A code completes one byte or two. Writing both spares a branch that is hard to predict. */
     out->bits |= code << out->bit_count;
-    for (out->bit_count += out->width; out->bit_count >= 8; out->bit_count -= 8) {
-        *out->next++ = (uint8_t)out->bits;
-        out->bits >>= 8;
-    }
+    out->next[0] = (uint8_t)out->bits;
+    out->next[1] = (uint8_t)(out->bits >> 8);
+    int count = out->bit_count + out->width;
+    out->next += count >> 3;
+    out->bits >>= count & ~7;
+    out->bit_count = count & 7;
 }
 
 /* Write the code of a piece. Returns whether the codes have run out and begin anew. */
@@ -38,7 +41,7 @@ static int put_piece(Output *out, uint32_t code) {
     return 1;
 }
 
-static void put_pieces(Output *out, const uint8_t *data, Py_ssize_t size) {
+static void put_pieces(Output *restrict out, const uint8_t *data, Py_ssize_t size) {
     /* A hash table, at most a quarter full. A slot is 0, or a key (a code and the next byte) above
      * the code of both together. Short messages use, and clear, only a part of it. */
     uint32_t slots[1 << SLOT_BITS_MAX];

@@ -8,6 +8,7 @@ bit is decoded as usual, and a cache can never change a result.
 
 from __future__ import annotations
 
+from collections import OrderedDict
 from typing import Final, Generic, TypeVar
 
 T = TypeVar("T")
@@ -28,21 +29,21 @@ class Cache(Generic[T]):
 
     def __init__(self, count_max: int = COUNT_MAX) -> None:
         self._count_max = count_max
-        self._values: dict[bytes, T] = {}
+        self._values: OrderedDict[bytes, T] = OrderedDict()
 
     def put(self, data: bytes, value: T) -> None:
         """Keep `value` for `data` and drop the least recently used entry."""
         if len(data) > BYTES_MAX:
             return
         values = self._values
-        values.pop(data, None)
-        if len(values) >= self._count_max:
-            del values[next(iter(values))]
         values[data] = value
+        values.move_to_end(data)
+        if len(values) > self._count_max:
+            values.popitem(last=False)
 
     def get(self, data: bytes) -> T | None:
         """The value for `data`, or None."""
-        value = self._values.pop(data, None)
+        value = self._values.get(data)
         if value is not None:
-            self._values[data] = value  # now the youngest
+            self._values.move_to_end(data)
         return value

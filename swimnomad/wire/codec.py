@@ -138,8 +138,6 @@ def encode(message: PacketMessage) -> bytes:
     """The packet form of a message, type byte first."""
     if type(message) is Ping:
         return encode_ping(message)
-    if type(message) is Ack and message.payload is None:
-        return _encode_ack(message.sequence)
     if type(message) is UserMessage:
         return b"\x08" + message.payload
     is_claim = type(message) in _CLAIMS
@@ -196,9 +194,9 @@ def _ping_tail(ip: bytes, port: int, node: str) -> bytes:
     return PING.encode(Ping(0, "", ip, port, node)).partition(NUMBER_KEY + b"\x00")[2]
 
 
-@lru_cache(maxsize=1024)
-def _encode_ack(sequence: int) -> bytes:
-    return ACK_START + pack(sequence)
+def encode_ack(sequence: int, payload: bytes = b"") -> bytes:
+    """`encode` for an ack; an empty payload is sent as nil."""
+    return encode(Ack(sequence, payload)) if payload else ACK_START + pack(sequence)
 
 
 def decode_untrusted(data: bytes) -> PacketMessage:
@@ -210,13 +208,13 @@ def decode_untrusted(data: bytes) -> PacketMessage:
     if not data:
         raise MalformedMessage("empty message")
     number = data[0]
+    if number in _REPEATED and len(data) <= _REPEATED_BYTES_MAX:
+        return _decode_repeated(data)
     if number == _PING:
         written = written_pings.get(data)
         return _decode(data) if written is None else written[0]
     if number == _ACK and data.startswith(ACK_START):
         return _decode_ack(data)
-    if number in _REPEATED and len(data) <= _REPEATED_BYTES_MAX:
-        return _decode_repeated(data)
     return _decode(data)
 
 

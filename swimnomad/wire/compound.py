@@ -21,6 +21,7 @@ HEADER_BYTES: Final = 2
 PART_OVERHEAD_BYTES: Final = 2
 PART_BYTES_MAX: Final = 65_535
 _TYPE: Final = int(MessageType.COMPOUND)
+_HEADS: Final = tuple(struct.Struct(f">BB{count}H") for count in range(PARTS_MAX + 1))
 
 
 def make_compound(parts: Sequence[bytes]) -> bytes:
@@ -29,13 +30,13 @@ def make_compound(parts: Sequence[bytes]) -> bytes:
     Raises:
         UsageError: If there is no part, more than 127, an empty one or one over 65,535 bytes.
     """
-    if not 0 < len(parts) <= PARTS_MAX:
-        raise UsageError(f"a compound has 1 to {PARTS_MAX} parts, not {len(parts)}")
-    lengths = list(map(len, parts))
-    if not (min(lengths) and max(lengths) <= PART_BYTES_MAX):
+    count = len(parts)
+    if not 0 < count <= PARTS_MAX:
+        raise UsageError(f"a compound has 1 to {PARTS_MAX} parts, not {count}")
+    body = b"".join(parts)
+    if not all(parts) or (len(body) > PART_BYTES_MAX and max(map(len, parts)) > PART_BYTES_MAX):
         raise UsageError(f"a part of a compound has 1 to {PART_BYTES_MAX} bytes")
-    head = struct.pack(f">BB{len(parts)}H", _TYPE, len(parts), *lengths)
-    return head + b"".join(parts)
+    return _HEADS[count].pack(_TYPE, count, *map(len, parts)) + body
 
 
 def split_compound_untrusted(data: bytes) -> tuple[list[bytes], int]:

@@ -8,17 +8,19 @@ Source: memberlist v0.5.1, net.go, ingestPacket, rawSendMsgPacket.
 
 from __future__ import annotations
 
+import struct
 import zlib
 
 from swimnomad.errors import MalformedMessage
 
 HEADER_BYTES = 5
-_TYPE = b"\x0c"
+_TYPE = 12
+_HEADER = struct.Struct(">BI")
 
 
 def add_crc(message: bytes) -> bytes:
     """The message behind a checksum header."""
-    return _TYPE + zlib.crc32(message).to_bytes(4, "big") + message
+    return _HEADER.pack(_TYPE, zlib.crc32(message)) + message
 
 
 def strip_crc_untrusted(data: bytes) -> bytes:
@@ -29,9 +31,9 @@ def strip_crc_untrusted(data: bytes) -> bytes:
     Raises:
         MalformedMessage: If the checksum is wrong.
     """
-    if len(data) < HEADER_BYTES or data[0] != 12:
+    if len(data) < HEADER_BYTES or data[0] != _TYPE:
         return data
     message = data[HEADER_BYTES:]
-    if zlib.crc32(message) != int.from_bytes(data[1:HEADER_BYTES], "big"):
+    if zlib.crc32(message) != _HEADER.unpack_from(data)[1]:
         raise MalformedMessage("wrong CRC")
     return message

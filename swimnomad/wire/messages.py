@@ -43,7 +43,7 @@ class NodeState(enum.IntEnum):
     LEFT = 3
 
 
-class Ping(Value, frozen=True):
+class Ping(Value, frozen=True, gc=False):
     """Asks for an ack. `node` is the name that the sender expects here, empty for any.
 
     The `source_…` fields name the address to answer to.
@@ -69,7 +69,7 @@ class IndirectPing(Value, frozen=True):
     source_node: str = ""
 
 
-class Ack(Value, frozen=True):
+class Ack(Value, frozen=True, gc=False):
     """Answer to a ping of the same sequence number; `payload` is the application's."""
 
     sequence: int
@@ -98,7 +98,7 @@ class Dead(Value, frozen=True):
     accuser: str
 
 
-class Alive(Value, frozen=True):
+class Alive(Value, frozen=True, gc=False):
     """`node` is alive at this address. `versions` should be six bytes, but may be anything."""
 
     node: str
@@ -129,7 +129,7 @@ class PushPull(Value, frozen=True):
     user_state: bytes = b""
 
 
-class UserMessage(Value, frozen=True):
+class UserMessage(Value, frozen=True, gc=False):
     """An opaque application message. Framed differently in packets and on streams."""
 
     payload: bytes

@@ -33,6 +33,8 @@ _COMPOUND: Final = int(MessageType.COMPOUND)
 _COMPRESS: Final = int(MessageType.COMPRESS)
 _HAS_CRC: Final = int(MessageType.HAS_CRC)
 _HAS_LABEL: Final = int(MessageType.HAS_LABEL)
+_BARE: Final = frozenset(range(256)) - {_COMPOUND, _COMPRESS, _HAS_CRC, _HAS_LABEL}
+"""First bytes of messages that have no layer around them."""
 
 
 class PacketSettings(Value, frozen=True):
@@ -56,7 +58,7 @@ class PacketSettings(Value, frozen=True):
     """Messages taken out of one datagram."""
 
 
-class Packet(Value, frozen=True):
+class Packet(Value, frozen=True, gc=False):
     """The content of a datagram.
 
     `messages`: the bare messages in order, none empty, of any type but compound and compress.
@@ -128,6 +130,8 @@ class PacketCodec:
         """
         if not data:
             raise MalformedMessage("empty datagram")
+        if data[0] in _BARE and not self._must_check_label and self._keyring.primary is None:
+            return Packet((data,))
         if self._must_check_label or data[0] == _HAS_LABEL:
             label, data = strip_label_untrusted(data)
             check_label_untrusted(label, self._label, self._settings.skip_inbound_label_check)

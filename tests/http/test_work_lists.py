@@ -124,3 +124,13 @@ def test_a_policy_with_an_unknown_capability_is_refused():
     assert rules_flaw('host_volume "a" { policy = "all" }').startswith("Invalid host volume policy")
     assert rules_flaw('namespace "a b" { policy = "read" }').startswith("Invalid namespace name")
     assert rules_flaw('plugin { policy = "write" }').startswith("Invalid plugin policy")
+
+
+async def test_nodes_in_a_list_have_resources_only_if_these_are_asked_for():
+    """Nomad 1.0.4 leaves them out (structs.NodeListStub, `omitempty`); its clients read null."""
+    one = JobSite(0)
+    details = {"NodeResources": {"Cpu": {"CpuShares": 1}}, "ReservedResources": {"Cpu": {}}}
+    one.add_node(1, details=details)
+    (short,), (whole,) = await one.read("nodes"), await one.read("nodes?resources=true")
+    assert not details.keys() & short.keys()
+    assert {key: whole[key] for key in details} == details

@@ -1,4 +1,4 @@
-"""Search, namespaces, and the lists that are always empty here: plugins, volumes, scaling policies.
+"""Search, namespaces, and the lists that are always empty here: plugins and volumes.
 
 Facts: nomad v1.0.4, nomad/search_endpoint.go, namespace_endpoint.go, csi_endpoint.go.
 """
@@ -87,14 +87,3 @@ class CSIVolumeList(Read[VolumesFound], frozen=True, kw_only=True):
 
     plugin_id: str = ""
     node_id: str = ""
-
-
-class ScalingPoliciesFound(Answered, frozen=True, kw_only=True):
-    """Scaling policies."""
-
-    policies: tuple[Detail, ...] = ()
-
-
-@operation("Scaling.ListPolicies", Right.LIST_SCALING, http="GET /v1/scaling/policies")
-class ScalingListPolicies(Read[ScalingPoliciesFound], frozen=True, kw_only=True):
-    """List scaling policies."""

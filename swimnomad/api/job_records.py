@@ -74,6 +74,25 @@ class TaskGroup(ApiRecord, frozen=True, kw_only=True):
     stop_after_client_disconnect: Int | None = None
 
 
+class ScalingPolicyStub(ApiRecord, frozen=True, kw_only=True):
+    """A scaling policy in a list; `target` names its namespace, job and group."""
+
+    id: str = ""
+    enabled: bool = False
+    type: str = ""
+    target: Mapping[str, str] = {}
+    create_index: int = 0
+    modify_index: int = 0
+
+
+class ScalingPolicy(ScalingPolicyStub, frozen=True, kw_only=True):
+    """The bounds of a task group's count, and a `policy` that only autoscalers read."""
+
+    policy: Detail = None
+    min: Int = 0
+    max: Int = 0
+
+
 class ScalingEvent(ApiRecord, frozen=True, kw_only=True):
     """A request to scale a task group, or a note of an autoscaler."""
 

@@ -18,6 +18,8 @@ from swimnomad.api.job_records import (
     JobStub,
     NomadJob,
     ScalingEvent,
+    ScalingPolicy,
+    ScalingPolicyStub,
 )
 from swimnomad.api.nodes import Detail, WithResources
 from swimnomad.api.operations import Answered, Done, Read, Right, Write, operation
@@ -296,6 +298,38 @@ class JobScale(Write[JobWritten], frozen=True, kw_only=True):
     message: Clean = ""
     error: bool = False
     meta: Detail = None
+
+
+class ScalingPoliciesFound(Answered, frozen=True, kw_only=True):
+    """Scaling policies."""
+
+    policies: tuple[ScalingPolicyStub, ...] | None = None
+
+
+@operation("Scaling.ListPolicies", Right.LIST_SCALING, http="GET /v1/scaling/policies?job&type")
+class ScalingListPolicies(Read[ScalingPoliciesFound], frozen=True, kw_only=True):
+    """List scaling policies."""
+
+    job: str = ""
+    type: str = ""
+
+
+class ScalingPolicyFound(Answered, frozen=True, kw_only=True):
+    """A scaling policy, if there is one."""
+
+    policy: ScalingPolicy | None = None
+
+
+@operation(
+    "Scaling.GetPolicy",
+    Right.READ_SCALING_POLICY,
+    http="GET /v1/scaling/policy/{name:path}",
+    missing="policy not found",
+)
+class ScalingGetPolicy(Read[ScalingPolicyFound], frozen=True, kw_only=True):
+    """Read a scaling policy."""
+
+    id: str = ""
 
 
 # --- evaluations and allocations ------------------------------------------------------------------

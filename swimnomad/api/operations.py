@@ -36,6 +36,7 @@ class Right(Enum):
     """Any capability in the namespace of the request."""
     LIST_VOLUMES = "namespace:csi-list-volume"
     LIST_SCALING = "namespace:list-scaling-policies"
+    READ_SCALING_POLICY = "namespace:read-scaling-policy"
     READ_SCALING = "namespace:read-job-scaling"
     SCALE_JOB = "namespace:scale-job"
     LIST_JOBS = "namespace:list-jobs"
@@ -122,7 +123,8 @@ class Operation(NamedTuple):
 
     The method `is_stream` if it takes or gives more than one request and one reply. `http` has
     methods and a path, as `PUT,POST /v1/node/{name}/evaluate`, if it needs no handler of its own.
-    `http/declared.py` says how it is served then, and what `missing` and `is_whole` mean.
+    `http/declared.py` says how it is served then, and what `missing` and `is_whole` mean. Fields
+    with text that the query may give follow the path, as in `?job&type`.
     """
 
     name: str

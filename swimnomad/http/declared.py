@@ -1,7 +1,8 @@
 """From a call to a request, and from its reply to an answer; most endpoints need nothing else.
 
 An operation that names its path is served from its declaration. `{name}` in the path is its first
-field. Other fields come from the JSON body of a PUT or POST, else from the query, as booleans.
+field. Other fields come from the JSON body of a PUT or POST, else from the query: all
+booleans, and the texts that the path names behind a `?`.
 Of the reply to a read the first field is shown and the headers tell the rest, unless the operation
 `is_whole`. If that field is None, the answer is status 404 with the text `missing`.
 """
@@ -137,7 +138,8 @@ def given_fields(operation: Operation) -> list[str]:
     """The fields of a request that its body or its query may give."""
     own = list(inspect.get_annotations(operation.request))
     if "PUT" not in operation.http:
-        return [name for name in own if getattr(operation.request(), name) is False]
+        texts = operation.http.partition("?")[2].split("&")
+        return [one for one in own if one in texts or getattr(operation.request(), one) is False]
     return own[1:] if "{name}" in operation.http else own
 
 
@@ -147,7 +149,10 @@ async def answer_declared(operation: Operation, agent: Agent, call: Call) -> obj
     if names and call.method in WRITE:
         fields = fields_in(kind, json_object(call.body))
     else:
-        fields = {name: _boolean(call, name) for name in names}
+        fields = {
+            name: _boolean(call, name) if getattr(kind(), name) is False else call.query.first(name)
+            for name in names
+        }
     if call.name:
         fields[first_field(kind)[0]] = call.name
     reply: Any = await agent.ask(make_request(kind, agent, call, **fields))

@@ -49,6 +49,8 @@ PARAMETERS: Mapping[str, tuple[type, str]] = {
     "resources": (bool, "Show resources, too."),
     "global_only": (bool, "Only global tokens."),
     "purge": (bool, "Forget the job, too."),
+    "job": (str, "Only those of the job with this ID."),
+    "Scaling.ListPolicies.type": (str, "Only those whose type begins so."),
     "enable": (bool, "Begin a drain at once, or end it; in place of a body."),
     "topic": (list[str], "TOPIC or TOPIC:KEY, as Node or Job:web; may come several times."),
     "event.index": (int, "Begin with the changes from this index on."),
@@ -292,12 +294,15 @@ def _declared(operation: Operation) -> Detail:
         answer = dict[str, Any]
     elif isinstance(operation.reply_type, type) and issubclass(operation.reply_type, Answered):
         answer = first_field(operation.reply_type)[1]
-        if "{name}" not in operation.http:
+        if "{name" not in operation.http:
             parameters = (*READ, "prefix", "filter", "per_page", "next_token")
     if "PUT" not in operation.http:
-        parameters = (*parameters, *given_fields(operation))
+        for name in given_fields(operation):
+            own = f"{operation.name}.{name}"
+            parameters += (own if own in PARAMETERS else name,)
     summary = (inspect.getdoc(operation.request) or "").split("\n")[0]
-    return Detail(parameters, answer, summary=summary)
+    below = "{name}" if operation.http.endswith("{name:path}") else ""
+    return Detail(parameters, answer, below, summary=summary)
 
 
 DECLARED = {each: _declared(each) for each in OPERATIONS.values() if each.http}

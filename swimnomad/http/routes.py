@@ -36,7 +36,7 @@ async def _openapi(agent: Agent, call: Call) -> object:
 
 
 def _declared(operation: Operation) -> HttpEndpoint:
-    methods, path = operation.http.split()
+    methods, path = operation.http.partition("?")[0].split()
     handler = partial(answer_declared, operation)
     return HttpEndpoint(
         path, tuple(methods.split(",")), handler, methods == "GET", operation=operation
@@ -108,7 +108,7 @@ ENDPOINTS = (
 )
 
 _NEED_REAL_JOBS = (
-    *("jobs/parse", "deployment/*", "namespace", "namespace/{name}", "scaling/policy/*"),
+    *("jobs/parse", "deployment/*", "namespace", "namespace/{name}"),
     *("job/{name}/plan", "job/{name}/dispatch", "job/{name}/periodic/force"),
     *("volume/csi/*", "plugin/csi/*", "client/fs/*", "client/allocation/*", "client/gc"),
 )

@@ -130,6 +130,6 @@ def rights_in(namespace: str, rules: Iterable[NamedRule]) -> set[Right]:
         return set()
     found |= {_IMPLIED[one] for one in found if one in _IMPLIED}
     if found >= {"list-jobs", "read-job"}:
-        found.add("list-scaling-policies")
+        found |= {"list-scaling-policies", "read-scaling-policy"}
     names = {f"namespace:{capability}" for capability in found}
     return {Right.NAMESPACE, *(right for right in Right if right.value in names)}

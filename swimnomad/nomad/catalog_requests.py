@@ -19,8 +19,6 @@ from swimnomad.api.catalog import (
     NamespaceListNamespaces,
     NamespacesFound,
     PluginsFound,
-    ScalingListPolicies,
-    ScalingPoliciesFound,
     SearchPrefixSearch,
     VolumesFound,
 )
@@ -28,6 +26,7 @@ from swimnomad.api.operations import DEFAULT_NAMESPACE, Read, Right, namespace_o
 from swimnomad.nomad.access import Access
 from swimnomad.nomad.failures import RequestFailed, permission_denied
 from swimnomad.nomad.forwarding import Forwarding
+from swimnomad.nomad.jobs.scaling_policies import all_policies
 from swimnomad.nomad.replicated import Found, Replicated
 from swimnomad.nomad.services import Services
 from swimnomad.nomad.state.tables import Table
@@ -105,6 +104,8 @@ class CatalogRequests:
             return ()
         if context == "namespaces":
             return (DEFAULT_NAMESPACE,)
+        if context == "scaling_policy":
+            return sorted(one.id for one in all_policies(self._state.work))
         kinds = (kind for kind, table in TABLE_OF.items() if table == context)
         return dict.fromkeys(one.id for kind in kinds for one in self._state.work.find(kind))
 
@@ -138,10 +139,6 @@ class CatalogRequests:
     async def volumes(self, request: CSIVolumeList) -> VolumesFound:
         """None."""
         return await self._nothing(request, VolumesFound, 0)
-
-    async def scaling_policies(self, request: ScalingListPolicies) -> ScalingPoliciesFound:
-        """None."""
-        return await self._nothing(request, ScalingPoliciesFound, 1)
 
     async def _nothing(self, request: Read[Found], reply: type[Found], index: int) -> Found:
         return await self._forwarding.at_leader(

@@ -90,6 +90,9 @@ SAMPLES: Mapping[str, Sequence[Sample]] = {
         Sample(AUTOPILOT, method, AUTOPILOT) for method in ("GET", "PUT")
     ),
     "/v1/namespace/{name}": (Sample("/v1/namespace/NAME", "GET", "/v1/namespace/default"),),
+    "/v1/scaling/policy/{name:path}": (
+        Sample("/v1/scaling/policy/ID", "GET", f"/v1/scaling/policy/{uuid(5)}"),
+    ),
     "/v1/acl/policy/{name:path}": (
         Sample("/v1/acl/policy/NAME", "GET", "/v1/acl/policy/other"),
         Sample("/v1/acl/policy/NAME", "PUT", "/v1/acl/policy/new"),

@@ -90,6 +90,7 @@ async def test_callers_learn_their_rights_without_being_refused() -> None:
         "list-scaling-policies",
         "read-job",
         "read-job-scaling",
+        "read-scaling-policy",
     )
     reads_jobs = [f"namespace:{name}" for name in names]
     app = served(acl=True)

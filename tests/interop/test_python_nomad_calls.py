@@ -22,13 +22,14 @@ REFUSALS = {
         client.read_at. client.stat. client.stream_ deployment.deployment_ deployment.fail
         deployment.pause deployment.promote job.deregister job.dispatch job.evaluate job.periodic
         job.plan job.re job.stable jobs.parse jobs.register namespace.create namespace.delete
-        namespace.update scaling.get_scaling_policy( validate.""",
+        namespace.update validate.""",
     (501, "Nomad Enterprise only endpoint"): "sentinel.",
     (404, ""): "variable search.fuzzy",  # of later versions
     (404, "alloc not found"): "allocation.get",
     (404, "deployment not found"): "deployment.get_deployment(",
     (404, "eval not found"): "evaluation.get_evaluation",
     (404, "job not found"): "job.get_job job.get_summary",
+    (404, "policy not found"): "scaling.get_scaling_policy(",
     (404, "job versions not found"): "job.get_versions",
     (400, "ACL bootstrap already done"): "acl.generate",
     (500, 'address "x" was not found in the Raft configuration'): "operator.delete_peer",

@@ -27,6 +27,7 @@ from swimnomad.api.job_records import (
     JobCounts,
     JobStub,
     NomadJob,
+    ScalingPolicyStub,
     WorkRecord,
 )
 from swimnomad.api.jobs import (
@@ -58,6 +59,10 @@ from swimnomad.api.jobs import (
     NodeAllocsFound,
     NodeGetAllocs,
     ScaleFound,
+    ScalingGetPolicy,
+    ScalingListPolicies,
+    ScalingPoliciesFound,
+    ScalingPolicyFound,
     SummaryFound,
     VersionsFound,
 )
@@ -67,6 +72,7 @@ from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.identifiers import key_of, prefix_flaw, uuid_flaw
 from swimnomad.nomad.jobs.scaling import scale_status
+from swimnomad.nomad.jobs.scaling_policies import all_policies
 from swimnomad.nomad.replicated import Found, Replicated
 from swimnomad.nomad.services import Services
 from swimnomad.nomad.state.work import TABLE_OF, WORK_TABLES, W, Work, WorkTables
@@ -112,6 +118,28 @@ class JobReads:
     async def scale(self, request: JobScaleStatus) -> ScaleFound:
         """The scale of a job."""
         return await self._read(request, None, partial(scale_status, request.job_id))
+
+    async def policies(self, request: ScalingListPolicies) -> ScalingPoliciesFound:
+        """Scaling policies by prefix, job and type."""
+
+        def look(work: WorkTables) -> tuple[ScalingPolicyStub, ...]:
+            return tuple(
+                _stub(ScalingPolicyStub, one)
+                for one in all_policies(work)
+                if one.id.startswith(request.prefix)
+                and request.job in ("", one.target["Job"])
+                and one.type.startswith(request.type)
+            )
+
+        return _from_index_1(await self._read(request, NomadJob, look))
+
+    async def policy(self, request: ScalingGetPolicy) -> ScalingPolicyFound:
+        """One scaling policy."""
+
+        def look(work: WorkTables) -> object:
+            return next((one for one in all_policies(work) if one.id == request.id), None)
+
+        return _from_index_1(await self._read(request, NomadJob, look))
 
     async def versions(self, request: JobGetJobVersions) -> VersionsFound:
         """The versions of a job."""
@@ -187,7 +215,7 @@ class JobReads:
         async def answer() -> NodeAllocsFound:
             may_see = (await self._access.rights_of(request.token)).allow(Right.READ_JOB)
             found = await self._read_here(request, Allocation, look, is_visible=may_see)
-            return msgspec.structs.replace(found, index=found.index or 1)
+            return _from_index_1(found)
 
         return await self._forwarding.at_leader(request, answer)
 
@@ -252,18 +280,23 @@ def look_up(work: WorkTables, kind: type[W], uuid: str) -> W | None:
     Raises:
         RequestFailed: The identifier is no UUID.
     """
-    if flaw := uuid_flaw(uuid):
-        raise RequestFailed(
-            f"{TABLE_OF[kind].removesuffix('s')} lookup failed: index error: {flaw}"
-        )
+    _check_key(kind, uuid_flaw(uuid))
     return work.get(kind, uuid.lower())
 
 
+def _check_key(kind: type[W], flaw: str) -> None:
+    if flaw:
+        what = TABLE_OF[kind].removesuffix("s")
+        raise RequestFailed(f"{what} lookup failed: index error: {flaw}")
+
+
+def _from_index_1(found: Found) -> Found:
+    """A client that got index 0 could not block on it."""
+    return msgspec.structs.replace(found, index=found.index or 1)
+
+
 def _by_prefix(work: WorkTables, kind: type[W], prefix: str) -> tuple[W, ...]:
-    if flaw := prefix_flaw(prefix):
-        raise RequestFailed(
-            f"{TABLE_OF[kind].removesuffix('s')} lookup failed: index error: {flaw}"
-        )
+    _check_key(kind, prefix_flaw(prefix))
     return tuple(one for one in work.find(kind) if key_of(one.id).startswith(key_of(prefix)))
 
 

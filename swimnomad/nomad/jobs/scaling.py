@@ -14,6 +14,7 @@ from swimnomad.api.job_records import RUNNING, Allocation, NomadJob, ScalingEven
 from swimnomad.api.jobs import GroupScale, JobScale, ScaleStatus
 from swimnomad.nomad.failures import coded
 from swimnomad.nomad.jobs.draft import JobDraft
+from swimnomad.nomad.jobs.scaling_policies import policy_of
 from swimnomad.nomad.jobs.specs import job_flaws
 from swimnomad.nomad.state.work import WorkTables
 
@@ -55,11 +56,15 @@ def scale(request: JobScale, draft: JobDraft) -> str:
 
 
 def _set_count(draft: JobDraft, job: NomadJob, group: TaskGroup, count: int) -> str:
-    policy = group.scaling if isinstance(group.scaling, dict) else {}
-    if isinstance(least := policy.get("Min"), int) and count < least:
-        raise coded(400, f"group count was less than scaling policy minimum: {count} < {least}")
-    if isinstance(most := policy.get("Max"), int) and count > most:
-        raise coded(400, f"group count was greater than scaling policy maximum: {count} > {most}")
+    policy = policy_of(job, group)
+    if policy and count < policy.min:
+        raise coded(
+            400, f"group count was less than scaling policy minimum: {count} < {policy.min}"
+        )
+    if policy and count > policy.max:
+        raise coded(
+            400, f"group count was greater than scaling policy maximum: {count} > {policy.max}"
+        )
     if draft.deployment and draft.deployment.is_active:
         raise coded(400, "job scaling blocked due to active deployment")
     groups = tuple(replace(one, count=count) if one is group else one for one in job.task_groups)

@@ -12,6 +12,7 @@ import msgspec
 
 from swimnomad.api.job_records import NomadJob, TaskGroup
 from swimnomad.names import Value
+from swimnomad.nomad.jobs.scaling_policies import policy_flaws
 
 JOBS_MAX: Final = 1_000
 TASKS_MAX: Final = 200
@@ -122,6 +123,7 @@ def _group_flaws(job: NomadJob, group: TaskGroup) -> Iterator[str]:
         yield "Max parallel and progress deadline can not be less than zero"
     if not all(0 <= amount < 2**63 for amount in resources_of(group)["resources"].values()):
         yield "Resources are out of range"
+    yield from (f"Scaling policy invalid: {flaw}" for flaw in policy_flaws(job, group))
     tasks = tasks_of(group)
     yield from _name_flaws("Task", [task.name for task in tasks])
     if not all(task.driver for task in tasks):

@@ -45,6 +45,7 @@ from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.jobs import deployments, scaling
 from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
 from swimnomad.nomad.jobs.reads import look_up
+from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
 from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_flaws
 from swimnomad.nomad.joining import errors_text
 from swimnomad.nomad.replicated import Replicated
@@ -313,6 +314,7 @@ def _register(request: JobRegister, draft: JobDraft) -> str:
         groups = [replace(one, count=counts.get(one.name, one.count)) for one in job.task_groups]
         return _register(JobRegister(job=replace(job, task_groups=tuple(groups))), draft)
     job = replace(job, namespace=DEFAULT_NAMESPACE, consul_token="", vault_token="")
+    job = with_whole_policies(job)
     if known is None or not is_same_spec(job, known):
         draft.add_version(job)
     return draft.evaluate("job-register").id

@@ -1,0 +1,67 @@
+"""The scaling policies of fake jobs."""
+
+import pytest
+
+from tests.http.job_support import JobSite, job
+from tests.http.test_state_endpoints import refused
+
+
+def scaled(scaling, count=3, **fields):
+    body = job(count, Update={"MaxParallel": 0}, **fields)
+    body["Job"]["TaskGroups"][0]["Scaling"] = scaling
+    return body
+
+
+async def test_a_policy_gets_defaults_and_keeps_its_id_until_the_job_stops():
+    one = JobSite()
+    await one.write("jobs", scaled({"Max": 5, "Policy": {"cooldown": "1m"}}))
+    (stub,) = await one.read("scaling/policies")
+    assert stub["Target"] == {"Namespace": "default", "Job": "web", "Group": "app"}
+    await one.write("job/web/scale", {"Target": {"Group": "app"}, "Count": 5})
+    policy = await one.read(f"scaling/policy/{stub['ID']}")
+    assert [policy[key] for key in ("Min", "Max", "Enabled", "Type")] == [3, 5, True, "horizontal"]
+    assert policy["Policy"] == {"cooldown": "1m"}
+    assert (await one.read("job/web"))["TaskGroups"][0]["Scaling"]["ID"] == stub["ID"]
+    search = await one.write("search", {"Prefix": stub["ID"][:4], "Context": "scaling_policy"})
+    assert search["Matches"] == {"scaling_policy": [stub["ID"]]}
+    await one.write("job/web", method="DELETE")
+    assert await refused(one, "GET", f"/v1/scaling/policy/{stub['ID']}") == (
+        404,
+        "policy not found",
+    )
+
+
+async def test_the_same_job_with_a_policy_is_no_new_version():
+    one = JobSite()
+    await one.write("jobs", scaled({"Max": 5}))
+    await one.write("jobs", scaled({"Max": 5}))
+    await one.write("jobs", {"Job": await one.read("job/web")})
+    assert (await one.read("job/web"))["Version"] == 0
+
+
+async def test_policies_are_listed_by_job_and_type():
+    one = JobSite()
+    for name in ("web", "db"):
+        await one.write("jobs", scaled({"Max": 5}, ID=name))
+    for query, jobs in (("job=db", ["db"]), ("type=hor", ["db", "web"]), ("type=vertical", [])):
+        found = await one.read(f"scaling/policies?{query}")
+        assert sorted(policy["Target"]["Job"] for policy in found) == jobs
+
+
+@pytest.mark.parametrize(
+    ("scaling", "text"),
+    [
+        ({}, "maximum count must be specified"),
+        ({"Min": 3, "Max": 2}, "must not be less than minimum count"),
+        ({"Min": 0, "Max": 2}, "must not be greater than maximum count"),
+        ({"Min": 4, "Max": 9}, "task group count must not be less than minimum"),
+        ({"Min": -1, "Max": 9}, "minimum count must be specified and non-negative"),
+        ({"Max": 9, "Type": "vertical_cpu"}, '"vertical_cpu" is not supported'),
+        ({"Max": "nine"}, "Job cannot be read"),
+        ({"Max": 2**63}, "Job cannot be read"),
+        ([], "Job cannot be read"),
+    ],
+)
+async def test_a_bad_policy_is_refused_with_its_cause(scaling, text):
+    status, said = await refused(JobSite(), "PUT", "/v1/jobs", scaled(scaling))
+    assert (status, text in said) == (500, True), said

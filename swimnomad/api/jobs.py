@@ -7,8 +7,9 @@ deployment_endpoint.go.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from typing import Annotated
 
-from swimnomad.api.fields import ApiRecord, Clean, Int
+from swimnomad.api.fields import ApiRecord, Clean, Int, Named, TimeNs
 from swimnomad.api.job_records import (
     Allocation,
     AllocStub,
@@ -21,8 +22,11 @@ from swimnomad.api.job_records import (
     ScalingPolicy,
     ScalingPolicyStub,
 )
-from swimnomad.api.nodes import Detail, WithResources
+from swimnomad.api.nodes import DETAIL_DEPTH_MAX, Detail, WithResources, detail_within
 from swimnomad.api.operations import Answered, Done, Read, Right, Write, operation
+
+Diff = Annotated[object, detail_within(2 * DETAIL_DEPTH_MAX + 8)]
+"""The differences of two jobs. Each level of a job takes two here: a list, and an entry of it."""
 
 # --- replies --------------------------------------------------------------------------------------
 
@@ -46,10 +50,10 @@ class SummaryFound(Answered, frozen=True, kw_only=True):
 
 
 class VersionsFound(Answered, frozen=True, kw_only=True):
-    """The versions of a job, the newest first."""
+    """The versions of a job, the newest first; each of `diffs` leads to one from the next."""
 
     versions: tuple[NomadJob, ...] | None = None
-    diffs: tuple[Detail, ...] | None = None
+    diffs: tuple[Diff, ...] | None = None
 
 
 class EvalsFound(Answered, frozen=True, kw_only=True):
@@ -112,6 +116,19 @@ class JobValidated(ApiRecord, frozen=True, kw_only=True):
     warnings: str = ""
 
 
+class JobPlanned(ApiRecord, frozen=True, kw_only=True):
+    """What registering a job would do; `job_modify_index` is that of its present version."""
+
+    annotations: Detail = None
+    failed_allocs: Annotated[Detail, Named("FailedTGAllocs")] = None
+    job_modify_index: int = 0
+    created_evals: tuple[Evaluation, ...] | None = None
+    diff: Diff = None
+    next_periodic_launch: TimeNs = 0
+    warnings: str = ""
+    index: int = 0
+
+
 class AllocStopped(ApiRecord, frozen=True, kw_only=True):
     """The evaluation that replaces an allocation."""
 
@@ -164,6 +181,7 @@ class JobGetJobVersions(Read[VersionsFound], frozen=True, kw_only=True):
     """List a job's versions."""
 
     job_id: str = ""
+    diffs: bool = False
 
 
 @operation("Job.Evaluations", Right.READ_JOB, http="GET /v1/job/{name}/evaluations")
@@ -202,6 +220,14 @@ class JobRegister(Write[JobWritten], frozen=True, kw_only=True):
     enforce_index: bool = False
     job_modify_index: int = 0
     preserve_counts: bool = False
+
+
+@operation("Job.Plan", Right.SUBMIT_JOB)
+class JobPlan(Write[JobPlanned], frozen=True, kw_only=True):
+    """Say what registering a job would do; with `diff` also how the job would change."""
+
+    job: NomadJob | None = None
+    diff: bool = False
 
 
 @operation("Job.Validate", Right.READ_JOB)

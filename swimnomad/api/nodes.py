@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import base64
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Annotated, Any, Final, Self
 
 import msgspec
@@ -56,7 +57,7 @@ DETAILS: Final = (
 # --- Nomad's maps ---------------------------------------------------------------------------------
 
 
-def _read_detail(value: object, depth: int = 0) -> object:
+def _read_detail(value: object, depth: int = 0, levels: int = DETAIL_DEPTH_MAX) -> object:
     if type(value) is bytes:
         try:
             return value.decode()
@@ -64,12 +65,12 @@ def _read_detail(value: object, depth: int = 0) -> object:
             return value
     if value is None or type(value) in (bool, int, float):
         return value
-    if depth >= DETAIL_DEPTH_MAX:
-        raise MalformedMessage(f"more than {DETAIL_DEPTH_MAX} levels in a value")
+    if depth >= levels:
+        raise MalformedMessage(f"more than {levels} levels in a value")
     if type(value) is list:
-        return [_read_detail(item, depth + 1) for item in value]
+        return [_read_detail(item, depth + 1, levels) for item in value]
     if type(value) is dict:
-        return {_clean(key): _read_detail(item, depth + 1) for key, item in value.items()}
+        return {_clean(key): _read_detail(item, depth + 1, levels) for key, item in value.items()}
     raise MalformedMessage("expected a value")
 
 
@@ -103,14 +104,14 @@ def plain_detail(value: object) -> object:
     return base64.b64encode(value).decode()
 
 
-Detail = Annotated[
-    object,
-    As(
-        Kind(_read_detail, None, lambda value: pack_any(_signed(value))),
-        plain_detail,
-        dict[str, Any] | None,
-    ),
-]
+def detail_within(levels: int) -> As:
+    """How a map of any shape travels that has at most so many levels."""
+    read = partial(_read_detail, levels=levels)
+    kind = Kind(read, None, lambda value: pack_any(_signed(value)))
+    return As(kind, plain_detail, dict[str, Any] | None)
+
+
+Detail = Annotated[object, detail_within(DETAIL_DEPTH_MAX)]
 """One of Nomad's maps."""
 
 

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.api.job_records import NomadJob
-from swimnomad.api.jobs import JobRegister, JobValidate
+from swimnomad.api.jobs import JobPlan, JobRegister, JobValidate
 from swimnomad.errors import MalformedMessage
 from swimnomad.http.calls import Call, HttpAnswer
 from swimnomad.http.declared import fields_in, json_object, make_request, whole_answer
@@ -23,7 +23,16 @@ if TYPE_CHECKING:
 
 async def register(agent: Agent, call: Call) -> object:
     """PUT /v1/jobs: register a fake job, or a new version of it."""
-    request = _request(JobRegister, agent, call)
+    return await _ask_about_job(JobRegister, agent, call)
+
+
+async def plan(agent: Agent, call: Call) -> object:
+    """PUT /v1/job/ID/plan: say what registering a fake job would do."""
+    return await _ask_about_job(JobPlan, agent, call)
+
+
+async def _ask_about_job(kind: type[JobRegister | JobPlan], agent: Agent, call: Call) -> object:
+    request = _request(kind, agent, call)
     if request.job is None or not request.job.id:
         raise RequestFailed("Job ID hasn't been provided", status=400)
     if call.name not in ("", request.job.id):
@@ -37,8 +46,8 @@ async def validate(agent: Agent, call: Call) -> object:
 
 
 def _request(
-    kind: type[JobRegister | JobValidate], agent: Agent, call: Call
-) -> JobRegister | JobValidate:
+    kind: type[JobRegister | JobPlan | JobValidate], agent: Agent, call: Call
+) -> JobRegister | JobPlan | JobValidate:
     body = json_object(call.body)
     if body.get("job") is None:
         raise RequestFailed("Job must be specified", status=400)

@@ -49,6 +49,7 @@ PARAMETERS: Mapping[str, tuple[type, str]] = {
     "resources": (bool, "Show resources, too."),
     "global_only": (bool, "Only global tokens."),
     "purge": (bool, "Forget the job, too."),
+    "diffs": (bool, "Show the differences between the versions, too."),
     "job": (str, "Only those of the job with this ID."),
     "Scaling.ListPolicies.type": (str, "Only those whose type begins so."),
     "enable": (bool, "Begin a drain at once, or end it; in place of a body."),
@@ -194,6 +195,13 @@ class JobBody(TypedDict, total=False):
     PreserveCounts: bool
 
 
+class PlanBody(TypedDict, total=False):
+    """A job that is not to be registered yet."""
+
+    Job: dict[str, Any]
+    Diff: bool
+
+
 class DrainBody(TypedDict, total=False):
     """A drain with `Deadline` (nanoseconds) and `IgnoreSystemJobs`."""
 
@@ -220,6 +228,7 @@ BODIES: Mapping[str, Body] = {
         ("/v1/jobs", "/v1/job/{name}", "/v1/validate/job"),
         Body(JobBody, _JOB, "The job, as Nomad takes it."),
     ),
+    "/v1/job/{name}/plan": Body(PlanBody, _JOB, "The job, and whether a diff is wanted."),
     "/v1/job/{name}/revert": Body(
         body_type(jobs.JobRevert), {"JobVersion": 0}, "The version to go back to."
     ),

@@ -84,6 +84,7 @@ ENDPOINTS = (
     ),
     HttpEndpoint("/v1/jobs", WRITE, job_endpoints.register),
     HttpEndpoint("/v1/job/{name}", WRITE, job_endpoints.register),
+    HttpEndpoint("/v1/job/{name}/plan", WRITE, job_endpoints.plan),
     HttpEndpoint("/v1/validate/job", WRITE, job_endpoints.validate),
     HttpEndpoint("/v1/operator/scheduler/configuration", WRITE, state_endpoints.set_scheduler),
     HttpEndpoint("/v1/operator/license", GET, job_endpoints.no_license),
@@ -109,7 +110,7 @@ ENDPOINTS = (
 
 _NEED_REAL_JOBS = (
     *("jobs/parse", "deployment/*", "namespace", "namespace/{name}"),
-    *("job/{name}/plan", "job/{name}/dispatch", "job/{name}/periodic/force"),
+    *("job/{name}/dispatch", "job/{name}/periodic/force"),
     *("volume/csi/*", "plugin/csi/*", "client/fs/*", "client/allocation/*", "client/gc"),
 )
 _ENTERPRISE = (

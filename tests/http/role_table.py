@@ -121,7 +121,7 @@ PARAMETERS = {
 BODIES = {
     **{
         path: {"Job": {"ID": "{name}"}}
-        for path in ("/v1/jobs", "/v1/job/{name}", "/v1/validate/job")
+        for path in ("/v1/jobs", "/v1/job/{name}", "/v1/job/{name}/plan", "/v1/validate/job")
     },
     "/v1/acl/policy/new": {"Name": "new", "Rules": ALL_READ},
     "/v1/acl/token": {"Name": "new", "Type": MANAGEMENT},

@@ -153,6 +153,10 @@ class JobWriter:
         self._replicated = replicated
         self._services = services
 
+    def draft(self, job_id: str) -> JobDraft:
+        """The records of a job as they are now."""
+        return JobDraft(self._replicated, job_id, int(self._services.wall_time() * NANOSECONDS))
+
     async def change(
         self, job_id: str, event_type: str, edit: Callable[[JobDraft], T]
     ) -> tuple[T, int]:
@@ -165,9 +169,7 @@ class JobWriter:
             OperationError: From `edit`, or the change could not be written.
         """
         while True:
-            draft = JobDraft(
-                self._replicated, job_id, int(self._services.wall_time() * NANOSECONDS)
-            )
+            draft = self.draft(job_id)
             result = edit(draft)
             command = draft.command(event_type)
             if command is None:

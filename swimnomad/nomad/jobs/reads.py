@@ -8,6 +8,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable
 from functools import partial
+from itertools import pairwise
 from typing import Any, TypeVar
 
 import msgspec
@@ -71,6 +72,7 @@ from swimnomad.nomad.access import Access
 from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.identifiers import key_of, prefix_flaw, uuid_flaw
+from swimnomad.nomad.jobs.diffs import job_diff
 from swimnomad.nomad.jobs.scaling import scale_status
 from swimnomad.nomad.jobs.scaling_policies import all_policies
 from swimnomad.nomad.replicated import Found, Replicated
@@ -142,10 +144,13 @@ class JobReads:
         return _from_index_1(await self._read(request, NomadJob, look))
 
     async def versions(self, request: JobGetJobVersions) -> VersionsFound:
-        """The versions of a job."""
-        return await self._read(
+        """The versions of a job, and their differences if asked for."""
+        found = await self._read(
             request, NomadJob, lambda work: tuple(work.find(NomadJob, request.job_id)[::-1])
         )
+        pairs = pairwise(found.versions or ()) if request.diffs else ()
+        diffs = found.diffs or tuple(job_diff(old, new) for new, old in pairs)
+        return msgspec.structs.replace(found, diffs=diffs or None)
 
     async def evaluations(self, request: EvalList) -> EvalsFound:
         """Evaluations by prefix."""

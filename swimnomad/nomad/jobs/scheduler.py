@@ -12,18 +12,15 @@ from collections.abc import Mapping
 from typing import Final
 
 from swimnomad.api.fields import NANOSECONDS
-from swimnomad.api.job_records import BLOCKED, COMPLETE, PENDING, Allocation, Deployment, Evaluation
+from swimnomad.api.job_records import Allocation, Deployment
 from swimnomad.api.nodes import Node, NodeEvent
 from swimnomad.errors import OperationError
 from swimnomad.nomad.jobs import deployments
-from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
+from swimnomad.nomad.jobs.draft import JobWriter
+from swimnomad.nomad.jobs.evaluations import notice_nodes, process_oldest
 from swimnomad.nomad.jobs.lifecycle import advance_allocations
 from swimnomad.nomad.jobs.placement import (
     is_drained,
-    place,
-    ready_nodes,
-    reason_to_move,
-    uncovered_nodes,
 )
 from swimnomad.nomad.replicated import Replicated
 from swimnomad.nomad.services import Services
@@ -115,65 +112,10 @@ def _waits(record: Work) -> bool:
     return isinstance(record, Deployment) and record.is_active
 
 
-def _notice_nodes(draft: JobDraft) -> None:
-    """Add an evaluation if nodes have come, gone, or are drained."""
-    job, state = draft.job, draft.state
-    active = [one for one in draft.all(Evaluation) if one.is_active]
-    if job is None or job.stop or any(one.status == PENDING for one in active):
-        return
-    allocs = [one for one in draft.all(Allocation) if one.is_wanted]
-    node_ids = [one.node_id for one in allocs if reason_to_move(state, one)]
-    if job.type == "system":
-        node_ids += [n.id for group in job.task_groups for n in uncovered_nodes(draft, job, group)]
-    if node_ids:
-        node = state.node(node_ids[0]) or Node(id=node_ids[0])
-        reason = "node-drain" if node.drain else "node-update"
-        draft.evaluate(reason, node_id=node.id, node_modify_index=node.modify_index)
-    elif active and ready_nodes(state, job):
-        draft.put(active[0], status=PENDING)
-
-
-def _process_evaluation(draft: JobDraft) -> None:
-    """Carry out the oldest pending evaluation; what finds no node waits in a blocked one."""
-    evaluations = draft.all(Evaluation)
-    evaluation = next((one for one in evaluations if one.status == PENDING), None)
-    if evaluation is None:
-        return
-    deployment = deployments.current_deployment(draft)
-    queued = place(draft, evaluation, deployment)
-    deployments.count_allocations(draft)
-    for older in evaluations:
-        if older.status == BLOCKED:
-            draft.put(older, status="canceled")
-    failed = {
-        name: {"NodesEvaluated": 0, "CoalescedFailures": count - 1}
-        for name, count in queued.items()
-        if count
-    }
-    blocked_id = ""
-    if failed:
-        blocked_id = draft.evaluate(
-            "queued-allocs",
-            status=BLOCKED,
-            status_description="created to place remaining allocations",
-            previous_eval=evaluation.id,
-            queued_allocations=queued,
-        ).id
-    draft.put(
-        evaluation,
-        status=COMPLETE,
-        deployment_id=deployment.id if deployment else "",
-        queued_allocations=queued,
-        failed_allocs=failed or None,
-        blocked_eval=blocked_id,
-        snapshot_index=draft.state.last_index,
-    )
-
-
 _STEPS: Final = (
     ("DeploymentStatusUpdate", deployments.conclude),
     ("AllocationUpdated", advance_allocations),
-    ("EvaluationUpdated", _notice_nodes),
-    ("PlanResult", _process_evaluation),
+    ("EvaluationUpdated", notice_nodes),
+    ("PlanResult", process_oldest),
 )
 """With the types of their events. What one of them causes follows in the next round."""

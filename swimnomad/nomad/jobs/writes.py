@@ -29,6 +29,8 @@ from swimnomad.api.jobs import (
     DeploymentWritten,
     JobDeregister,
     JobEvaluate,
+    JobPlan,
+    JobPlanned,
     JobRegister,
     JobRevert,
     JobScale,
@@ -44,9 +46,10 @@ from swimnomad.nomad.failures import RequestFailed, coded, no_jobs
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.jobs import deployments, scaling
 from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
+from swimnomad.nomad.jobs.plans import plan
 from swimnomad.nomad.jobs.reads import look_up
-from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
-from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_flaws
+from swimnomad.nomad.jobs.registration import register
+from swimnomad.nomad.jobs.specs import job_flaws
 from swimnomad.nomad.joining import errors_text
 from swimnomad.nomad.replicated import Replicated
 from swimnomad.nomad.services import Services
@@ -95,10 +98,18 @@ class JobWrites:
 
         return await self._at_leader(request, answer)
 
+    async def plan(self, request: JobPlan) -> JobPlanned:
+        """Say what registering a job would do."""
+
+        async def answer() -> JobPlanned:
+            return plan(request, self._writer.draft(request.job.id if request.job else ""))
+
+        return await self._at_leader(request, answer)
+
     async def register(self, request: JobRegister) -> JobWritten:
         """Register a job."""
         job_id = request.job.id if request.job else ""
-        return await self._change_job(request, job_id, "JobRegistered", partial(_register, request))
+        return await self._change_job(request, job_id, "JobRegistered", partial(register, request))
 
     async def deregister(self, request: JobDeregister) -> JobWritten:
         """Stop a job."""
@@ -139,7 +150,7 @@ class JobWrites:
                 raise RequestFailed(
                     f"Current job has version {job.version}; enforcing version {prior}"
                 )
-            return _register(JobRegister(job=earlier), draft)
+            return register(JobRegister(job=earlier), draft)
 
         return await self._change_job(request, request.job_id, "JobRegistered", edit)
 
@@ -293,43 +304,6 @@ class JobWrites:
 
         for job_id in self._state.work.job_ids():
             await self._writer.change(job_id, "", edit)
-
-
-def _register(request: JobRegister, draft: JobDraft) -> str:
-    job, known = request.job, draft.job
-    if job is None:
-        raise RequestFailed("missing job for registration")
-    if flaws := list(job_flaws(job)):
-        raise RequestFailed(errors_text(flaws))
-    if request.enforce_index:
-        _check_index(request.job_modify_index, known)
-    if known is None and len(draft.state.work.job_ids()) >= JOBS_MAX:
-        raise RequestFailed(
-            f"no more than {JOBS_MAX} jobs are allowed; `system gc` forgets old ones"
-        )
-    if known and known.type != job.type:
-        raise RequestFailed(f'cannot update job from type "{known.type}" to "{job.type}"')
-    if known and request.preserve_counts:
-        counts = {group.name: group.count for group in known.task_groups}
-        groups = [replace(one, count=counts.get(one.name, one.count)) for one in job.task_groups]
-        return _register(JobRegister(job=replace(job, task_groups=tuple(groups))), draft)
-    job = replace(job, namespace=DEFAULT_NAMESPACE, consul_token="", vault_token="")
-    job = with_whole_policies(job)
-    if known is None or not is_same_spec(job, known):
-        draft.add_version(job)
-    return draft.evaluate("job-register").id
-
-
-def _check_index(wanted: int, known: NomadJob | None) -> None:
-    if wanted == (known.job_modify_index if known else 0):
-        return
-    if known is None:
-        found = "job does not exist"
-    elif not wanted:
-        found = "job already exists"
-    else:
-        found = f"job exists with conflicting job modify index: {known.job_modify_index}"
-    raise RequestFailed(f"Enforcing job modify index {wanted}: {found}")
 
 
 def _version(draft: JobDraft, number: int) -> NomadJob:

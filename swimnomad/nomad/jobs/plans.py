@@ -1,0 +1,105 @@
+"""What registering a job would do: the scheduler's first step, on a draft that is never written.
+
+Source: nomad v1.0.4, nomad/job_endpoint.go, Plan; scheduler/annotate.go.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping
+from typing import Final
+
+from swimnomad.api.fields import Json
+from swimnomad.api.job_records import Allocation, Evaluation, NomadJob
+from swimnomad.api.jobs import JobPlan, JobPlanned, JobRegister
+from swimnomad.nomad.jobs.diffs import ADDED, DELETED, EDITED, job_diff
+from swimnomad.nomad.jobs.draft import JobDraft
+from swimnomad.nomad.jobs.evaluations import carry_out
+from swimnomad.nomad.jobs.placement import MIGRATING, UPDATING
+from swimnomad.nomad.jobs.registration import register
+from swimnomad.nomad.state.work import stamped
+
+_UPDATES: Final = {
+    "Ignore": "ignore",
+    "Place": "create",
+    "Migrate": "migrate",
+    "Stop": "destroy",
+    "InPlaceUpdate": "in-place update",
+    "DestructiveUpdate": "create/destroy update",
+    "Canary": "canary",
+    "Preemptions": "preemptions",
+}
+"""What can happen to an allocation, with its name in a diff."""
+_REPLACED: Final = {UPDATING: "DestructiveUpdate", MIGRATING: "Migrate"}
+_OF_TASKS: Final = {
+    ADDED: "forces create",
+    DELETED: "forces destroy",
+    EDITED: "forces create/destroy update",
+}
+
+
+def plan(request: JobPlan, draft: JobDraft) -> JobPlanned:
+    """Register a job in a draft, evaluate it, and say what came of that.
+
+    Raises:
+        RequestFailed: The job would be refused.
+    """
+    known, before = draft.job, [one for one in draft.all(Allocation) if one.is_wanted]
+    register(JobRegister(job=request.job), draft)
+    job = draft.job
+    assert job is not None
+    evaluation = carry_out(draft, draft.evaluate("job-register"))
+    counts = _count_updates(job, before, draft, evaluation)
+    blocked = [one for one in draft.all(Evaluation) if one.id == evaluation.blocked_eval]
+    index = known.job_modify_index if known else 0
+    return JobPlanned(
+        annotations={
+            "DesiredTGUpdates": {
+                name: {kind: found[kind] for kind in _UPDATES} for name, found in counts.items()
+            },
+            "PreemptedAllocs": None,
+        },
+        failed_allocs=evaluation.failed_allocs,
+        job_modify_index=index,
+        created_evals=tuple(stamped(one, 0) for one in blocked) or None,
+        diff=_annotated(job_diff(known, job), counts) if request.diff else None,
+        index=index,
+    )
+
+
+def _count_updates(
+    job: NomadJob, before: list[Allocation], draft: JobDraft, evaluation: Evaluation
+) -> dict[str, Counter[str]]:
+    """By task group, what has happened to its allocations."""
+    queued = evaluation.queued_allocations or {}
+    counts = {group.name: Counter(Place=queued.get(group.name, 0)) for group in job.task_groups}
+    after = {one.id: one for one in draft.all(Allocation)}
+    for old in before:
+        new, found = after.pop(old.id), counts.setdefault(old.task_group, Counter())
+        if new.is_wanted:
+            found["Ignore" if new.job_version == old.job_version else "InPlaceUpdate"] += 1
+        elif kind := _REPLACED.get(new.desired_description):
+            found[kind] += 1
+            # Its successor, placed or waiting for a node, is part of the same update.
+            found["Place"] -= bool(new.next_allocation) or job.type != "system"
+        else:
+            found["Stop"] += 1
+    for new in after.values():
+        if new.eval_id == evaluation.id:
+            counts[new.task_group]["Place"] += 1
+    return counts
+
+
+def _annotated(diff: Json, counts: Mapping[str, Counter[str]]) -> Json:
+    """Add to a diff what each change leads to."""
+    for group in diff["TaskGroups"] or ():
+        found = counts.get(group["Name"], Counter())
+        group["Updates"] = {_UPDATES[kind]: count for kind, count in found.items() if count} or None
+        for field in group["Fields"] or ():
+            if field["Name"] == "Count":
+                grows = int(field["New"] or 0) > int(field["Old"] or 0)
+                field["Annotations"] = [_OF_TASKS[ADDED if grows else DELETED]]
+        for task in group["Tasks"] or ():
+            if task["Type"] in _OF_TASKS:
+                task["Annotations"] = [_OF_TASKS[task["Type"]]]
+    return diff

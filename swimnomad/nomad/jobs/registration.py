@@ -1,0 +1,59 @@
+"""Registers a job in a draft. The errors are Nomad's.
+
+Source: nomad v1.0.4, nomad/job_endpoint.go, Register, validateJobUpdate.
+"""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from swimnomad.api.job_records import NomadJob
+from swimnomad.api.jobs import JobRegister
+from swimnomad.api.operations import DEFAULT_NAMESPACE
+from swimnomad.nomad.failures import RequestFailed
+from swimnomad.nomad.jobs.draft import JobDraft
+from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
+from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_flaws
+from swimnomad.nomad.joining import errors_text
+
+
+def register(request: JobRegister, draft: JobDraft) -> str:
+    """Add the job as a new version, unless it is unchanged; returns its evaluation.
+
+    Raises:
+        RequestFailed: The job is refused.
+    """
+    job, known = request.job, draft.job
+    if job is None:
+        raise RequestFailed("missing job for registration")
+    if flaws := list(job_flaws(job)):
+        raise RequestFailed(errors_text(flaws))
+    if request.enforce_index:
+        _check_index(request.job_modify_index, known)
+    if known is None and len(draft.state.work.job_ids()) >= JOBS_MAX:
+        raise RequestFailed(
+            f"no more than {JOBS_MAX} jobs are allowed; `system gc` forgets old ones"
+        )
+    if known and known.type != job.type:
+        raise RequestFailed(f'cannot update job from type "{known.type}" to "{job.type}"')
+    if known and request.preserve_counts:
+        counts = {group.name: group.count for group in known.task_groups}
+        groups = [replace(one, count=counts.get(one.name, one.count)) for one in job.task_groups]
+        return register(JobRegister(job=replace(job, task_groups=tuple(groups))), draft)
+    job = replace(job, namespace=DEFAULT_NAMESPACE, consul_token="", vault_token="")
+    job = with_whole_policies(job)
+    if known is None or not is_same_spec(job, known):
+        draft.add_version(job)
+    return draft.evaluate("job-register").id
+
+
+def _check_index(wanted: int, known: NomadJob | None) -> None:
+    if wanted == (known.job_modify_index if known else 0):
+        return
+    if known is None:
+        found = "job does not exist"
+    elif not wanted:
+        found = "job already exists"
+    else:
+        found = f"job exists with conflicting job modify index: {known.job_modify_index}"
+    raise RequestFailed(f"Enforcing job modify index {wanted}: {found}")

@@ -142,6 +142,7 @@ class NomadJob(_JobHead, frozen=True, kw_only=True):
     stable: bool = False
     version: int = 0
     scaling_events: Annotated[tuple[ScalingEvent, ...], UNSENT] = ()
+    last_launch: Annotated[int, UNSENT] = 0
 
     @property
     def job_id(self) -> str:

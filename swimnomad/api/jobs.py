@@ -129,6 +129,14 @@ class JobPlanned(ApiRecord, frozen=True, kw_only=True):
     index: int = 0
 
 
+class PeriodicForced(ApiRecord, frozen=True, kw_only=True):
+    """The evaluation of the job that was launched."""
+
+    eval_id: str = ""
+    eval_create_index: int = 0
+    index: int = 0
+
+
 class AllocStopped(ApiRecord, frozen=True, kw_only=True):
     """The evaluation that replaces an allocation."""
 
@@ -248,6 +256,13 @@ class JobDeregister(Write[JobWritten], frozen=True, kw_only=True):
 @operation("Job.Evaluate", Right.READ_JOB, http="PUT,POST /v1/job/{name}/evaluate")
 class JobEvaluate(Write[JobWritten], frozen=True, kw_only=True):
     """Create an evaluation for a job."""
+
+    job_id: str = ""
+
+
+@operation("Periodic.Force", Right.DISPATCH_JOB, http="PUT,POST /v1/job/{name}/periodic/force")
+class PeriodicForce(Write[PeriodicForced], frozen=True, kw_only=True):
+    """Launch a periodic job now."""
 
     job_id: str = ""
 

@@ -41,6 +41,7 @@ class Right(Enum):
     SCALE_JOB = "namespace:scale-job"
     LIST_JOBS = "namespace:list-jobs"
     READ_JOB = "namespace:read-job"
+    DISPATCH_JOB = "namespace:dispatch-job"
     SUBMIT_JOB = "namespace:submit-job"
     ALLOC_LIFECYCLE = "namespace:alloc-lifecycle"
     MANAGEMENT = "management"

@@ -68,7 +68,15 @@ _JOB: Final[Json] = {
     "Type": "service",
     "Priority": 50,
     "Update": None,
+    "Periodic": None,
     "TaskGroups": [],
+}
+_PERIODIC: Final[Json] = {
+    "Enabled": True,
+    "Spec": "",
+    "SpecType": "cron",
+    "ProhibitOverlap": False,
+    "TimeZone": "UTC",
 }
 _GROUP: Final[Json] = {
     "Name": "",
@@ -98,6 +106,8 @@ def completed_job(given: object) -> Json:
     """
     job = _completed(given, _JOB, "Job")
     job["Name"] = job["Name"] or job["ID"]
+    if job["Periodic"] is not None:
+        job["Periodic"] = _completed(job["Periodic"], _PERIODIC, "Periodic")
     defaults = _GROUP | _OF_TYPES.get(job["Type"], {})
     if job["Update"] is not None or job["Type"] == "service":
         # Groups inherit the job's strategy, and the job keeps only these two fields of it.

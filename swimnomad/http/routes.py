@@ -110,7 +110,7 @@ ENDPOINTS = (
 
 _NEED_REAL_JOBS = (
     *("jobs/parse", "deployment/*", "namespace", "namespace/{name}"),
-    *("job/{name}/dispatch", "job/{name}/periodic/force"),
+    "job/{name}/dispatch",
     *("volume/csi/*", "plugin/csi/*", "client/fs/*", "client/allocation/*", "client/gc"),
 )
 _ENTERPRISE = (

@@ -59,11 +59,11 @@ _KNOWN = {
     "host_volume": {"deny", *_OF_VOLUMES["write"]},
 }
 _IMPLIED = {
-    **dict.fromkeys(("csi-read-volume", "csi-mount-volume", "list-jobs"), "csi-list-volume"),
-    "read-job": "read-job-scaling",
-    "submit-job": "scale-job",
+    **dict.fromkeys(("csi-read-volume", "csi-mount-volume", "list-jobs"), ("csi-list-volume",)),
+    "read-job": ("read-job-scaling",),
+    "submit-job": ("scale-job", "dispatch-job"),
 }
-"""Capabilities that Nomad's endpoints accept in place of another."""
+"""Capabilities that Nomad's endpoints accept in place of others."""
 _NAME = re.compile(r"[a-zA-Z0-9*-]{1,128}")
 
 
@@ -128,7 +128,7 @@ def rights_in(namespace: str, rules: Iterable[NamedRule]) -> set[Right]:
     found = by_name.get(namespace, by_name.get(closest))
     if not found or "deny" in found:
         return set()
-    found |= {_IMPLIED[one] for one in found if one in _IMPLIED}
+    found |= {implied for one in found for implied in _IMPLIED.get(one, ())}
     if found >= {"list-jobs", "read-job"}:
         found |= {"list-scaling-policies", "read-scaling-policy"}
     names = {f"namespace:{capability}" for capability in found}

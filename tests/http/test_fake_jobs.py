@@ -206,7 +206,7 @@ async def test_the_largest_job_can_be_replaced_at_once():
         (job(-1), 500, "count can't be negative"),
         (job(10**12), 500, "more than 200 tasks"),
         (job(Update={"Canary": 1}), 500, "Fake jobs cannot have canaries"),
-        (job(Periodic={}), 500, "Fake jobs cannot have a periodic"),
+        (job(ParameterizedJob={}), 500, "Fake jobs cannot have a parameterized"),
         (job(Namespace="other"), 500, 'nonexistent namespace "other"'),
         ({**job(), "EnforceIndex": True, "JobModifyIndex": 5}, 500, "5: job does not exist"),
     ],

@@ -67,6 +67,7 @@ NOT_RECORDED = {
     "Node.UpdateDrain",
     "Node.UpdateEligibility",
     "Operator.SchedulerSetConfiguration",
+    "Periodic.Force",
     "Scaling.GetPolicy",
     "Scaling.ListPolicies",
     "System.ReconcileJobSummaries",

@@ -108,6 +108,22 @@ class JobDraft:
         )
         return self.put(evaluation, **fields)
 
+    def evaluate_job(self, reason: str) -> str:
+        """Add an evaluation and return its ID, unless the job is periodic: that has none."""
+        return "" if self.job and self.job.periodic is not None else self.evaluate(reason).id
+
+    def purge(self) -> None:
+        """Delete all versions of the job."""
+        for version in self.all(NomadJob):
+            self.remove(version)
+
+    def collect_garbage(self) -> None:
+        """Delete what has finished, and the job if it will not run again."""
+        job = self.job
+        if job and job.status == DEAD and (job.stop or job.type == "batch"):
+            self.purge()
+        self.forget_finished(0)
+
     def forget_finished(self, keep: int) -> None:
         """Delete all but the latest `keep` finished records of each kind."""
         job = self.job
@@ -139,7 +155,7 @@ class JobDraft:
         return ChangeWork(event_type, self.job_id, revision, WorkRecords.of(written), removed)
 
     def _status_of(self, job: NomadJob) -> str:
-        if job.type == "system":
+        if job.type == "system" or job.periodic is not None:
             return DEAD if job.stop else RUNNING
         if any(one.is_active and one.is_wanted for one in self.all(Allocation)):
             return RUNNING
@@ -155,7 +171,11 @@ class JobWriter:
 
     def draft(self, job_id: str) -> JobDraft:
         """The records of a job as they are now."""
-        return JobDraft(self._replicated, job_id, int(self._services.wall_time() * NANOSECONDS))
+        return JobDraft(self._replicated, job_id, self.now())
+
+    def now(self) -> int:
+        """Nanoseconds since the epoch."""
+        return int(self._services.wall_time() * NANOSECONDS)
 
     async def change(
         self, job_id: str, event_type: str, edit: Callable[[JobDraft], T]

@@ -12,6 +12,7 @@ from typing import Final
 from swimnomad.api.fields import Json
 from swimnomad.api.job_records import Allocation, Evaluation, NomadJob
 from swimnomad.api.jobs import JobPlan, JobPlanned, JobRegister
+from swimnomad.nomad.jobs.cron import next_launch, periodic_of
 from swimnomad.nomad.jobs.diffs import ADDED, DELETED, EDITED, job_diff
 from swimnomad.nomad.jobs.draft import JobDraft
 from swimnomad.nomad.jobs.evaluations import carry_out
@@ -63,6 +64,7 @@ def plan(request: JobPlan, draft: JobDraft) -> JobPlanned:
         job_modify_index=index,
         created_evals=tuple(stamped(one, 0) for one in blocked) or None,
         diff=_annotated(job_diff(known, job), counts) if request.diff else None,
+        next_periodic_launch=next_launch(periodic_of(job), draft.now),
         index=index,
     )
 

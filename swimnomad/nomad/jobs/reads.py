@@ -17,6 +17,7 @@ from swimnomad.api.fields import ApiRecord, first_field
 from swimnomad.api.job_records import (
     BLOCKED,
     COMPLETE,
+    DEAD,
     LOST,
     PENDING,
     RUNNING,
@@ -73,6 +74,7 @@ from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.identifiers import key_of, prefix_flaw, uuid_flaw
 from swimnomad.nomad.jobs.diffs import job_diff
+from swimnomad.nomad.jobs.periodic import children_of
 from swimnomad.nomad.jobs.scaling import scale_status
 from swimnomad.nomad.jobs.scaling_policies import all_policies
 from swimnomad.nomad.replicated import Found, Replicated
@@ -98,12 +100,7 @@ class JobReads:
 
         def look(work: WorkTables) -> tuple[JobStub, ...]:
             found = (work.job(one) for one in work.job_ids() if one.startswith(request.prefix))
-            flags = {"periodic": False, "parameterized_job": False}
-            return tuple(
-                _stub(JobStub, job, job_summary=_summary(work, job), **flags)
-                for job in found
-                if job
-            )
+            return tuple(_job_stub(work, job) for job in found if job)
 
         return await self._read(request, None, look)
 
@@ -310,6 +307,11 @@ def _stub(kind: type[Stub], record: ApiRecord, **given: Any) -> Stub:  # noqa: A
     return kind(**copied, **given)
 
 
+def _job_stub(work: WorkTables, job: NomadJob) -> JobStub:
+    flags = {"periodic": job.periodic is not None, "parameterized_job": False}
+    return _stub(JobStub, job, job_summary=_summary(work, job), **flags)
+
+
 def _stubs(allocs: Iterable[Allocation], *, resources: bool = False) -> tuple[AllocStub, ...]:
     hidden = {} if resources else {"allocated_resources": None}
     return tuple(_stub(AllocStub, one, **hidden) for one in allocs)
@@ -331,6 +333,9 @@ def _summary(work: WorkTables, job: NomadJob | None) -> JobCounts | None:
     counts = Counter((one.task_group, one.client_status) for one in allocs)
     blocked = (one for one in work.find(Evaluation, job.id) if one.status == BLOCKED)
     queued = next(blocked, Evaluation()).queued_allocations or {}
+    children = Counter(
+        () if job.periodic is None else (one.status for one in children_of(work, job.id))
+    )
     return JobCounts(
         job_id=job.id,
         namespace=job.namespace,
@@ -344,7 +349,7 @@ def _summary(work: WorkTables, job: NomadJob | None) -> JobCounts | None:
             )
             for group in job.task_groups
         },
-        children={"Pending": 0, "Running": 0, "Dead": 0},
+        children={word.capitalize(): children[word] for word in (PENDING, RUNNING, DEAD)},
         create_index=job.create_index,
         modify_index=work.revision(job.id)[0],
     )

@@ -17,8 +17,8 @@ from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_flaws
 from swimnomad.nomad.joining import errors_text
 
 
-def register(request: JobRegister, draft: JobDraft) -> str:
-    """Add the job as a new version, unless it is unchanged; returns its evaluation.
+def register(request: JobRegister, draft: JobDraft, reason: str = "job-register") -> str:
+    """Add the job as a new version, unless it is unchanged; returns its evaluation, if any.
 
     Raises:
         RequestFailed: The job is refused.
@@ -36,6 +36,8 @@ def register(request: JobRegister, draft: JobDraft) -> str:
         )
     if known and known.type != job.type:
         raise RequestFailed(f'cannot update job from type "{known.type}" to "{job.type}"')
+    if known and _kind(known) != _kind(job):
+        raise RequestFailed(f"cannot update {_kind(known)} job to being {_kind(job)}")
     if known and request.preserve_counts:
         counts = {group.name: group.count for group in known.task_groups}
         groups = [replace(one, count=counts.get(one.name, one.count)) for one in job.task_groups]
@@ -44,7 +46,11 @@ def register(request: JobRegister, draft: JobDraft) -> str:
     job = with_whole_policies(job)
     if known is None or not is_same_spec(job, known):
         draft.add_version(job)
-    return draft.evaluate("job-register").id
+    return draft.evaluate_job(reason)
+
+
+def _kind(job: NomadJob) -> str:
+    return "non-periodic" if job.periodic is None else "periodic"
 
 
 def _check_index(wanted: int, known: NomadJob | None) -> None:

@@ -72,7 +72,7 @@ def _set_count(draft: JobDraft, job: NomadJob, group: TaskGroup, count: int) -> 
     if flaw := next(job_flaws(scaled), ""):
         raise coded(400, flaw)
     draft.add_version(scaled)
-    return draft.evaluate("job-scaling").id
+    return draft.evaluate_job("job-scaling")
 
 
 def scale_status(job_id: str, work: WorkTables) -> ScaleStatus | None:

@@ -19,6 +19,7 @@ from swimnomad.nomad.jobs import deployments
 from swimnomad.nomad.jobs.draft import JobWriter
 from swimnomad.nomad.jobs.evaluations import notice_nodes, process_oldest
 from swimnomad.nomad.jobs.lifecycle import advance_allocations
+from swimnomad.nomad.jobs.periodic import launch_if_due
 from swimnomad.nomad.jobs.placement import (
     is_drained,
 )
@@ -59,6 +60,11 @@ class JobScheduler:
     async def run_round(self) -> bool:
         """Do what is due; returns whether nothing is left until the state changes."""
         work, settled = self._state.work, {}
+        for job in filter(None, map(work.job, work.job_ids())):
+            try:
+                await launch_if_due(self._writer, work, job)
+            except OperationError as error:
+                await self._back_off(f"periodic job {job.id!r}", error)
         for job_id in work.job_ids():
             before = self._state.index_of(Table.NODES), work.revision(job_id)
             if self._settled.get(job_id) == before or await self._advance(job_id):

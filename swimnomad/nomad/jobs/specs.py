@@ -12,6 +12,7 @@ import msgspec
 
 from swimnomad.api.job_records import NomadJob, TaskGroup
 from swimnomad.names import Value
+from swimnomad.nomad.jobs.cron import periodic_flaws
 from swimnomad.nomad.jobs.scaling_policies import policy_flaws
 
 JOBS_MAX: Final = 1_000
@@ -62,9 +63,14 @@ def resources_of(group: TaskGroup) -> dict[str, Any]:
     }
 
 
+def child_id(parent_id: str, seconds: str) -> str:
+    """The ID of the job that a periodic one launches at so many seconds since the epoch."""
+    return f"{parent_id}/periodic-{seconds}"
+
+
 def is_same_spec(one: NomadJob, other: NomadJob) -> bool:
     """Whether two jobs differ only in what servers set."""
-    names = "status status_description stable version submit_time scaling_events"
+    names = "status status_description stable version submit_time scaling_events last_launch"
     names += " create_index modify_index job_modify_index"
     return msgspec.structs.replace(one, **{n: getattr(other, n) for n in names.split()}) == other
 
@@ -89,6 +95,7 @@ def job_flaws(job: NomadJob) -> Iterator[str]:
         if limit := _limit_passed(job):
             yield f"Fake jobs cannot have {limit}"
             return
+        yield from periodic_flaws(job)
         yield from _name_flaws("Job task group", [group.name for group in job.task_groups])
         for group in job.task_groups:
             for flaw in _group_flaws(job, group):
@@ -107,8 +114,11 @@ def _limit_passed(job: NomadJob) -> str:
     names += [task.name for group in groups for task in tasks_of(group)]
     if job.id.startswith("/") or any(len(name.encode()) > NAME_BYTES_MAX for name in names):
         return f"an ID that begins with a slash, or names of more than {NAME_BYTES_MAX} bytes"
-    if (job.periodic, job.parameterized_job, job.multiregion) != (None, None, None):
-        return "a periodic, parameterized or multiregion block"
+    room = NAME_BYTES_MAX - len(child_id("", "1234567890"))
+    if job.periodic is not None and len(job.id.encode()) > room:
+        return f"an ID of more than {room} bytes if they are periodic"
+    if (job.parameterized_job, job.multiregion) != (None, None):
+        return "a parameterized or multiregion block"
     return "canaries" if any(group.update and group.update.canary for group in groups) else ""
 
 

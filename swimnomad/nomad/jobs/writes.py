@@ -12,7 +12,6 @@ from typing import TypeVar
 from msgspec.structs import replace
 
 from swimnomad.api.job_records import (
-    DEAD,
     PAUSED,
     RUNNING,
     Allocation,
@@ -38,6 +37,8 @@ from swimnomad.api.jobs import (
     JobValidate,
     JobValidated,
     JobWritten,
+    PeriodicForce,
+    PeriodicForced,
     SystemReconcileJobSummaries,
 )
 from swimnomad.api.nodes import Node
@@ -45,7 +46,9 @@ from swimnomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_o
 from swimnomad.nomad.failures import RequestFailed, coded, no_jobs
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.jobs import deployments, scaling
+from swimnomad.nomad.jobs.cron import periodic_of
 from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
+from swimnomad.nomad.jobs.periodic import launch
 from swimnomad.nomad.jobs.plans import plan
 from swimnomad.nomad.jobs.reads import look_up
 from swimnomad.nomad.jobs.registration import register
@@ -119,10 +122,10 @@ class JobWrites:
             if job is None:
                 return ""
             draft.add_version(replace(job, stop=True))
-            evaluation = draft.evaluate("job-deregister")
+            eval_id = draft.evaluate_job("job-deregister")
             if request.purge:
-                _purge(draft)
-            return evaluation.id
+                draft.purge()
+            return eval_id
 
         return await self._change_job(request, request.job_id, "JobDeregistered", edit)
 
@@ -132,9 +135,31 @@ class JobWrites:
         def edit(draft: JobDraft) -> str:
             if draft.job is None:
                 raise RequestFailed("job not found")
+            if draft.job.periodic is not None:
+                raise RequestFailed("can't evaluate periodic job")
             return draft.evaluate("job-register").id
 
         return await self._change_job(request, request.job_id, "EvaluationUpdated", edit)
+
+    async def force_launch(self, request: PeriodicForce) -> PeriodicForced:
+        """Launch a periodic job now."""
+
+        async def answer() -> PeriodicForced:
+            work = self._state.work
+            job = work.job(request.job_id)
+            if job is None:
+                raise RequestFailed("job not found")
+            periodic = periodic_of(job)
+            if periodic is None:
+                raise RequestFailed("can't force launch non-periodic job")
+            if job.stop or not periodic.enabled:
+                why = f'can\'t force run non-tracked job "{job.id}" ({job.namespace})'
+                raise RequestFailed(f'force launch for job "{job.id}" failed: {why}')
+            now = self._writer.now()
+            eval_id, index = await launch(self._writer, work, job, now, is_forced=True)
+            return PeriodicForced(eval_id=eval_id, eval_create_index=index, index=index)
+
+        return await self._at_leader(request, answer)
 
     async def revert(self, request: JobRevert) -> JobWritten:
         """Go back to an earlier version."""
@@ -295,15 +320,8 @@ class JobWrites:
 
     async def collect_garbage(self) -> None:
         """Forget what has finished, with the jobs that will not run again."""
-
-        def edit(draft: JobDraft) -> None:
-            job = draft.job
-            if job and job.status == DEAD and (job.stop or job.type == "batch"):
-                _purge(draft)
-            draft.forget_finished(0)
-
         for job_id in self._state.work.job_ids():
-            await self._writer.change(job_id, "", edit)
+            await self._writer.change(job_id, "", JobDraft.collect_garbage)
 
 
 def _version(draft: JobDraft, number: int) -> NomadJob:
@@ -312,11 +330,6 @@ def _version(draft: JobDraft, number: int) -> NomadJob:
         where = f'in namespace "{DEFAULT_NAMESPACE}" at version {number}'
         raise RequestFailed(f'job "{draft.job_id}" {where} not found')
     return found
-
-
-def _purge(draft: JobDraft) -> None:
-    for version in draft.all(NomadJob):
-        draft.remove(version)
 
 
 def _set_health(

@@ -1,0 +1,80 @@
+"""Launches the children of periodic jobs. The parent itself never gets an evaluation.
+
+A launch is two writes: the child, then the time in the parent. The child's ID follows from the time
+at which it was due, so a new leader that repeats the first write makes no second child.
+
+Source: nomad v1.0.4, nomad/periodic.go.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from msgspec.structs import replace
+
+from swimnomad.api.fields import NANOSECONDS
+from swimnomad.api.job_records import DEAD, NomadJob
+from swimnomad.api.jobs import JobRegister
+from swimnomad.errors import OperationError
+from swimnomad.nomad.jobs.cron import next_launch, periodic_of
+from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
+from swimnomad.nomad.jobs.registration import register
+from swimnomad.nomad.jobs.specs import child_id
+from swimnomad.nomad.state.work import WorkTables
+
+CHILDREN_KEPT: Final = 20
+"""Finished children of a job: frequent launches would soon reach the limit of jobs."""
+
+
+def children_of(work: WorkTables, parent_id: str) -> list[NomadJob]:
+    """The jobs that a periodic one has launched, the oldest first."""
+    prefix = child_id(parent_id, "")
+    found = (work.job(one) for one in work.job_ids() if one.startswith(prefix))
+    return [job for job in found if job and job.parent_id == parent_id]
+
+
+async def launch_if_due(writer: JobWriter, work: WorkTables, job: NomadJob) -> None:
+    """Launch a job if it is periodic and its time has come; missed launches count as one.
+
+    Raises:
+        OperationError: The launch could not be written.
+    """
+    periodic = None if job.stop else periodic_of(job)
+    due = next_launch(periodic, max(job.submit_time, job.last_launch))
+    if periodic is None or not 0 < due <= writer.now():
+        return
+
+    def note(draft: JobDraft) -> None:
+        if draft.job:
+            draft.put(draft.job, last_launch=draft.now)
+
+    is_running = any(child.status != DEAD for child in children_of(work, job.id))
+    try:
+        if not (periodic.prohibit_overlap and is_running):
+            await launch(writer, work, job, due, is_forced=False)
+    except OperationError:
+        await writer.change(job.id, "", note)  # A child that is refused is not tried again.
+        raise
+    await writer.change(job.id, "", note)
+
+
+async def launch(
+    writer: JobWriter, work: WorkTables, parent: NomadJob, time: int, *, is_forced: bool
+) -> tuple[str, int]:
+    """Register the child for a time in nanoseconds; returns its evaluation and the write's index.
+
+    Raises:
+        OperationError: The child is refused, or could not be written.
+    """
+    finished = [one for one in children_of(work, parent.id) if one.status == DEAD]
+    for old in finished[:-CHILDREN_KEPT]:
+        await writer.change(old.id, "", JobDraft.collect_garbage)
+    name = child_id(parent.id, str(time // NANOSECONDS))
+    child = replace(parent, id=name, name=name, parent_id=parent.id, periodic=None, last_launch=0)
+
+    def edit(draft: JobDraft) -> str:
+        if draft.job and not is_forced:
+            return ""
+        return register(JobRegister(job=child), draft, reason="periodic-job")
+
+    return await writer.change(name, "JobRegistered", edit)

@@ -30,7 +30,14 @@ from swimnomad.http.foreign_pages import check_origin_of
 from swimnomad.http.page import page_answer
 from swimnomad.http.paths import clean_path, quoted, redirect
 from swimnomad.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED, SUBTREES
-from swimnomad.http.sending import GONE, send_answer, send_stream, unless_gone
+from swimnomad.http.sending import (
+    GONE,
+    UPGRADE,
+    close_websocket,
+    send_answer,
+    send_stream,
+    unless_gone,
+)
 from swimnomad.http.streams import AnswerStream
 from swimnomad.nomad.failures import RequestFailed
 
@@ -162,6 +169,8 @@ class EndpointApp:
             failure = await send_stream(scope, receive, send, outcome, headers)
             if failure is not None and failure.code is not None:
                 _log_failure(scope, failure.code, str(failure))
+        elif self._endpoint.is_websocket and UPGRADE in scope:
+            await close_websocket(receive, send, outcome)
         else:
             await send_answer(scope, send, outcome, headers)
         if logger.isEnabledFor(logging.DEBUG):

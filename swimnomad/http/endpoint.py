@@ -28,7 +28,8 @@ class HttpEndpoint(NamedTuple):
     `takes_time` stops when the caller goes away. Bodies are short unless there is an `upload`. The
     caller's token must allow the `right`, and agents without the server role refuse what is
     `for_servers`; where it depends on the request, the handler checks that. `operation` is there
-    if it is served by its declaration. Endpoints with different methods may share a path.
+    if it is served by its declaration. Endpoints with different methods may share a path. A
+    client that asks for an upgrade gets the failure of what `is_websocket` in a closing frame.
     """
 
     path: str
@@ -41,3 +42,4 @@ class HttpEndpoint(NamedTuple):
     right: Right | None = None
     for_servers: bool = False
     operation: Operation | None = None
+    is_websocket: bool = False

@@ -35,6 +35,7 @@ from hypercorn.typing import ConnectionState
 from hypercorn.utils import wrap_app
 
 from swimnomad.http.lingering import linger
+from swimnomad.http.sending import UPGRADE
 
 if TYPE_CHECKING:
     from hypercorn.config import Config
@@ -198,13 +199,16 @@ class _Body:
 
 
 def _without_upgrade(scope: Scope, receive: Receive, send: Send) -> tuple[Scope, Receive, Send]:
-    """A request that asks for a WebSocket, as if it did not: so Nomad's API takes it."""
+    """A request that asks for a WebSocket, as if it did not: so Nomad's API takes it.
+
+    An endpoint that wants one finds `UPGRADE` in the scope, and sends messages of WebSockets.
+    """
 
     async def receive_as_http() -> Message:
         is_over = (await receive())["type"] == "websocket.disconnect"
         return {"type": "http.disconnect" if is_over else "http.request"}
 
     async def send_as_http(message: Message) -> None:
-        await send({**message, "type": f"websocket.{message['type']}"})
+        await send({**message, "type": f"websocket.{message['type'].removeprefix('websocket.')}"})
 
-    return {**scope, "type": "http", "method": "GET"}, receive_as_http, send_as_http
+    return {**scope, "type": "http", "method": "GET", UPGRADE: True}, receive_as_http, send_as_http

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.api.job_records import NomadJob
-from swimnomad.api.jobs import JobPlan, JobRegister, JobValidate
+from swimnomad.api.jobs import AllocGetAlloc, JobPlan, JobRegister, JobValidate
 from swimnomad.errors import MalformedMessage
 from swimnomad.http.calls import Call, HttpAnswer
 from swimnomad.http.declared import fields_in, json_object, make_request, whole_answer
@@ -65,6 +65,14 @@ def _request(
     }
     job = msgspec.structs.replace(job, **where)
     return make_request(kind, agent, call, job=job, **where, **fields)
+
+
+async def execute(agent: Agent, call: Call) -> object:
+    """Refused: an allocation is unknown, or it is a fake one and has no process."""
+    found = await agent.ask(make_request(AllocGetAlloc, agent, call, alloc_id=call.name))
+    if found.alloc is None:
+        raise RequestFailed(f'Unknown allocation "{call.name}"', status=404)
+    raise no_jobs()
 
 
 async def not_faked(agent: Agent, call: Call) -> object:

@@ -119,6 +119,9 @@ _ENTERPRISE = (
 )
 REFUSED = (
     HttpEndpoint("/v1/operator/license", ("PUT",), job_endpoints.enterprise_only),
+    HttpEndpoint(
+        "/v1/client/allocation/{name}/exec", ANY, job_endpoints.execute, is_websocket=True
+    ),
     *(
         HttpEndpoint("/v1/" + path.replace("*", "{name:path}"), ANY, handler)
         for paths, handler in (

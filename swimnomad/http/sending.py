@@ -23,6 +23,10 @@ if TYPE_CHECKING:
 
 ANSWER_SECONDS_MAX = 300.0
 """For a client to take a whole answer. Readers of streams have no limit, as with Nomad."""
+UPGRADE: Final = "swimnomad.upgrade"
+"""A key in the scope of a request that asks for a WebSocket."""
+_REASON_BYTES_MAX: Final = 123
+_FIRST_FRAME_SECONDS: Final = 1.0
 
 
 async def send_answer(
@@ -39,6 +43,21 @@ async def send_answer(
     with trio.move_on_after(ANSWER_SECONDS_MAX):
         await send({"type": "http.response.start", "status": answer.status, "headers": headers})
         await send({"type": "http.response.body", "body": content})
+
+
+async def close_websocket(receive: Receive, send: Send, failure: HttpAnswer) -> None:
+    """Accept a WebSocket and close it with a failure as the reason.
+
+    Source: nomad v1.0.4, command/agent/alloc_endpoint.go, execStreamImpl, toWsCode.
+    """
+    code = 1011 if failure.status >= 500 else 1008  # RFC 6455: internal error, policy violation
+    reason = failure.body[:_REASON_BYTES_MAX].decode("utf-8", "ignore")
+    await receive()  # the request for the upgrade
+    await send({"type": "websocket.accept"})
+    # Nomad's client garbles a reason that arrives before it has begun to send.
+    with trio.move_on_after(_FIRST_FRAME_SECONDS):
+        await receive()
+    await send({"type": "websocket.close", "code": code, "reason": reason})
 
 
 async def send_stream(

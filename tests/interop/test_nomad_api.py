@@ -22,7 +22,6 @@ LEFT_OUT = {
     "TestNamespace_Info": ONE_NAMESPACE,
     "TestNamespaces_Delete": ONE_NAMESPACE,
     "TestNamespaces_List": ONE_NAMESPACE,
-    "TestAllocations_ExecErrors": "exec answers 501, even for an unknown allocation",
 }
 """Tests of these subjects that are not run, and why."""
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import inspect
 import json
+import socket
 
 import httpx
 import pytest
 import requests
+import wsproto
 
 from swimnomad.nomad.failures import NO_JOBS
 from swimnomad.testing import running_cluster
@@ -133,3 +135,32 @@ def test_a_job_moves_under_a_new_leader_and_a_client_node_streams_its_events():
             return [one["NodeName"] for one in found.json()]
 
         cluster.wait_until(lambda: running() == ["c1", "c1"])
+
+
+TEXT_FRAME = b"\x81\x82\0\0\0\0{}"
+
+
+def test_exec_closes_its_websocket_with_the_reason():
+    def refusal(alloc_id):
+        """Code and reason, for a client that has much to type."""
+        url, client = http.base_url, wsproto.WSConnection(wsproto.ConnectionType.CLIENT)
+        upgrade = wsproto.events.Request(url.host, f"/v1/client/allocation/{alloc_id}/exec")
+        with socket.create_connection((url.host, url.port), timeout=30) as connection:
+            connection.sendall(client.send(upgrade))
+            client.receive_data(connection.recv(4096))
+            connection.sendall(TEXT_FRAME * 1000)
+            while data := connection.recv(4096):
+                client.receive_data(data)
+        _, closed = client.events()
+        return closed.code, closed.reason
+
+    with (
+        running_cluster(1, clients=1, fake_jobs=True) as cluster,
+        httpx.Client(base_url=f"{cluster.http_url('c1')}/v1", timeout=60) as http,
+    ):
+        http.put("/jobs", json=job(1)).raise_for_status()
+        cluster.wait_until(lambda: http.get("/allocations").json())
+        known = http.get("/allocations").json()[0]["ID"]
+        assert refusal(known) == (1011, NO_JOBS)
+        assert refusal(uuid(1)) == (1008, f'Unknown allocation "{uuid(1)}"')
+        assert http.get(f"/client/allocation/{uuid(1)}/exec").status_code == 404

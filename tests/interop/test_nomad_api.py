@@ -11,10 +11,10 @@ pytestmark = [pytest.mark.nomad_api, pytest.mark.live, pytest.mark.needs("go", "
 SUBJECTS = [
     *("acl", "agent", "event_stream", "namespace", "nodes", "operator", "operator_metrics"),
     *("regions", "search", "status", "system", "jobs", "evaluations", "allocations"),
-    "scaling",
+    *("scaling", "api", "csi"),
 ]
-"""The package has no file for deployments. Its other files test the client library itself, or
-features that our agents lack: CSI, task files, quotas and Sentinel."""
+"""The package has no file for deployments. Its other files start no agent, or need a task's files,
+or Nomad Enterprise."""
 
 ONE_NAMESPACE = "only the default namespace exists, and no other can be registered"
 LEFT_OUT = {

@@ -73,7 +73,7 @@ def capacity_problems(scenario: Scenario) -> Problems:
         "cluster",
         f"found {nodes:,} nodes, which need about {cost.memory_bytes / 1e9:,.1f} GB of memory and "
         f"{max(cost.seconds / 60, 1):,.0f} min of CPU time for a virtual minute; "
-        f"{free / 1e9:.1f} GB are free. Try {hint}fewer nodes or `--on model`",
+        f"{free / 1e9:.1f} GB are free. Try {hint}fewer nodes or `run --on model`",
     )
 
 

@@ -36,7 +36,7 @@ def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
     if on == "model":
         least, most = MEMBERS_MIN, MEMBERS_MAX
     if not least <= total <= most:
-        hint = f", or up to {MEMBERS_MAX} with --on model" if on == "sim" and total else ""
+        hint = f", or up to {MEMBERS_MAX} with `run --on model`" if on == "sim" and total else ""
         yield Problem("cluster", f"found {total} nodes; allowed are {least} to {most}{hint}")
 
 

@@ -16,6 +16,7 @@ from swimnomad.http.calls import Call, HttpAnswer
 from swimnomad.http.declared import fields_in, json_object, make_request, whole_answer
 from swimnomad.http.job_json import completed_job
 from swimnomad.nomad.failures import RequestFailed, no_jobs
+from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
@@ -64,6 +65,10 @@ def _request(
         "namespace": call.query.first("namespace") or job.namespace or "default",
     }
     job = msgspec.structs.replace(job, **where)
+    try:
+        job = with_whole_policies(job)  # A real server cannot store one without its target.
+    except msgspec.ValidationError as error:
+        raise RequestFailed(f"Scaling: {error}", status=400) from None
     return make_request(kind, agent, call, job=job, **where, **fields)
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from swimnomad.nomad.agent import Agent
 from tests.http.job_support import JobSite, job
 from tests.http.test_state_endpoints import refused
 
@@ -57,11 +58,22 @@ async def test_policies_are_listed_by_job_and_type():
         ({"Min": 4, "Max": 9}, "task group count must not be less than minimum"),
         ({"Min": -1, "Max": 9}, "minimum count must be specified and non-negative"),
         ({"Max": 9, "Type": "vertical_cpu"}, '"vertical_cpu" is not supported'),
-        ({"Max": "nine"}, "Job cannot be read"),
-        ({"Max": 2**63}, "Job cannot be read"),
-        ([], "Job cannot be read"),
     ],
 )
 async def test_a_bad_policy_is_refused_with_its_cause(scaling, text):
     status, said = await refused(JobSite(), "PUT", "/v1/jobs", scaled(scaling))
     assert (status, text in said) == (500, True), said
+
+
+@pytest.mark.parametrize("scaling", [{"Max": "nine"}, {"Max": 2**63}, []])
+async def test_a_policy_of_the_wrong_type_is_a_bad_request(scaling):
+    assert (await refused(JobSite(), "PUT", "/v1/jobs", scaled(scaling)))[0] == 400
+
+
+async def test_a_policy_has_its_target_before_it_goes_to_a_server(monkeypatch):
+    """Nomad's servers leave that to the agent that takes the request."""
+    one, asked, ask = JobSite(), [], Agent.ask
+    monkeypatch.setattr(Agent, "ask", lambda self, sent: asked.append(sent) or ask(self, sent))
+    await one.write("jobs", scaled({"Max": 5}))
+    target = asked[0].job.task_groups[0].scaling["Target"]
+    assert target == {"Namespace": "default", "Job": "web", "Group": "app"}

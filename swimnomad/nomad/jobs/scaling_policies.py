@@ -20,10 +20,12 @@ from swimnomad.api.job_records import NomadJob, ScalingPolicy, TaskGroup
 from swimnomad.names import Value
 from swimnomad.nomad.state.work import WorkTables
 
+_Count = Annotated[int, msgspec.Meta(le=2**63 - 1)]
+
 
 class _Block(Value, frozen=True, rename="pascal"):
-    min: int | None = None
-    max: Annotated[int, msgspec.Meta(le=2**63 - 1)] | None = None
+    min: _Count | None = None
+    max: _Count | None = None
     enabled: bool | None = None
     type: str | None = None
     policy: dict[str, object] | None = None
@@ -51,7 +53,11 @@ def policy_of(job: NomadJob, group: TaskGroup) -> ScalingPolicy | None:
 
 
 def with_whole_policies(job: NomadJob) -> NomadJob:
-    """A job without flaws whose `Scaling` blocks show all that `policy_of` adds."""
+    """The job with all that `policy_of` adds in its `Scaling` blocks.
+
+    Raises:
+        msgspec.ValidationError: A field of a block has the wrong type.
+    """
     groups = [
         replace(group, scaling=to_json(policy)) if (policy := policy_of(job, group)) else group
         for group in job.task_groups

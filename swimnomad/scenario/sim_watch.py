@@ -136,5 +136,4 @@ class SimWatch:
 
     def _tell_traffic(self) -> None:
         """Tell what was sent since the last time."""
-        self._observer.sent(self._world.now, self._sent.kinds())
-        self._sent.clear()
+        self._observer.sent(self._world.now, self._sent.take())

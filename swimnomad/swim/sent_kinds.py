@@ -2,10 +2,14 @@
 
 `sent.ping` counts messages and `sent.ping.bytes` their share of the datagrams and streams that
 carried them, so the bytes of all kinds add up to the bytes sent.
+
+Gossip puts the same few messages into many datagrams. So datagrams with several messages are
+collected, and their bytes are shared out together, in proportion to the messages' lengths.
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
@@ -38,32 +42,47 @@ _STREAM_KINDS: Final[dict[type, str]] = {
 _NAMES: Final = tuple(dict.fromkeys((*KINDS.values(), *_STREAM_KINDS.values(), OTHER)))
 _PLACES: Final = tuple(_NAMES.index(KINDS.get(number, OTHER)) for number in range(256))
 """By the type byte of a message, the place of its kind."""
+_PARTS_MAX: Final = 512
+"""Messages that wait to be counted."""
 
 
 class SentCounts:
     """Messages and bytes by kind, of one node or of several."""
 
-    __slots__ = ("_bytes", "_messages")
+    __slots__ = ("_bytes", "_messages", "_parts", "_parts_bytes")
 
     def __init__(self) -> None:
         self._messages = [0] * len(_NAMES)
         self._bytes = [0] * len(_NAMES)
+        self._parts: list[bytes] = []
+        self._parts_bytes = 0
+        """Of the datagrams that carried `_parts`."""
 
     def add_datagram(self, message: bytes, size: int, parts: Sequence[bytes] | None = None) -> None:
         """Count a datagram of `size` bytes; if `message` is a compound, `parts` are in it."""
-        messages, sizes, first = self._messages, self._bytes, message
-        if parts is not None:
-            whole, sent, first = len(message), size, parts[0]
-            for part in parts[1:]:
-                # Compression may have made the datagram shorter than the messages in it.
-                place, share = _PLACES[part[0]], sent * len(part) // whole
-                messages[place] += 1
-                sizes[place] += share
-                size -= share
-        # The first message also gets the bytes of the headers.
-        place = _PLACES[first[0]]
-        messages[place] += 1
-        sizes[place] += size
+        if parts is None or parts[0] is message:
+            place = _PLACES[message[0]]
+            self._messages[place] += 1
+            self._bytes[place] += size
+            return
+        self._parts += parts
+        self._parts_bytes += size
+        if len(self._parts) > _PARTS_MAX:
+            self._count_parts()
+
+    def _count_parts(self) -> None:
+        lengths: dict[int, int] = {}
+        for part, count in Counter(self._parts).items():
+            place = _PLACES[part[0]]
+            self._messages[place] += count
+            lengths[place] = lengths.get(place, 0) + count * len(part)
+        left, whole = self._parts_bytes, sum(lengths.values())
+        for place, length in lengths.items():
+            share = left * length // whole
+            self._bytes[place] += share
+            left, whole = left - share, whole - length
+        self._parts.clear()
+        self._parts_bytes = 0
 
     def add_stream(self, message: StreamMessage, size: int) -> None:
         """Count what was written to a stream."""
@@ -73,12 +92,16 @@ class SentCounts:
 
     def kinds(self) -> dict[str, tuple[int, int]]:
         """Kind to messages and bytes, of all kinds that were counted."""
+        if self._parts:
+            self._count_parts()
         sizes = self._bytes
         return {_NAMES[at]: (count, sizes[at]) for at, count in enumerate(self._messages) if count}
 
-    def clear(self) -> None:
-        """Begin at 0 again."""
+    def take(self) -> dict[str, tuple[int, int]]:
+        """Return `kinds`, and begin at 0 again."""
+        found = self.kinds()
         self._messages, self._bytes = [0] * len(_NAMES), [0] * len(_NAMES)
+        return found
 
     def counters(self) -> dict[str, int]:
         """The same by the names of a node's counters."""

@@ -63,3 +63,12 @@ def test_the_messages_in_a_datagram_share_its_bytes(size: int) -> None:
         "nack": 1,
     }
     assert sum(size for _, size in found.values()) == size + 9
+
+
+def test_shared_bytes_go_by_length_and_none_is_lost_however_many_datagrams_wait() -> None:
+    parts = [b"\x00" + bytes(29), b"\x03" + bytes(9)]  # a ping three times as long as a suspicion
+    counts = SentCounts()
+    for _ in range(1000):
+        counts.add_datagram(make_compound(parts), 48, parts)
+    assert counts.take() == {"ping": (1000, 36_000), "suspect": (1000, 12_000)}
+    assert counts.kinds() == {}

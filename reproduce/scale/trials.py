@@ -37,7 +37,7 @@ class Case(NamedTuple):
 _SETTINGS = ("lan", "wan", "local", "paper", "random")
 CASES = (
     *(Case(100, settings, 100) for settings in (*_SETTINGS, "lossy")),
-    *(Case(1_000, settings, 50 if settings == "random" else 20) for settings in _SETTINGS),
+    *(Case(1_000, settings, 100) for settings in _SETTINGS),
     *(Case(10_000, settings, 20) for settings in _SETTINGS),
 )
 

@@ -180,7 +180,7 @@ def test_a_pair_of_servers_takes_a_few_bytes() -> None:
         finally:
             tracemalloc.stop()
 
-    bytes_a_node(2)  # loads what is loaded once
+    bytes_a_node(400)  # fills the caches by name and address, whatever ran before
     assert (bytes_a_node(400) - bytes_a_node(100)) / 300 < 16  # copied tables took over 200
 
 

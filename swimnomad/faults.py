@@ -343,6 +343,8 @@ class FaultTable:
     delays add up, and a duplicate goes through the later faults by itself.
     """
 
+    __slots__ = ("_faults", "_known", "_rules", "has_effect")
+
     def __init__(self) -> None:
         self._faults: dict[str, LinkFault] = {}
         self._known: dict[str, _Rule] = {}

@@ -59,6 +59,8 @@ def _by_address(roster: Roster, region: str) -> Mapping[Address, Server]:
 class ServerTables:
     """Servers by region and name, and those of the own region by Raft address."""
 
+    __slots__ = ("_local", "_peers", "_region")
+
     def __init__(self, region: str) -> None:
         self._region = region
         self._peers: dict[str, MutableMapping[str, Server]] = {}

@@ -41,6 +41,23 @@ class SerfContext:
         note_sample: Called with each measurement; None: not measured.
     """
 
+    __slots__ = (
+        "_armed",
+        "_own_operations",
+        "clocks",
+        "config",
+        "coordinates",
+        "counters",
+        "effects",
+        "lifecycle",
+        "membership",
+        "name",
+        "note_sample",
+        "orders",
+        "queues",
+        "table",
+    )
+
     def __init__(self, config: SerfConfig, rng: random.Random) -> None:
         self.config = config
         self.name = config.swim.name

@@ -14,6 +14,15 @@ from swimnomad.wire.coordinates import encode_coordinate
 class SerfDelegate:
     """A `Delegate`: reads the state of the Serf layer, changes nothing but the queues."""
 
+    __slots__ = (
+        "_coordinates",
+        "_queues",
+        "_table",
+        "_write_state",
+        "refuse_alive",
+        "refuse_merge",
+    )
+
     def __init__(
         self,
         table: SerfMemberTable,

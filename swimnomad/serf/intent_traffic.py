@@ -23,6 +23,8 @@ from swimnomad.wire.serf_messages import encode_serf
 class IntentTraffic:
     """Join and leave intents of one node."""
 
+    __slots__ = ("_context", "_is_safe")
+
     def __init__(self, context: SerfContext) -> None:
         self._context = context
         self._is_safe = context.config.swim.compat == "safe"

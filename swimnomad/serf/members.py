@@ -35,6 +35,8 @@ class SerfMemberTable:
     it.
     """
 
+    __slots__ = ("_failed", "_left", "_members", "_view", "version")
+
     def __init__(self) -> None:
         self._members: MutableMapping[str, Member] = {}
         self._view = MappingProxyType(self._members)

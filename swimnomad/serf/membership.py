@@ -84,6 +84,18 @@ CONTRADICT = IntentVerdict(refute=True)
 class SerfMembership:
     """The member table with the member clock and the buffered intents that govern it."""
 
+    __slots__ = (
+        "_clock",
+        "_config",
+        "_is_safe",
+        "_name",
+        "departed",
+        "flaps",
+        "ghosts",
+        "intents",
+        "table",
+    )
+
     def __init__(self, config: SerfConfig, clock: LamportClock) -> None:
         self._config = config
         self._name = config.swim.name

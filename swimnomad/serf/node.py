@@ -140,6 +140,25 @@ class SerfNode:
         UsageError: If the configuration is not allowed.
     """
 
+    __slots__ = (
+        "_context",
+        "_departures",
+        "_events",
+        "_intents",
+        "_joins",
+        "_keyring",
+        "_keys",
+        "_name_vote",
+        "_on_serf_message",
+        "_on_swim_event",
+        "_reap_timeout",
+        "_received_queries",
+        "_replier",
+        "_sent_queries",
+        "_unborn",
+        "swim",
+    )
+
     def __init__(
         self,
         config: SerfConfig,

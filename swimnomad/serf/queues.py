@@ -31,6 +31,8 @@ class BroadcastQueues:
     holds, so that a flood meets a limit at any time.
     """
 
+    __slots__ = ("_config", "_in_order", "events", "intents", "note_sample", "queries")
+
     def __init__(self, config: SerfConfig) -> None:
         self._config = config
         multiplier, items_max = config.swim.retransmit_mult, config.swim.broadcasts_max

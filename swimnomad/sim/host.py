@@ -85,6 +85,39 @@ def core_seed(seed: int | str, name: str, boots: int) -> str:
 class Host:
     """Drives one core after another (a restart brings a new one) at one address."""
 
+    __slots__ = (
+        "_clock",
+        "_clock_changes",
+        "_drifts",
+        "_inbound",
+        "_inbox",
+        "_inbox_bytes",
+        "_inbox_connections",
+        "_journal",
+        "_late",
+        "_left_over",
+        "_network",
+        "_observers",
+        "_overdue",
+        "_own_now",
+        "_rests",
+        "_rng",
+        "_schedule",
+        "_seed",
+        "_stream_network",
+        "_timers",
+        "address",
+        "boots",
+        "companions",
+        "core",
+        "faults",
+        "is_paused",
+        "name",
+        "region",
+        "streams",
+        "traffic",
+    )
+
     def __init__(
         self,
         name: str,

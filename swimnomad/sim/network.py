@@ -97,6 +97,19 @@ class Endpoint(Protocol):
 class Network:
     """Carries datagrams between endpoints; every draw comes from its own generator."""
 
+    __slots__ = (
+        "_default",
+        "_endpoints",
+        "_held",
+        "_journal",
+        "_ways",
+        "datagrams_lost",
+        "log",
+        "places",
+        "rng",
+        "schedule",
+    )
+
     def __init__(self, schedule: Schedule, rng: random.Random, journal: Journal | None) -> None:
         self.schedule = schedule
         self.rng = rng

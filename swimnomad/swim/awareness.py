@@ -21,6 +21,8 @@ class Awareness:
     LHA-Probe.
     """
 
+    __slots__ = ("_max", "score")
+
     def __init__(self, max_multiplier: int) -> None:
         self._max = max_multiplier
         self.score = 0

@@ -48,6 +48,22 @@ class TransmitLimitedQueue:
         items_max: Items held; beyond, the most transmitted are finished first.
     """
 
+    __slots__ = (
+        "_by_name",
+        "_bytes",
+        "_dropped",
+        "_items_max",
+        "_messages",
+        "_multiplier",
+        "_names",
+        "_numbers",
+        "_shortest",
+        "_tiers",
+        "_tokens",
+        "count",
+        "finished",
+    )
+
     def __init__(self, multiplier: int, items_max: int) -> None:
         self._multiplier = multiplier
         self._items_max = items_max

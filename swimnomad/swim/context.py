@@ -52,6 +52,33 @@ class SwimContext:
         is_compressing: Whether the node has the time to compress, see `gossip`.
     """
 
+    __slots__ = (
+        "_sequence",
+        "allowed",
+        "awareness",
+        "config",
+        "counters",
+        "delegate",
+        "effects",
+        "is_compressing",
+        "is_stopped",
+        "note_remark",
+        "note_sample",
+        "now",
+        "own",
+        "protocol",
+        "queue",
+        "rng",
+        "rules",
+        "sent",
+        "state_bytes",
+        "table",
+        "timers",
+        "udp_datagrams",
+        "udp_received",
+        "udp_sent",
+    )
+
     own: NodeEntry
 
     def __init__(self, config: SwimConfig, rng: random.Random, delegate: Delegate) -> None:

@@ -32,6 +32,8 @@ _USER_OVERHEAD: Final = PART_OVERHEAD_BYTES + len(USER_PREFIX)
 class Sender:
     """Puts messages into datagrams and asks for them to be sent."""
 
+    __slots__ = ("_codec", "_context", "_plain_codec")
+
     def __init__(self, context: SwimContext, codec: PacketCodec, plain_codec: PacketCodec) -> None:
         self._context = context
         self._codec = codec

@@ -28,6 +28,8 @@ LATE_SHARE = 0.5
 class Gossiper:
     """Sends broadcasts from the queue at each tick."""
 
+    __slots__ = ("_context", "_may_rest", "_sender", "_ticker", "is_resting")
+
     _ticker: Ticker
 
     def __init__(self, context: SwimContext, sender: Sender) -> None:

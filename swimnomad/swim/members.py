@@ -140,6 +140,8 @@ class MemberTable:
     changes it (`edit`). Only the order takes memory for every pair of nodes, 8 bytes.
     """
 
+    __slots__ = ("_by_name", "_rng", "_shared", "get", "live_count", "order", "records")
+
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
         self.order: list[NodeEntry] = []

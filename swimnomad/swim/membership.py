@@ -63,6 +63,8 @@ class Membership:
             so that a crowd of such claims draws one and not a flood.
     """
 
+    __slots__ = ("_context", "_sender", "can_remind")
+
     def __init__(self, context: SwimContext, sender: Sender) -> None:
         self._context = context
         self._sender = sender

@@ -108,6 +108,24 @@ class SwimNode:
         UsageError: If the configuration is wrong.
     """
 
+    __slots__ = (
+        "_announcements",
+        "_context",
+        "_exchanger",
+        "_gossiper",
+        "_is_started",
+        "_joins",
+        "_keyring",
+        "_membership",
+        "_on_message",
+        "_on_timer",
+        "_packets",
+        "_prober",
+        "_relays",
+        "_sender",
+        "_streams",
+    )
+
     def __init__(
         self,
         config: SwimConfig,

@@ -46,6 +46,22 @@ class ProbeRound:
     meanwhile, this round's suspicion is about an old incarnation and has no effect.
     """
 
+    __slots__ = (
+        "address",
+        "deadline",
+        "deadline_timer",
+        "expected_nacks",
+        "has_contact",
+        "incarnation",
+        "is_indirect",
+        "nacks",
+        "sequence",
+        "started",
+        "stream",
+        "target",
+        "timeout_timer",
+    )
+
     def __init__(self, sequence: int, target: NodeEntry, started: float, deadline: float) -> None:
         self.sequence = sequence
         self.target = target
@@ -69,6 +85,17 @@ class Prober:
     Targets drawn anew each time would leave some member unwatched for long by bad luck. In a pass,
     the wait is bounded by twice the size of the table (SWIM, section 4.3).
     """
+
+    __slots__ = (
+        "_context",
+        "_has_missed_tick",
+        "_index",
+        "_membership",
+        "_round",
+        "_sender",
+        "_streams",
+        "_ticker",
+    )
 
     _ticker: Ticker
 

@@ -14,6 +14,8 @@ import math
 class Ticker:
     """Times `first`, `first` + `interval`, … (seconds on the node's clock)."""
 
+    __slots__ = ("_interval", "due")
+
     def __init__(self, first: float, interval: float) -> None:
         assert interval > 0
         self.due = first

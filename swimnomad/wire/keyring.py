@@ -39,6 +39,8 @@ class Keyring:
         KeyringError: If there are keys but no primary, or a key has a wrong length.
     """
 
+    __slots__ = ("_keys", "nonces", "primary")
+
     def __init__(
         self,
         keys: Iterable[bytes] = (),

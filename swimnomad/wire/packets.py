@@ -81,6 +81,17 @@ class PacketCodec:
         UsageError: If the label is too long or the encryption version unknown.
     """
 
+    __slots__ = (
+        "_compression",
+        "_has_usual_limits",
+        "_keyring",
+        "_label",
+        "_label_header",
+        "_must_check_label",
+        "_nonces",
+        "_settings",
+    )
+
     def __init__(
         self, settings: PacketSettings, keyring: Keyring, nonces: Callable[[], bytes]
     ) -> None:

@@ -1,10 +1,10 @@
 """From a call to a request, and from its reply to an answer; most endpoints need nothing else.
 
 An operation that names its path is served from its declaration. `{name}` in the path is its first
-field. Other fields come from the JSON body of a PUT or POST, else from the query: all
-booleans, and the texts that the path names behind a `?`.
-Of the reply to a read the first field is shown and the headers tell the rest, unless the operation
-`is_whole`. If that field is None, the answer is status 404 with the text `missing`.
+field. Other fields come from the JSON body of a PUT or POST, else from the query: all booleans, and
+the texts that the path names behind a `?`. Of the reply to a read the first field is shown and the
+headers tell the rest, unless the operation `is_whole`. If that field is None, the answer is status
+404 with the text `missing`.
 """
 
 from __future__ import annotations

@@ -20,9 +20,7 @@ from swimnomad.nomad.jobs.draft import JobWriter
 from swimnomad.nomad.jobs.evaluations import notice_nodes, process_oldest
 from swimnomad.nomad.jobs.lifecycle import advance_allocations
 from swimnomad.nomad.jobs.periodic import launch_if_due
-from swimnomad.nomad.jobs.placement import (
-    is_drained,
-)
+from swimnomad.nomad.jobs.placement import is_drained
 from swimnomad.nomad.replicated import Replicated
 from swimnomad.nomad.services import Services
 from swimnomad.nomad.state.commands import SetNodeDrain

@@ -13,7 +13,6 @@ import sys
 import time
 from contextlib import suppress
 from pathlib import Path
-from statistics import median
 
 import psutil
 
@@ -24,6 +23,7 @@ from swimnomad.live.hosts.network import HostNetwork, address_of, inside
 PORT = 4648
 MODULE = "swimnomad.live.hosts.packet_forwarder"
 DATAGRAMS = 400
+FURTHER_TRIPS = 10
 ANSWER_TIME = 0.3
 ECHO = f"""
 import socket, threading
@@ -53,7 +53,7 @@ def measure() -> dict[str, dict[str, float]]:
 
 
 def look(count: int = 1) -> dict[str, float]:
-    """From a host: share of datagrams that came back, median round trip, whether TCP connects."""
+    """From a host: share of datagrams that came back, shortest round trip, whether TCP connects."""
     trips = []
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as udp:
         udp.settimeout(ANSWER_TIME)
@@ -64,13 +64,21 @@ def look(count: int = 1) -> dict[str, float]:
             for _ in range(count):
                 udp.recv(100)
                 trips.append(time.monotonic() - start)
+        back = len(trips) / count
+        # A busy machine delays single datagrams, so one is too few to show the delay of a link.
+        with suppress(TimeoutError):
+            for _ in range(FURTHER_TRIPS if back == 1 else 0):
+                start = time.monotonic()
+                udp.sendto(b"again", (address_of(1), PORT))
+                udp.recv(100)
+                trips.append(time.monotonic() - start)
     connects = False
     with suppress(OSError):
         socket.create_connection((address_of(1), PORT), ANSWER_TIME).close()
         connects = True
     return {
-        "back": len(trips) / count,
-        "trip": median(trips) if trips else 0.0,
+        "back": back,
+        "trip": min(trips, default=0.0),
         "connects": connects,
     }
 

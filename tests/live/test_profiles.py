@@ -57,13 +57,19 @@ async def test_go_lists_the_functions_of_a_busy_agent(tmp_path: Path, path: str)
     """pprof-4"""
     async with server() as (_, http), trio.open_nursery() as nursery:
         nursery.start_soon(keep_busy, http)
-        begin = trio.current_time()
-        answer = await http.get(path, params={"seconds": 2})
-        assert trio.current_time() - begin >= 2
+        # Samples come with CPU time, of which two seconds on a busy machine hold too little.
+        profiles, enough = [], time.process_time() + 2
+        while time.process_time() < enough:
+            begin = trio.current_time()
+            answer = await http.get(path, params={"seconds": 2})
+            assert trio.current_time() - begin >= 2
+            assert answer.status_code == 200
+            profiles.append(answer.content)
         nursery.cancel_scope.cancel()
-    assert answer.status_code == 200
-    (tmp_path / "profile").write_bytes(answer.content)
-    shown = pprof_top(tmp_path / "profile", "-cum", "-nodecount=1000")
+    shown = ""
+    for profile in profiles:
+        (tmp_path / "profile").write_bytes(profile)
+        shown += pprof_top(tmp_path / "profile", "-cum", "-nodecount=1000")
     assert "Type: cpu" in shown
     assert " swimnomad.http.app.EndpointApp.__call__\n" in shown
     assert " swimnomad.nomad.agent.Agent.describe_self\n" in shown

@@ -7,6 +7,12 @@ import json
 from tests.lab.page_support import LabTab, node
 
 CLOCK = "document.getElementById('clock').textContent"
+SECONDS_SHOWN = f"""[...{CLOCK}.matchAll(/([0-9.]+) (h|min|s)/g)]
+  .reduce((sum, [, count, unit]) => sum + count * {{ h: 3600, min: 60, s: 1 }}[unit], 0)"""
+NOW = """(async () => {
+  const { listen } = await import("/page/server.js");
+  for await (const event of listen("/api/events")) if (event.type === "pace") return event.now;
+})()"""
 PANEL = "document.getElementById('lesson')"
 COMPARED = "document.querySelectorAll('#outcome .timeline svg').length === 2"
 CHOOSE = """(() => {
@@ -47,6 +53,8 @@ class Student:
         """Let so much time of the cluster pass, and stop there."""
         await self.lab.post("/api/pause", {"paused": True})
         await self.lab.post("/api/step", {"seconds": seconds})
+        # The page follows a moment later; until then a click would hit what it showed before.
+        await self.lab.tab.until(f"{SECONDS_SHOWN} > {await self.lab.tab.evaluate(NOW)} - 0.2")
 
     async def presses(self, *buttons: str) -> None:
         """Click buttons, one after the other."""

@@ -68,13 +68,14 @@ async def test_ten_seconds_back_lead_to_the_same_again(tmp_path: Path) -> None:
             await lab.post("/api/step", {"seconds": 13})
             before = await lab.lines()
             assert any("failed" in line for line in before)
+            await lab.tab.until(f"{NEWS}.includes('declares')")  # the page has come as far
 
             # Three seconds after its death the node cannot have been declared failed yet.
             await lab.click_button("↶ 10 s")
             await lab.tab.until(f"!{NEWS}.includes('declares')")
             assert not any("failed" in line for line in await lab.lines())
             await lab.post("/api/step", {"seconds": 10})
-            end = before[-1][0]
+            end = max(line[0] for line in before)
             assert views(await lab.lines(), end) == views(before, end)
 
 

@@ -38,7 +38,7 @@ $(RUNTIME): requirements/runtime.txt
 	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || { echo "$(PYTHON) cannot make virtual environments: on Debian and Ubuntu, apt-get install python3-venv"; exit 1; }
 	$(call install,runtime,34)
 
-$(CHECKOUT): $(RUNTIME) pyproject.toml scripts/link_checkout.py swimnomad/wire/_lzw.c
+$(CHECKOUT): $(RUNTIME) pyproject.toml scripts/link_checkout.py $(wildcard swimnomad/*/_*.c)
 	@$(BIN)/python scripts/link_checkout.py
 	@$(BIN)/python scripts/compile_core.py
 	@touch $@

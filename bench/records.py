@@ -1,21 +1,26 @@
 """What recording a simulated run costs: its CPU time with a record, over that without.
 
-    python -m bench records              some scenarios that come with the program
-    python -m bench records churn -n 51  this one, 51 pairs of runs
+    python -m bench records                  100 and 1,000 nodes, and the shipped scenarios
+    python -m bench records churn -s 30      this one, for 30 seconds
 
 Runs with and without take turns, and each is compared with its neighbour: what else runs on the
-machine touches both alike, more or less. The quartiles of the ratios show how much. The first
-run of each scenario does not count, since it loads the program.
+machine touches both alike, more or less. The first run of each scenario does not count, since it
+loads the program. `simulation` is the ratio for the run alone. `command` relates the same added
+time to `swimnomad run SCENARIO`, which also starts Python and reads the file.
 """
 
 from __future__ import annotations
 
 import argparse
 import gc
+import resource
 import statistics
+import subprocess
+import sys
 import tempfile
 import time
 from pathlib import Path
+from typing import NamedTuple
 
 from rich.console import Console
 from rich.table import Table
@@ -24,11 +29,31 @@ from swimnomad.report.recorder import Recorder
 from swimnomad.scenario.loader import load_scenario
 from swimnomad.scenario.model import Scenario
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.shipped import find_scenario
+from swimnomad.scenario.shipped import find_scenario, shipped_scenarios
 from swimnomad.scenario.watching import NOBODY
 
-SCENARIOS = ("leader-frozen", "partition-heal", "churn", "mass-restart", "one-lossy-node")
 WANTED = 1.05
+PAIRS_MIN = 9
+TROUBLE = """
+description: A member is killed, and another one freezes until it is suspected.
+cluster: {nodes: %d, profile: lan, start: converged}
+steps:
+  - {at: 1s, kill: node-1}
+  - {at: 5s, pause: node-2}
+  - {at: 10s, resume: node-2}
+expect:
+  - {false-positives: 0, at: %ds}
+"""
+LARGE = {"100-nodes": (100, 60), "1000-nodes": (1000, 15)}
+"""Nodes and seconds of `TROUBLE`."""
+
+
+class Cost(NamedTuple):
+    """CPU seconds of a run alone, of the command for it, and those that a record adds."""
+
+    run: float
+    command: float
+    added: float
 
 
 def cpu_seconds(scenario: Scenario, record: Path | None) -> float:
@@ -40,38 +65,68 @@ def cpu_seconds(scenario: Scenario, record: Path | None) -> float:
     return time.process_time() - start
 
 
-def compare(scenario: Scenario, pairs: int, folder: Path) -> tuple[float, list[float]]:
-    """Median CPU seconds without a record, and the quartiles of the ratios."""
+def command_seconds(path: Path) -> float:
+    """CPU time of `swimnomad run`, without a record."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    command = [sys.executable, "-m", "swimnomad", "run", str(path)]
+    subprocess.run(command, capture_output=True, check=False)  # some scenarios show a failure
+    after = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
+
+
+def measure(path: Path, seconds: float, folder: Path) -> Cost:
+    """Compare pairs of runs for some seconds."""
+    scenario = load_scenario(path, "sim")
     cpu_seconds(scenario, folder / "first")
     alone: list[float] = []
     recorded: list[float] = []
-    for number in range(pairs):
+    end = time.monotonic() + seconds
+    while len(alone) < PAIRS_MIN or time.monotonic() < end:
         # A file of its own: emptying an old one takes longer than making a new one.
-        record = folder / f"{number}"
-        for is_recorded in (False, True) if number % 2 else (True, False):
+        record = folder / f"{len(alone)}"
+        for is_recorded in (False, True) if len(alone) % 2 else (True, False):
             times = recorded if is_recorded else alone
             times.append(cpu_seconds(scenario, record if is_recorded else None))
-    ratios = [one / other for one, other in zip(recorded, alone, strict=True)]
-    return statistics.median(alone), statistics.quantiles(ratios)
+    ratio = statistics.median(one / other for one, other in zip(recorded, alone, strict=True))
+    run = statistics.median(alone)
+    return Cost(run, command_seconds(path), run * (ratio - 1))
+
+
+def path_of(name: str, folder: Path) -> Path:
+    """The file of a scenario; one of `LARGE` is written into the folder."""
+    if name not in LARGE:
+        return find_scenario(name) or Path(name)
+    path = folder / f"{name}.yaml"
+    path.write_text(TROUBLE % LARGE[name])
+    return path
+
+
+def add_row(table: Table, name: str, cost: Cost) -> None:
+    """One line of the table; a ratio that misses is marked."""
+    ratios = [1 + cost.added / whole for whole in (cost.run, cost.command)]
+    cells = [f"{ratio:.3f}{' !' if ratio >= WANTED else '  '}" for ratio in ratios]
+    table.add_row(name, f"{cost.run * 1e3:,.0f}", f"{cost.added * 1e3:.1f}", *cells)
 
 
 def main() -> None:
     """Print the table."""
+    shipped = [one.name for one in shipped_scenarios() if one.backends != "hosts"]
     parser = argparse.ArgumentParser(prog="python -m bench records")
-    parser.add_argument("scenario", nargs="*", default=SCENARIOS)
-    parser.add_argument("-n", "--pairs", type=int, default=21)
+    parser.add_argument("scenario", nargs="*", default=[*LARGE, *shipped])
+    parser.add_argument("-s", "--seconds", type=float, default=5.0, help="for each scenario")
     given = parser.parse_args()
-    if given.pairs < 2:
-        parser.error("allowed are 2 pairs or more")
-    table = Table(title="simulated runs with a record", title_justify="left")
-    for column in ("scenario", "CPU s without", "ratio", "quartiles", "wanted"):
+    table = Table(title=f"with a record over without; wanted: below {WANTED}", title_justify="left")
+    for column in ("scenario", "CPU ms", "added", "simulation", "command"):
         table.add_column(column, justify="left" if column == "scenario" else "right")
+    costs: dict[str, Cost] = {}
     for name in given.scenario:
-        scenario = load_scenario(find_scenario(name) or Path(name), "sim")
         with tempfile.TemporaryDirectory() as folder:
-            alone, (low, ratio, high) = compare(scenario, given.pairs, Path(folder))
-        quartiles = f"{low:.2f} to {high:.2f}"
-        table.add_row(name, f"{alone:.3f}", f"{ratio:.2f}", quartiles, f"< {WANTED}")
+            costs[name] = measure(path_of(name, Path(folder)), given.seconds, Path(folder))
+        add_row(table, name, costs[name])
+    if len(together := [costs[name] for name in shipped if name in costs]) > 1:
+        add_row(
+            table, f"{len(together)} shipped ones", Cost(*map(sum, zip(*together, strict=True)))
+        )
     Console().print(table)
 
 

@@ -38,7 +38,7 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # their number
             return
         script = runpy.run_path(str(Path(self.root) / "scripts" / "compile_core.py"))
         try:
-            script["compile_copy" if choice == "all" else "compile_encoder"](folder)
+            script["compile_copy" if choice == "all" else "compile_native"](folder)
         except script["CompileError"] as error:
             if choice == "all":
                 raise SystemExit(f"{VARIABLE}=all: {error}") from None

@@ -1,6 +1,6 @@
 """Compiles the parts of the program in which simulations spend their time; see docs/speed.md.
 
-    python scripts/compile_core.py           the LZW encoder, in this checkout; `make` does that
+    python scripts/compile_core.py           the modules in C, in this checkout; `make` does that
     python scripts/compile_core.py FOLDER    also the protocol core, into a copy of the package
     PYTHONPATH=FOLDER swimnomad sweep …
 
@@ -18,7 +18,6 @@ import sysconfig
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-ENCODER = Path("swimnomad/wire/_lzw.abi3.so")
 COMPILED = {
     "wire": "cache codec compound compression crc dialect keyring packets",
     "swim": "addresses awareness broadcasts context datagrams gossip members membership node probe "
@@ -35,22 +34,25 @@ class CompileError(Exception):
     """A compiler is missing or has failed."""
 
 
-def compile_encoder(folder: Path) -> None:
-    """Make the LZW encoder for the package in `folder`.
+def compile_native(folder: Path) -> None:
+    """Make the modules that are written in C, for the package in `folder`.
 
     Raises:
         CompileError: If that is not possible here.
     """
-    target = folder / ENCODER
-    target.parent.mkdir(parents=True, exist_ok=True)
-    target.unlink(missing_ok=True)
+    sources = sorted(ROOT.glob("swimnomad/*/_*.c"))
+    targets = [source.relative_to(ROOT).with_suffix(".abi3.so") for source in sources]
+    for target in targets:  # all of them first: none that is outdated may stay
+        (folder / target).parent.mkdir(parents=True, exist_ok=True)
+        (folder / target).unlink(missing_ok=True)
     compiler = shlex.split(os.environ.get("CC") or "cc")
     flags = ["-O2", "-shared", "-fPIC", "-I", sysconfig.get_path("include")]
-    _run([*compiler, *flags, str(ROOT / ENCODER.with_name("_lzw.c")), "-o", str(ENCODER)], folder)
+    for source, target in zip(sources, targets, strict=True):
+        _run([*compiler, *flags, str(source), "-o", str(target)], folder)
 
 
 def compile_copy(folder: Path) -> None:
-    """Copy the package into `folder`, and compile the encoder and the core there.
+    """Copy the package into `folder`, and compile the modules in C and the core there.
 
     Raises:
         CompileError: If that is not possible here.
@@ -61,7 +63,7 @@ def compile_copy(folder: Path) -> None:
     shutil.copytree(ROOT / "scenarios", folder / "scenarios")
     (folder / "docs").mkdir()
     shutil.copy(ROOT / "docs" / "scenario.schema.json", folder / "docs")
-    compile_encoder(folder)
+    compile_native(folder)
     files = [
         f"swimnomad/{room}/{name}.py" for room, names in COMPILED.items() for name in names.split()
     ]
@@ -85,10 +87,10 @@ def main() -> None:
     match sys.argv[1:]:
         case []:
             try:
-                compile_encoder(ROOT)
+                compile_native(ROOT)
             except CompileError as error:
                 reason = str(error).splitlines()[0]
-                print(f"== compression stays in Python, which is slower ({reason})")
+                print(f"== the modules in C were not built, so simulations are slower ({reason})")
         case [name] if not name.startswith("-"):
             if Path(name).exists():
                 sys.exit(f"{name} exists already: name a new folder")

@@ -12,7 +12,8 @@ ROOT = Path(__file__).resolve().parent.parent
 PACKAGE = ROOT / "swimnomad"
 SOURCES = sorted(PACKAGE.rglob("*.py"))
 
-SHARED = {"names", "errors", "durations", "faults", "fault_json", "texts", "suggestions", "overlay"}
+SHARED = {"names", "errors", "durations", "faults", "fault_json", "texts", "suggestions"}
+SHARED |= {"overlay", "native"}
 CORE = {"wire", "swim", "serf", "raft"}
 MAY_IMPORT = {
     "api": "wire serf",

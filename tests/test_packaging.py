@@ -127,8 +127,10 @@ def assert_same_journals(installed: Installed, *names: str) -> None:
 
 
 @pytest.mark.needs("compiler")
-def test_the_encoder_is_compiled_where_that_is_possible(swimnomad: Installed) -> None:
-    assert compiled_files(swimnomad) == ["_lzw"]
+def test_the_modules_in_c_are_built_where_that_is_possible(swimnomad: Installed) -> None:
+    assert sorted(compiled_files(swimnomad)) == sorted(
+        one.stem for one in ROOT.glob("swimnomad/*/*.c")
+    )
 
 
 @pytest.mark.parametrize("setting", [("CC", "no-such-compiler"), ("SWIMNOMAD_COMPILE", "none")])

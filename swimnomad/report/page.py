@@ -17,7 +17,7 @@ from pathlib import Path
 
 from swimnomad.drawing import COMMON_STYLE, FOLDER
 from swimnomad.report.reader import read_record
-from swimnomad.report.record import MessageLine, RunRecord, encode_line
+from swimnomad.report.record import MessageLine, RunRecord, encode_line, encode_lines
 from swimnomad.texts import printable
 
 PACKED_MAX = 2_900_000
@@ -69,11 +69,12 @@ def _source(name: str) -> str:
 
 
 def _pack(record: RunRecord, without: type | tuple[type, ...] = ()) -> str:
-    lines = [encode_line(record.header)]
-    lines += [encode_line(line) for line in record.lines if not isinstance(line, without)]
+    text = encode_line(record.header) + b"\n"
+    text += encode_lines([line for line in record.lines if not isinstance(line, without)])
     if record.ending is not None:
-        lines.append(encode_line(record.ending))
-    data = b"[" + b",".join(lines) + b"]"  # one text of JSON: a browser reads it three times faster
+        text += encode_line(record.ending)
+    # One text of JSON: a browser reads it three times faster.
+    data = b"[" + text.rstrip(b"\n").replace(b"\n", b",") + b"]"
     return base64.b64encode(gzip.compress(data, mtime=0)).decode()
 
 

@@ -7,7 +7,8 @@ happened, `[time, kind, …]`, then an object with the result. `docs/records.md`
 from __future__ import annotations
 
 from collections.abc import Collection
-from typing import Any, Literal
+from operator import attrgetter
+from typing import Any, ClassVar, Literal
 
 import msgspec
 
@@ -44,12 +45,14 @@ class Ending(Value, frozen=True):
 class RecordLine(Value, frozen=True, array_like=True, gc=False):
     """Something that happened; `time` in seconds since the cluster stood."""
 
+    kind: ClassVar[str]
     time: float
 
 
 class NodeLine(RecordLine, frozen=True, array_like=True):
     """A node gets its number, by which all other lines name it."""
 
+    kind = "node"
     number: int
     name: str
     region: str = ""
@@ -58,6 +61,7 @@ class NodeLine(RecordLine, frozen=True, array_like=True):
 class LifeLine(RecordLine, frozen=True, array_like=True):
     """What a node's process is from now on."""
 
+    kind = "life"
     node: int
     life: Literal["running", "paused", "killed", "left"]
 
@@ -65,6 +69,7 @@ class LifeLine(RecordLine, frozen=True, array_like=True):
 class CutLine(RecordLine, frozen=True, array_like=True):
     """A partition or a blocked link cuts a node off, or no longer does."""
 
+    kind = "cut"
     node: int
     is_cut: bool
 
@@ -72,6 +77,7 @@ class CutLine(RecordLine, frozen=True, array_like=True):
 class StepLine(RecordLine, frozen=True, array_like=True):
     """The scenario did something: `text` in a few words, `until` when it ends by itself."""
 
+    kind = "step"
     id: str
     word: str
     text: str
@@ -82,12 +88,14 @@ class StepLine(RecordLine, frozen=True, array_like=True):
 class OverLine(RecordLine, frozen=True, array_like=True):
     """What a step did has ended: it was healed, or its time was up."""
 
+    kind = "over"
     id: str
 
 
 class CheckLine(RecordLine, frozen=True, array_like=True):
     """A check was decided."""
 
+    kind = "check"
     name: str
     passed: bool
     expected: str
@@ -100,6 +108,7 @@ class MeetsLine(RecordLine, frozen=True, array_like=True):
     Null stands for each of them: so a cluster begins whose nodes know one another.
     """
 
+    kind = "meets"
     observer: int | None
     subjects: tuple[int, ...]
 
@@ -107,6 +116,7 @@ class MeetsLine(RecordLine, frozen=True, array_like=True):
 class SeesLine(RecordLine, frozen=True, array_like=True):
     """A view changed. `accuser` is a node, a name that belongs to no node, or null."""
 
+    kind = "sees"
     observer: int
     subject: int
     seen: Seen
@@ -120,6 +130,7 @@ class SuspicionLine(RecordLine, frozen=True, array_like=True):
     `seconds_left`: how much later it would have declared the member failed.
     """
 
+    kind = "suspicion"
     observer: int
     subject: int
     confirmations: int
@@ -130,6 +141,7 @@ class SuspicionLine(RecordLine, frozen=True, array_like=True):
 class RefutesLine(RecordLine, frozen=True, array_like=True):
     """A node answered a wrong claim about itself."""
 
+    kind = "refutes"
     node: int
     claim: str
     accuser: int | str | None
@@ -139,6 +151,7 @@ class RefutesLine(RecordLine, frozen=True, array_like=True):
 class HealthLine(RecordLine, frozen=True, array_like=True):
     """A node's own local health; 0 is healthy."""
 
+    kind = "health"
     node: int
     score: int
 
@@ -146,6 +159,7 @@ class HealthLine(RecordLine, frozen=True, array_like=True):
 class LeadsLine(RecordLine, frozen=True, array_like=True):
     """The leader of a region from now on, null for none."""
 
+    kind = "leads"
     node: int | None
     term: int
     region: str = ""
@@ -154,12 +168,14 @@ class LeadsLine(RecordLine, frozen=True, array_like=True):
 class SentLine(RecordLine, frozen=True, array_like=True):
     """What all nodes sent since the last such line: kind to messages and bytes."""
 
+    kind = "sent"
     kinds: dict[str, tuple[int, int]]
 
 
 class MessageLine(RecordLine, frozen=True, array_like=True):
     """One packet; `arrived` is null if it was lost."""
 
+    kind = "message"
     source: int
     target: int
     transport: Transport
@@ -170,29 +186,15 @@ class MessageLine(RecordLine, frozen=True, array_like=True):
 class ErrorLine(RecordLine, frozen=True, array_like=True):
     """Something failed, at a node or in the run."""
 
+    kind = "error"
     node: int | None
     text: str
 
 
-KINDS: dict[str, type[RecordLine]] = {
-    "node": NodeLine,
-    "life": LifeLine,
-    "cut": CutLine,
-    "step": StepLine,
-    "over": OverLine,
-    "check": CheckLine,
-    "meets": MeetsLine,
-    "sees": SeesLine,
-    "suspicion": SuspicionLine,
-    "refutes": RefutesLine,
-    "health": HealthLine,
-    "leads": LeadsLine,
-    "sent": SentLine,
-    "message": MessageLine,
-    "error": ErrorLine,
-}
-"""The word for each kind of line."""
-_WORDS = {cls: word for word, cls in KINDS.items()}
+KINDS = {cls.kind: cls for cls in RecordLine.__subclasses__()}
+"""The class for each kind of line."""
+_ROWS = {cls: attrgetter("time", "kind", *cls.__struct_fields__[1:]) for cls in KINDS.values()}
+"""Makes of a line what stands in the file."""
 _ENCODER = msgspec.json.Encoder()
 
 
@@ -220,10 +222,7 @@ def encode_line(line: RecordLine | Header | Ending) -> bytes:
 
 def encode_lines(lines: Collection[RecordLine]) -> bytes:
     """Lines as they stand in the file, each with its end."""
-    rows = list(map(list, map(msgspec.structs.astuple, lines)))
-    for row, line in zip(rows, lines, strict=True):
-        row.insert(1, _WORDS[type(line)])
-    return _ENCODER.encode_lines(rows)
+    return _ENCODER.encode_lines([_ROWS[type(line)](line) for line in lines])
 
 
 def decode_line(data: bytes) -> RecordLine | Ending | None:

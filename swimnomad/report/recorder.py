@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Collection, Mapping, Sequence
+from itertools import chain
 from math import floor
+from operator import itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING, cast
 
@@ -177,15 +179,21 @@ class LineMaker(RunObserver):
         self._messages += len(packets)
         self.finish_line()
         numbers, take = self.numbers, self._take
-        is_clean = _are_clean([text for packet in packets for text in packet[-1]])
+        is_clean = _are_clean(set(chain.from_iterable(map(itemgetter(-1), packets))))
         for sent, source, target, way, arrived, texts in packets:
-            sender = numbers.get(source) or self._number(sent, source)
-            receiver = numbers.get(target) or self._number(sent, target)
-            # In a quick network a packet takes less than a millisecond.
-            left = floor(sent * 1e4 + 0.5) / 1e4
-            at = None if arrived is None else floor(arrived * 1e4 + 0.5) / 1e4
-            contents = texts if is_clean else tuple(map(_text, texts))
-            take(MessageLine(left, sender, receiver, way, at, contents))
+            if source not in numbers or target not in numbers:
+                self._number(sent, source)
+                self._number(sent, target)
+            take(
+                MessageLine(
+                    floor(sent * 1e4 + 0.5) / 1e4,  # a packet may take less than a millisecond
+                    numbers[source],
+                    numbers[target],
+                    way,
+                    arrived and floor(arrived * 1e4 + 0.5) / 1e4,
+                    texts if is_clean else tuple(map(_text, texts)),
+                )
+            )
 
     # --- helpers ----------------------------------------------------------------------------------
 
@@ -297,7 +305,7 @@ def _time(seconds: float) -> float:
     return floor(seconds * 1e3 + 0.5) / 1e3 if abs(seconds) < 1e12 else seconds
 
 
-def _are_clean(texts: Sequence[str]) -> bool:
+def _are_clean(texts: Collection[str]) -> bool:
     """Whether `_text` would change none of them."""
     return max(map(len, texts), default=0) <= TEXT_MAX and "".join(texts).isprintable()
 

@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from swimnomad.names import Address, Value
 from swimnomad.scenario.message_texts import describe_message, describe_raw
 from swimnomad.scenario.watching import RunObserver, ShownPacket
-from swimnomad.sim.packet_log import PacketLog, Way
+from swimnomad.sim.packet_log import Way, new_packet_log
 from swimnomad.sim.world import World
 from swimnomad.swim.node import SwimNode
 
@@ -30,8 +30,6 @@ WINDOWS_MAX = 20
 """Windows that are open at one time: of a crowd that is suspected at once, some are enough."""
 TEXTS_MAX = 1_000
 """Datagrams whose texts are remembered: gossip repeats them."""
-TIDY_INTERVAL = 3.0
-"""Seconds after which old packets are forgotten: each time costs a little."""
 KEPT = 3.0
 """Probe intervals that packets are kept for."""
 
@@ -39,11 +37,13 @@ KEPT = 3.0
 class _Window(Value, frozen=True):
     """Seconds whose packets explain what is believed of a member.
 
-    `accuser` is None if everybody's packets are shown.
+    By the time `settled` it is known what became of them. `accuser` is None if everybody's packets
+    are shown.
     """
 
     start: float
     end: float
+    settled: float
     accused: str
     accuser: str | None
 
@@ -73,14 +73,11 @@ class SimMessages:
         self._observer = observer
         self._names = names
         self._nodes = nodes
-        self._log = world.network.log = PacketLog()
+        self._log = world.network.log = new_packet_log()
         self._windows: list[_Window] = []
         self._whole = 0
         """Windows so far that show everybody's packets."""
         self._addresses: dict[Address, str] = {}
-        self._shown: set[int] = set()
-        """Numbers of packets that were reported already."""
-        self._tidy_at = 0.0
         self._texts: dict[bytes, tuple[str, ...]] = {}
         """Datagram to what it says."""
         self._parts: dict[bytes, str] = {}
@@ -96,24 +93,22 @@ class SimMessages:
         self._open_window(now, 0.3, accused, accuser)
 
     def _open_window(self, now: float, before: float, accused: str, accuser: str) -> None:
-        if len(self._windows) >= WINDOWS_MAX:
+        if len(self._windows) >= WINDOWS_MAX and self._windows[-WINDOWS_MAX].settled > now:
             return
         is_whole = self._whole < WHOLE_MAX and len(self._world.hosts) <= SMALL
         self._whole += is_whole
         start, end = now - before * self.interval, now + 0.5 * self.interval
-        self._windows.append(_Window(start, end, accused, None if is_whole else accuser))
+        settled = end + 0.5 * self.interval
+        self._windows.append(_Window(start, end, settled, accused, None if is_whole else accuser))
 
     def tell(self, now: float) -> None:
         """Tell of the packets of windows that are over, and forget those that nobody will need."""
-        margin = 0.5 * self.interval  # what became of the last packets is known by then
-        if self._windows and (over := [one for one in self._windows if now >= one.end + margin]):
-            self._windows = [window for window in self._windows if window not in over]
+        over = [window for window in self._windows if window.settled <= now]
+        if over:
+            self._windows = [window for window in self._windows if window.settled > now]
             self._tell_windows(over)
-        if now >= self._tidy_at:
-            self._tidy_at = now + TIDY_INTERVAL
-            oldest = self._world.now - KEPT * self.interval
-            self._log.forget(min([oldest, *(window.start for window in self._windows)]))
-            self._shown = set(filter(self._log.first_number.__le__, self._shown))
+        oldest = self._world.now - KEPT * self.interval
+        self._log.forget(min([oldest, *(window.start for window in self._windows)]))
 
     def packets(
         self, start: float, after: int
@@ -123,30 +118,28 @@ class SimMessages:
         Yields the packet's number if that is above `after`, when it left, when it arrives (None if
         it is lost), the names of both machines, and what it says.
         """
-        self._addresses.update({host.address: name for name, host in self._world.hosts.items()})
-        addresses = self._addresses
-        for number, packet in self._log.between(start, self._world.now, addresses).items():
-            sent, source, to, data, arrived, way = packet
-            if number > after and to in addresses and (node := addresses.get(source)):
+        names = self._know_addresses()
+        for number, sent, source, to, data, at, way in self._log.between(start, self._world.now):
+            if number > after and to in names and (node := names.get(source)):
                 words = self._texts.get(data) or self._read(node, data, way)
-                yield number, sent, arrived, node, addresses[to], words
+                yield number, sent, at, node, names[to], words
+
+    def _know_addresses(self) -> Mapping[Address, str]:
+        """The name of the node that has, or had, each address."""
+        self._addresses.update({host.address: name for name, host in self._world.hosts.items()})
+        return self._addresses
 
     def _tell_windows(self, windows: Sequence[_Window]) -> None:
-        self._addresses.update({host.address: name for name, host in self._world.hosts.items()})
-        addresses, shown, texts = self._addresses, self._shown, self._texts
+        names, texts = self._know_addresses(), self._texts
         found: list[ShownPacket] = []
         for window in windows:
             is_whole, pair = window.accuser is None, (window.accused, window.accuser)
-            near = {address for address, name in addresses.items() if is_whole or name in pair}
-            for number, packet in self._log.between(window.start, window.end, near).items():
-                sent, source, to, data, arrived, way = packet
-                node, target = addresses.get(source), addresses.get(to)
-                # Other addresses are those of servers for Raft, or from outside the cluster.
-                if node is None or target is None or number in shown:
+            near = {address for address, name in names.items() if is_whole or name in pair}
+            packets = self._log.take(window.start, window.end, near)
+            for _, sent, source, to, data, arrived, way in packets[: PACKETS_MAX - len(found)]:
+                node, target = names.get(source), names.get(to)
+                if node is None or target is None:  # outside the cluster
                     continue
-                if len(found) == PACKETS_MAX:
-                    break
-                shown.add(number)
                 if way == "datagram":
                     words = texts.get(data) or self._read_datagram(node, data)
                     found.append((sent, node, target, "udp", arrived, words))

@@ -18,10 +18,12 @@ from swimnomad.sim.world import World
 from swimnomad.swim.effects import Event
 from swimnomad.swim.events import HealthChanged, NodeRecovered, NodeSuspected, SelfRefuted
 from swimnomad.swim.node import SwimNode
-from swimnomad.swim.sent_kinds import SentCounts
+from swimnomad.swim.sent_kinds import new_sent_counts
 
 TICK = 1.0
 """Seconds between two looks at the traffic."""
+MESSAGES_INTERVAL = 5.0
+"""Seconds between two reports of packets: many at once take less time than few at a time."""
 
 
 class SimWatch:
@@ -40,7 +42,8 @@ class SimWatch:
         self._nodes: dict[str, SwimNode] = {}
         """The gossip layer of each node's last process."""
         self.messages = SimMessages(world, observer, names, self._nodes)
-        self._sent = SentCounts()
+        self._messages_due = MESSAGES_INTERVAL
+        self._sent = new_sent_counts()
         """What nodes have sent since the last report."""
         self._suspected: set[str] = set()
         """Members whose suspicion was explained already."""
@@ -71,7 +74,7 @@ class SimWatch:
 
     def finish(self) -> None:
         """The run is over: tell the rest."""
-        self._tell_traffic()
+        self._observer.sent(self._world.now, self._sent.take())
         self.messages.tell(math.inf)
 
     # --- events -----------------------------------------------------------------------------------
@@ -129,11 +132,10 @@ class SimWatch:
     # --- traffic ----------------------------------------------------------------------------------
 
     def _tick(self) -> None:
-        now = self._world.now
-        self._tell_traffic()
-        self.messages.tell(now)
-        self._world.schedule.at(now + TICK, self._tick)
-
-    def _tell_traffic(self) -> None:
-        """Tell what was sent since the last time."""
-        self._observer.sent(self._world.now, self._sent.take())
+        schedule = self._world.schedule
+        now = schedule.now
+        self._observer.sent(now, self._sent.take())
+        if now >= self._messages_due:
+            self._messages_due = now + MESSAGES_INTERVAL
+            self.messages.tell(now)
+        schedule.at(now + TICK, self._tick)

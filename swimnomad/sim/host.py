@@ -11,7 +11,7 @@ from __future__ import annotations
 import random
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, ClassVar, Protocol
 
 from swimnomad.errors import UsageError
 from swimnomad.faults import FaultTable, Latency
@@ -85,6 +85,7 @@ def core_seed(seed: int | str, name: str, boots: int) -> str:
 class Host:
     """Drives one core after another (a restart brings a new one) at one address."""
 
+    is_logged: ClassVar[bool] = True
     __slots__ = (
         "_clock",
         "_clock_changes",

@@ -117,7 +117,7 @@ class Network:
         self.datagrams_lost = 0
         """Datagrams dropped by a link or a fault, or sent to nobody."""
         self.log: PacketLog | None = None
-        """Records every packet; None if they are not recorded."""
+        """Takes every packet of the gossip layer; None if they are not recorded."""
         self._journal = journal
         self._endpoints: dict[Address, Endpoint] = {}
         self._ways: dict[tuple[str, str, Transport], _Way] = {}
@@ -198,9 +198,10 @@ class Network:
         # Nearly always: what `_transmit` does, in less time.
         schedule = self.schedule
         arrival = schedule.now + (way.start + way.spread * self.rng.random())
+        source, number = sender.address, 0
         if self.log is not None:
-            self.log.packets.append((schedule.now, sender.address, to, data, arrival, "datagram"))
-        schedule.at(arrival, self._arrive, to, data, sender.address)
+            number = self.log.note(schedule.now, source, to, data, arrival, "datagram")
+        schedule.at(arrival, self._arrive, to, data, source, number)
 
     def _send_through_faults(self, sender: Endpoint, to: Address, data: bytes) -> None:
         if sender.faults.holds(False, to.host):
@@ -228,9 +229,10 @@ class Network:
                 return
             delay += wait
         arrival = schedule.now + delay + way.line.delay(link.latency, self.rng)
+        source, number = sender.address, 0
         if self.log is not None:
-            self.log.packets.append((schedule.now, sender.address, to, data, arrival, "datagram"))
-        schedule.at(arrival, self._arrive, to, data, sender.address)
+            number = self.log.note(schedule.now, source, to, data, arrival, "datagram")
+        schedule.at(arrival, self._arrive, to, data, source, number)
 
     def _pass(self, way: _Way, data: bytes, to: Address) -> float | None:
         """Seconds that a datagram waits for its turn on a link, or None if the link loses it."""
@@ -243,29 +245,30 @@ class Network:
             return 0.0
         return way.line.wait(link.bandwidth, len(data), self.schedule.now, lossless=False)
 
-    def _arrive(self, to: Address, data: bytes, source: Address) -> None:
+    def _arrive(self, to: Address, data: bytes, source: Address, number: int) -> None:
+        """A datagram is at its address; `number` is the one that the log gave it."""
         # Looked up now and not at sending: a process that has started in the meantime gets it.
         target = self._endpoints.get(to)
         if target is None:
             self.datagrams_lost += 1
-            self._correct(source, to, data, None)
+            if self.log is not None:
+                self.log.correct(number, None)
             return
         if not (target.faults.has_effect and target.faults.applies("udp", True)):
             target.receive_datagram(data, source)
             return
         if target.faults.holds(True, source.host):
-            self._hold(target, self._arrive, to, data, source)
+            self._hold(target, self._arrive, to, data, source, number)
             return
         now = self.schedule.now
         deliveries = target.faults.verdict("udp", True, source.host, data, self.rng, now)
         if not deliveries:
             self._lose(target.name, "in", source)
-            self._correct(source, to, data, None)
+        if self.log is not None:
+            self.log.correct(number, now + deliveries[0].delay if deliveries else None)
         for one in deliveries:
             if one.delay:
-                at = self.schedule.now + one.delay
-                self._correct(source, to, data, at)
-                self.schedule.at(at, self._hand_over, to, one.data, source)
+                self.schedule.at(now + one.delay, self._hand_over, to, one.data, source)
             else:
                 target.receive_datagram(one.data, source)
 
@@ -335,12 +338,8 @@ class Network:
 
     def _lose_on_the_way(self, sender: Endpoint, to: Address, data: bytes, where: str) -> None:
         if self.log is not None:
-            self.log.packets.append((self.schedule.now, sender.address, to, data, None, "datagram"))
+            self.log.note(self.schedule.now, sender.address, to, data, None, "datagram")
         self._lose(sender.name, where, to)
-
-    def _correct(self, source: Address, to: Address, data: bytes, arrived: float | None) -> None:
-        if self.log is not None:
-            self.log.corrections.append((self.schedule.now, (data, source, to), arrived))
 
     def _lose(self, node: str, where: str, remote: Address) -> None:
         self.datagrams_lost += 1

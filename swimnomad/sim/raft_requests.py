@@ -12,7 +12,7 @@ import itertools
 from collections import deque
 from collections.abc import Callable, Hashable
 from functools import partial
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 from swimnomad.api import operations as api
 from swimnomad.faults import FaultTable
@@ -127,6 +127,8 @@ class RequestPort:
     Attributes:
         address: Where it listens.
     """
+
+    is_logged: ClassVar[bool] = False
 
     def __init__(
         self,

@@ -14,7 +14,7 @@ from __future__ import annotations
 
 from collections import deque
 from enum import Enum
-from typing import Protocol
+from typing import ClassVar, Protocol
 
 from swimnomad.names import Address, Stream
 from swimnomad.sim.network import RETRANSMISSION_TIMEOUT, Endpoint, Network
@@ -45,6 +45,8 @@ StreamInput = StreamOpened | StreamReceived | StreamEnded | StreamFailed
 class StreamHost(Endpoint, Protocol):
     """What a connection sees of the host at its end."""
 
+    is_logged: ClassVar[bool]
+    """Whether what it sends belongs into the log of packets."""
     boots: int
     streams: dict[Stream, StreamEnd]
 
@@ -219,9 +221,9 @@ class StreamNetwork:
     def _note(self, end: StreamEnd, to: Address, data: bytes, arrived: float | None) -> None:
         """Log a segment."""
         host, log = end.host, self._network.log
-        if log is not None:
+        if log is not None and host.is_logged:
             way: Way = "answer" if end.stream.inbound else "request"
-            log.packets.append((self._schedule.now, host.address, to, data, arrived, way))
+            log.note(self._schedule.now, host.address, to, data, arrived, way)
 
     def _try_again(self, end: StreamEnd) -> None:
         end.waits = False

@@ -60,7 +60,7 @@ from swimnomad.swim.probe import Prober
 from swimnomad.swim.pushpull import Exchanger
 from swimnomad.swim.relays import Relays, reply_address
 from swimnomad.swim.remarks import BroadcastsDropped, NoteRemark, PublicWithoutKey
-from swimnomad.swim.sent_kinds import SentCounts
+from swimnomad.swim.sent_kinds import SentCounts, counters_of, new_sent_counts
 from swimnomad.swim.streams import Streams
 from swimnomad.swim.timers import (
     GossipTick,
@@ -238,7 +238,7 @@ class SwimNode:
         context = self._context
         counters = context.counters | context.udp_counters()
         if context.sent is not None:
-            counters |= context.sent.counters()
+            counters |= counters_of(context.sent)
         return MappingProxyType(counters)
 
     def tell_samples(self, note_sample: NoteSample) -> None:
@@ -254,7 +254,7 @@ class SwimNode:
 
     def count_kinds(self, counts: SentCounts | None = None) -> None:
         """Count sent messages by kind from now on; several nodes may share `counts`."""
-        self._context.sent = counts or SentCounts()
+        self._context.sent = counts or new_sent_counts()
 
     def open_datagram(self, data: bytes) -> tuple[bytes, ...]:
         """The messages in a datagram of this node's pool, not decoded; none if it is not."""

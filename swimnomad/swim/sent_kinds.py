@@ -1,18 +1,15 @@
 """Counts sent messages by kind. Off unless asked for, since counting costs time.
 
 `sent.ping` counts messages and `sent.ping.bytes` their share of the datagrams and streams that
-carried them, so the bytes of all kinds add up to the bytes sent.
-
-Gossip puts the same few messages into many datagrams. So datagrams with several messages are
-collected, and their bytes are shared out together, in proportion to the messages' lengths.
+carried them, so the bytes of all kinds add up to the bytes sent. The bytes of all compound
+datagrams are shared out together, in proportion to the lengths of the messages in them.
 """
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Sequence
 from typing import Final
 
+from swimnomad.native import find_native
 from swimnomad.wire.messages import (
     Ack,
     MessageType,
@@ -31,81 +28,84 @@ KINDS: Final[dict[int, str]] = {
     MessageType.ALIVE: "alive",
     MessageType.DEAD: "dead",
     MessageType.USER: "user",
+    MessageType.PUSH_PULL: "push-pull",
 }
 OTHER: Final = "other"
-_STREAM_KINDS: Final[dict[type, str]] = {
-    Ping: "ping",
-    Ack: "ack",
-    PushPull: "push-pull",
-    UserMessage: "user",
+_STREAM_TYPES: Final[dict[type, int]] = {
+    Ping: MessageType.PING,
+    Ack: MessageType.ACK,
+    PushPull: MessageType.PUSH_PULL,
+    UserMessage: MessageType.USER,
 }
-_NAMES: Final = tuple(dict.fromkeys((*KINDS.values(), *_STREAM_KINDS.values(), OTHER)))
-_PLACES: Final = tuple(_NAMES.index(KINDS.get(number, OTHER)) for number in range(256))
-"""By the type byte of a message, the place of its kind."""
-_PARTS_MAX: Final = 512
-"""Messages that wait to be counted."""
+NAMES: Final = tuple(KINDS.get(number, OTHER) for number in range(MessageType.ERROR + 1))
+"""Of the kinds, by the type byte of a message."""
 
 
 class SentCounts:
-    """Messages and bytes by kind, of one node or of several."""
+    """Messages and bytes by kind, of one node or of several. `_sent_kinds.c` has the same in C.
 
-    __slots__ = ("_bytes", "_messages", "_parts", "_parts_bytes")
+    Args:
+        names: Of the kinds, by the type byte of a message.
+    """
 
-    def __init__(self) -> None:
-        self._messages = [0] * len(_NAMES)
-        self._bytes = [0] * len(_NAMES)
-        self._parts: list[bytes] = []
-        self._parts_bytes = 0
-        """Of the datagrams that carried `_parts`."""
+    def __init__(self, names: tuple[str, ...]) -> None:
+        self._names = names
+        self._messages = [0] * len(names)
+        self._bytes = [0] * len(names)
+        self._lengths = [0] * len(names)
+        """Of the messages in compounds."""
+        self._compound_bytes = 0
 
-    def add_datagram(self, message: bytes, size: int, parts: Sequence[bytes] | None = None) -> None:
+    def add(self, kind: int, size: int) -> None:
+        """Count a message with this type byte that took `size` bytes."""
+        self._messages[kind] += 1
+        self._bytes[kind] += size
+
+    def add_datagram(self, message: bytes, size: int, parts: list[bytes] | None) -> None:
         """Count a datagram of `size` bytes; if `message` is a compound, `parts` are in it."""
-        if parts is None or parts[0] is message:
-            place = _PLACES[message[0]]
-            self._messages[place] += 1
-            self._bytes[place] += size
+        if parts is None or len(parts) == 1:
+            self.add(message[0], size)
             return
-        self._parts += parts
-        self._parts_bytes += size
-        if len(self._parts) > _PARTS_MAX:
-            self._count_parts()
-
-    def _count_parts(self) -> None:
-        lengths: dict[int, int] = {}
-        for part, count in Counter(self._parts).items():
-            place = _PLACES[part[0]]
-            self._messages[place] += count
-            lengths[place] = lengths.get(place, 0) + count * len(part)
-        left, whole = self._parts_bytes, sum(lengths.values())
-        for place, length in lengths.items():
-            share = left * length // whole
-            self._bytes[place] += share
-            left, whole = left - share, whole - length
-        self._parts.clear()
-        self._parts_bytes = 0
-
-    def add_stream(self, message: StreamMessage, size: int) -> None:
-        """Count what was written to a stream."""
-        place = _NAMES.index(_STREAM_KINDS.get(type(message), OTHER))
-        self._messages[place] += 1
-        self._bytes[place] += size
+        self._compound_bytes += size
+        for part in parts:
+            self._messages[part[0]] += 1
+            self._lengths[part[0]] += len(part)
 
     def kinds(self) -> dict[str, tuple[int, int]]:
         """Kind to messages and bytes, of all kinds that were counted."""
-        if self._parts:
-            self._count_parts()
-        sizes = self._bytes
-        return {_NAMES[at]: (count, sizes[at]) for at, count in enumerate(self._messages) if count}
+        left, whole = self._compound_bytes, sum(self._lengths)
+        for kind, length in enumerate(self._lengths):
+            if length:
+                share = left * length // whole
+                self._bytes[kind] += share
+                left, whole = left - share, whole - length
+        self._lengths, self._compound_bytes = [0] * len(self._names), 0
+        counted = zip(self._names, self._messages, self._bytes, strict=True)
+        return {name: (messages, size) for name, messages, size in counted if messages}
 
     def take(self) -> dict[str, tuple[int, int]]:
         """Return `kinds`, and begin at 0 again."""
         found = self.kinds()
-        self._messages, self._bytes = [0] * len(_NAMES), [0] * len(_NAMES)
+        self._messages, self._bytes = [0] * len(self._names), [0] * len(self._names)
         return found
 
-    def counters(self) -> dict[str, int]:
-        """The same by the names of a node's counters."""
-        found: dict[str, int] = {}
-        for kind, (count, size) in self.kinds().items():
-            found[f"sent.{kind}"], found[f"sent.{kind}.bytes"] = count, size
-        return found
+
+NativeSentCounts: Final[type[SentCounts] | None] = find_native("swim._sent_kinds", "SentCounts")
+
+
+def new_sent_counts() -> SentCounts:
+    """Counts that begin at 0."""
+    return (NativeSentCounts or SentCounts)(NAMES)
+
+
+def type_on_stream(message: StreamMessage) -> int:
+    """The type byte by which a message on a stream is counted."""
+    return _STREAM_TYPES.get(type(message), MessageType.ERROR)
+
+
+def counters_of(counts: SentCounts) -> dict[str, int]:
+    """The counts by the names of a node's counters."""
+    found: dict[str, int] = {}
+    for kind, (messages, size) in counts.kinds().items():
+        found[f"sent.{kind}"], found[f"sent.{kind}.bytes"] = messages, size
+    return found

@@ -20,6 +20,7 @@ from swimnomad.errors import MalformedMessage
 from swimnomad.names import Address, Stream
 from swimnomad.swim.context import SwimContext
 from swimnomad.swim.effects import CloseStream, OpenStream, WriteStream
+from swimnomad.swim.sent_kinds import type_on_stream
 from swimnomad.swim.timers import StreamDeadline
 from swimnomad.wire.frames import StreamCodec, StreamReader, UnwrapFailed
 from swimnomad.wire.messages import ErrorReply, PushPull, StreamMessage
@@ -225,7 +226,7 @@ class Streams:
         if isinstance(message, PushPull):
             self._context.state_bytes = len(data)
         if self._context.sent is not None:
-            self._context.sent.add_stream(message, len(data))
+            self._context.sent.add(type_on_stream(message), len(data))
         return data
 
     def _go_on(self, stream: Stream, conversation: _Conversation) -> None:

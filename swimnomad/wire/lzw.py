@@ -15,10 +15,10 @@ from __future__ import annotations
 import struct
 from collections.abc import Callable
 from functools import cache
-from importlib import import_module
 from typing import Final
 
 from swimnomad.errors import MalformedMessage
+from swimnomad.native import find_native
 
 
 class ExpandsTooFar(MalformedMessage):
@@ -57,15 +57,7 @@ _spare_tables: Final[list[_Table]] = []
 call takes its table out of this list, so threads never share one."""
 
 
-def _find_native() -> Callable[[bytes], bytes] | None:
-    try:
-        found: Callable[[bytes], bytes] = import_module("swimnomad.wire._lzw").compress
-    except ImportError:
-        return None
-    return found
-
-
-native_compress = _find_native()
+native_compress: Callable[[bytes], bytes] | None = find_native("wire._lzw", "compress")
 """`compress` in C, from `_lzw.c`; None where that was not built."""
 
 

@@ -7,6 +7,7 @@ from swimnomad.faults import Latency, LinkFault
 from swimnomad.names import Address
 from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.network import Link
+from swimnomad.sim.packet_log import new_packet_log
 from swimnomad.sim.world import World
 from swimnomad.swim.effects import SendDatagram
 from swimnomad.swim.inputs import DatagramReceived
@@ -29,6 +30,22 @@ def test_a_datagram_arrives_after_the_latency_of_the_link() -> None:
     assert toy.times(DatagramReceived) == [0.25]
     assert (a.traffic.datagrams_sent, a.traffic.datagram_bytes_sent) == (1, 5)
     assert (b.traffic.datagrams_received, b.traffic.datagram_bytes_received) == (1, 5)
+
+
+def test_the_log_tells_apart_what_became_of_equal_datagrams() -> None:
+    world = World(1)
+    world.network.default_link = constant(0.25)
+    log = world.network.log = new_packet_log()
+    a, _, b, _ = two_hosts(world)
+    for change in (
+        lambda: None,
+        lambda: world.set_fault("b", "slow", LinkFault(latency=Latency("constant", 0.5))),
+        b.kill,
+    ):
+        change()
+        a.give(Command((SendDatagram(b.address, b"the same"),)))
+        world.run_for(1.0)
+    assert [packet[5] for packet in log.between(0, 9)] == [0.25, 1.75, None]
 
 
 def test_links_differ_by_region_and_by_direction() -> None:

@@ -24,7 +24,7 @@ COMPILED = {
     "pushpull relays selection shuffle suspicion ticker",
     "serf": "context delegate filter intent_traffic intents lamport members membership node "
     "positioning queues",
-    "sim": "host network schedule traffic",
+    "sim": "host network traffic",
     "journal": "rendering writer",
 }
 """Modules for mypyc, by room."""

@@ -22,7 +22,7 @@ from swimnomad.swim.effects import Event
 from swimnomad.swim.inputs import Roster
 
 
-class ServerAdded(Event, frozen=True):
+class ServerAdded(Event, frozen=True, gc=False):
     """A server entered the tables, or its record was replaced."""
 
     server: Server

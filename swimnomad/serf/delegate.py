@@ -19,6 +19,7 @@ class SerfDelegate:
         "_queues",
         "_table",
         "_write_state",
+        "has_broadcasts",
         "refuse_alive",
         "refuse_merge",
     )
@@ -34,6 +35,7 @@ class SerfDelegate:
         self._table = table
         self._queues = queues
         self._write_state = write_state
+        self.has_broadcasts = queues.is_waiting
         self.refuse_alive = admission.refuse_alive
         self.refuse_merge = admission.refuse_merge
         self._coordinates = coordinates
@@ -41,10 +43,6 @@ class SerfDelegate:
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
         """Intents, queries and events for a datagram, in this order."""
         return self._queues.fetch(overhead, limit, len(self._table))
-
-    def has_broadcasts(self) -> bool:
-        """Whether any intent, query or event waits."""
-        return self._queues.is_waiting
 
     def local_state(self, is_join: bool) -> bytes:
         """Clocks, statuses and recent events for a push/pull, whatever its occasion."""

@@ -27,7 +27,7 @@ class Status(enum.IntEnum):
         return self.name.lower()
 
 
-class Member(Value, frozen=True):
+class Member(Value, frozen=True, gc=False):
     """A Serf member as it stood at one moment.
 
     `ip` is 4 or 16 bytes, `versions` PMin PMax PCur DMin DMax DCur; `leave_time` is the node's
@@ -44,7 +44,7 @@ class Member(Value, frozen=True):
     leave_time: float | None = None
 
 
-class MemberEvent(Event, frozen=True):
+class MemberEvent(Event, frozen=True, gc=False):
     """Base of the member events; `member` is the record after the change."""
 
     member: Member

@@ -13,7 +13,7 @@ from swimnomad.names import address_at
 from swimnomad.serf.context import SerfContext
 from swimnomad.serf.events import Status
 from swimnomad.serf.lamport import LTIME_MAX
-from swimnomad.serf.membership import IntentVerdict
+from swimnomad.serf.membership import IGNORE, IntentVerdict
 from swimnomad.serf.timers import PruneDue
 from swimnomad.swim.inputs import SendUserMessage
 from swimnomad.wire.serf_bodies import JoinIntent, LeaveIntent
@@ -31,8 +31,11 @@ class IntentTraffic:
 
     def on_join(self, intent: JoinIntent, payload: bytes, now: float) -> None:
         """A join intent came by gossip; `payload` is passed on byte for byte."""
-        if self._apply_join(intent, now).rebroadcast:
-            self._context.queues.intents.queue(payload)
+        context = self._context
+        verdict = context.membership.on_join_intent(intent.node, intent.ltime, now)
+        if verdict is not IGNORE:  # most have come before
+            context.emit(verdict.event)
+            context.queues.intents.queue(payload)
 
     def on_leave(self, intent: LeaveIntent, payload: bytes, now: float) -> None:
         """A leave intent came by gossip; `payload` is passed on byte for byte."""
@@ -45,12 +48,13 @@ class IntentTraffic:
             self._apply_leave(intent, now)
             return
         context = self._context
-        is_news = self._apply_join(intent, now, is_implied=True).rebroadcast
+        verdict = context.membership.on_join_intent(intent.node, intent.ltime, now, is_implied=True)
+        context.emit(verdict.event)
         if not self._is_safe:
             return
         if intent.node != context.name:
             self._send_tied_leave(intent)
-        elif is_news and context.is_alive:
+        elif verdict.rebroadcast and context.is_alive:
             # The peer has applied an intent about this node that never arrived here. If it was a
             # leave, the peer shows this node as leaving. Serf does nothing about that.
             self._contradict(now)
@@ -93,15 +97,6 @@ class IntentTraffic:
         intent = LeaveIntent(clock.time, node, prune)
         clock.increment()
         return encode_serf(intent), self._apply_leave(intent, now)
-
-    def _apply_join(
-        self, intent: JoinIntent, now: float, *, is_implied: bool = False
-    ) -> IntentVerdict:
-        verdict = self._context.membership.on_join_intent(
-            intent.node, intent.ltime, now, is_implied=is_implied
-        )
-        self._context.emit(verdict.event)
-        return verdict
 
     def _apply_leave(self, intent: LeaveIntent, now: float) -> IntentVerdict:
         context = self._context

@@ -15,7 +15,7 @@ Source: serf v0.9.5, serf/serf.go, Member, memberState.
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Mapping, MutableMapping
+from collections.abc import Callable, Hashable, Mapping, MutableMapping
 from types import MappingProxyType
 from typing import Final
 
@@ -35,11 +35,13 @@ class SerfMemberTable:
     it.
     """
 
-    __slots__ = ("_failed", "_left", "_members", "_view", "version")
+    __slots__ = ("_failed", "_left", "_members", "_view", "get", "version")
 
     def __init__(self) -> None:
         self._members: MutableMapping[str, Member] = {}
         self._view = MappingProxyType(self._members)
+        self.get: Callable[[str], Member | None] = self._members.get
+        """The member of that name, if known."""
         # Dicts for their order: sets would make iteration depend on the hash seed.
         self._failed: dict[str, None] = {}
         self._left: dict[str, None] = {}
@@ -73,10 +75,6 @@ class SerfMemberTable:
     def left_count(self) -> int:
         """Number of members that left."""
         return len(self._left)
-
-    def get(self, name: str) -> Member | None:
-        """The member of that name, if known."""
-        return self._members.get(name)
 
     def status_ltimes(self) -> dict[str, int]:
         """Lamport time of the last status change of every member."""
@@ -124,6 +122,7 @@ class SerfMemberTable:
         """Replace all members by these, all of them present; other tables may share them."""
         self._members = Overlay(members)
         self._view = MappingProxyType(self._members)
+        self.get = self._members.get
         self.version += 1
 
     def refresh(self, member: Member) -> Member:

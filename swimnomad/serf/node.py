@@ -372,7 +372,7 @@ class SerfNode:
             if not context.orders:
                 break
             self._feed(context.orders.popleft(), now)
-        if self.swim.is_resting and context.queues.is_waiting:
+        if self.swim.is_resting and context.queues.is_waiting():
             self._feed(LetTicksRest(True), now)  # Makes the gossip layer look at the queues.
 
     def _on_start(self, start: Start, now: float) -> None:

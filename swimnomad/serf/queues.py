@@ -47,7 +47,6 @@ class BroadcastQueues:
             ("event", self.events),
         )
 
-    @property
     def is_waiting(self) -> bool:
         """Whether any queue holds a message."""
         return bool(self.intents.count or self.events.count or self.queries.count)

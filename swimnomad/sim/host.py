@@ -44,7 +44,6 @@ from swimnomad.swim.inputs import (
     Shutdown,
     Start,
     StreamOpened,
-    Timer,
     TimerFired,
 )
 
@@ -88,7 +87,6 @@ class Host:
     is_logged: ClassVar[bool] = True
     __slots__ = (
         "_clock",
-        "_clock_changes",
         "_drifts",
         "_inbound",
         "_inbox",
@@ -154,11 +152,10 @@ class Host:
         self._seed = seed
         self._rng: random.Random | None = None
         self._clock: Clock | None = None
-        self._clock_changes = 0
         self._drifts = 0
         self._own_now = 0.0
         self._late: LateReader | LimitedProcess | None = None
-        self._timers: dict[Timer, SetTimer] = {}
+        self._timers = schedule.timers(self._fire)
         self._overdue: list[tuple[SetTimer, int]] = []
         self._left_over: list[Action] = []
         self._inbox: list[DatagramReceived | StreamInput] = []
@@ -238,7 +235,8 @@ class Host:
         if self._late is not None:
             self._late.go_on()
         for setting, changes in overdue:
-            self._fire(setting, changes)
+            if self._is_set(setting) and changes == self._timers.changes:
+                self._fire(setting)
         for incoming in inbox:
             self._read_in_time(incoming)
         for companion in self.companions:
@@ -369,11 +367,9 @@ class Host:
             # By class and not by match: this runs for every effect, and most are of these.
             kind = type(effect)
             if kind is SetTimer:
-                self._timers[effect.timer] = effect
-                at = effect.at if self._clock is None else self._clock.world(effect.at)
-                self._schedule.set_timer(at, effect, self._timers, self._fire, self._clock_changes)
+                self._timers.set(effect, effect.at if clock is None else self.world_time(effect.at))
             elif kind is CancelTimer:
-                self._timers.pop(effect.timer, None)
+                self._timers.settings.pop(effect.timer, None)
             elif kind is SendDatagram:
                 traffic = self.traffic
                 traffic.datagrams_sent += 1
@@ -478,7 +474,7 @@ class Host:
             self._late.take_all()  # to nobody
             self._late = None
         self._left_over.clear()
-        self._timers.clear()
+        self._timers.settings.clear()
         self._overdue.clear()
         self._inbox.clear()
         self._inbox_bytes = self._inbox_connections = 0
@@ -499,29 +495,30 @@ class Host:
             case _:
                 raise AssertionError(f"unknown effect {effect!r}")
 
-    def _fire(self, setting: SetTimer, changes: int) -> None:
-        if self._timers.get(setting.timer) is not setting or changes != self._clock_changes:
-            return  # replaced, cancelled, of a process that is dead, or armed anew
+    def _fire(self, setting: SetTimer) -> None:
         if self.is_paused:
-            self._overdue.append((setting, changes))
+            self._overdue.append((setting, self._timers.changes))
         elif self._late is not None:
             self._late.add_timer(partial(self._fire_late, setting))
         else:
-            del self._timers[setting.timer]
+            del self._timers.settings[setting.timer]
             self.give(TimerFired(setting.timer), setting.at)
 
     def _fire_late(self, setting: SetTimer) -> None:
-        if self._timers.get(setting.timer) is setting:
-            del self._timers[setting.timer]
+        if self._is_set(setting):
+            del self._timers.settings[setting.timer]
             self.give(TimerFired(setting.timer), setting.at)
+
+    def _is_set(self, setting: SetTimer) -> bool:
+        """Whether a timer was neither replaced nor cancelled, and its process is not dead."""
+        return self._timers.settings.get(setting.timer) is setting
 
     def _arm_anew(self) -> None:
         """The clock runs differently: every timer is due at another time of the world."""
-        self._clock_changes += 1
+        self._timers.changes += 1
         clock = self._own_clock()
-        for setting in sorted(self._timers.values(), key=lambda one: one.at):
-            at = clock.world(setting.at)
-            self._schedule.set_timer(at, setting, self._timers, self._fire, self._clock_changes)
+        for setting in sorted(self._timers.settings.values(), key=lambda one: one.at):
+            self._timers.set(setting, clock.world(setting.at))
         for companion in self.companions:
             companion.arm_anew()
 

@@ -1,29 +1,42 @@
-"""Virtual time: a heap of actions, each at its moment, ties in the order they were asked for."""
+"""Virtual time: a heap of actions, each at its moment, ties in the order they were asked for.
+
+`_schedule.c` has both classes of this file in C.
+"""
 
 from __future__ import annotations
 
-from collections import defaultdict, deque
-from collections.abc import Callable, Hashable, Mapping
+from collections.abc import Callable, Hashable
 from heapq import heappop, heappush
-from typing import Any, Protocol
+from typing import Any, Final
+
+from swimnomad.native import find_native
+from swimnomad.swim.effects import SetTimer
 
 
-class TimerSetting(Protocol):
-    """That a timer was set; equal to itself alone."""
+class Timers:
+    """The timers of one process. One that was cancelled or set anew takes no turn.
 
-    @property
-    def timer(self) -> Hashable:
-        """The timer's key."""
-        ...
+    Attributes:
+        settings: By their keys. A timer is cancelled by taking it out; so must one that fires.
+        changes: Whoever raises this number takes all timers off the schedule; `settings` stays.
+    """
+
+    __slots__ = ("_schedule", "changes", "fire", "settings")
+
+    def __init__(self, schedule: Schedule, fire: Callable[[SetTimer], None]) -> None:
+        self._schedule = schedule
+        self.fire = fire
+        self.settings: dict[Hashable, SetTimer] = {}
+        self.changes = 0
+
+    def set(self, setting: SetTimer, time: float) -> None:
+        """Fire at `time`, which is the setting's own time unless the process has another clock."""
+        self.settings[setting.timer] = setting
+        self._schedule.at(time, _TIMER, self, setting, self.changes)
 
 
-_Lane = deque[tuple[float, int, Callable[[Any, int], None], Any, int, Mapping[Hashable, Any]]]
-"""Timers of one kind, such as the time limits of all probes: time, sequence, and the arguments of
-`Schedule.set_timer`.
-
-Most last equally long, so they are due in the order in which they were set, and most are cancelled
-soon. So only the first one stands in the heap, and most others never get there.
-"""
+_TIMER: Final[Any] = object()
+"""Stands for the action of a timer."""
 
 
 class Schedule:
@@ -34,7 +47,7 @@ class Schedule:
     action that has become pointless finds that out by itself when its time comes.
     """
 
-    __slots__ = ("_heap", "_lanes", "_sequence", "executed", "now")
+    __slots__ = ("_heap", "_sequence", "executed", "now")
 
     def __init__(self) -> None:
         self.now = 0.0
@@ -43,7 +56,6 @@ class Schedule:
         """Actions carried out so far."""
         self._heap: list[tuple[float, int, Callable[..., None], tuple[Any, ...]]] = []
         self._sequence = 0
-        self._lanes: defaultdict[type, _Lane] = defaultdict(deque)
 
     def at(self, time: float, action: Callable[..., None], *arguments: object) -> None:
         """Call `action(*arguments)` at `time`; a time that has passed means now, after the rest."""
@@ -52,63 +64,48 @@ class Schedule:
             time = self.now
         heappush(self._heap, (time, sequence, action, arguments))
 
-    def set_timer(
-        self,
-        time: float,
-        setting: TimerSetting,
-        timers: Mapping[Any, TimerSetting],
-        fire: Callable[[Any, int], None],
-        changes: int,
-    ) -> None:
-        """Call `fire(setting, changes)` at `time` if `timers` still holds the setting then.
-
-        It may be called even if not; that only takes time.
-        """
-        self._sequence = sequence = self._sequence + 1
-        lane = self._lanes[type(setting.timer)]
-        if lane and time >= lane[-1][0]:
-            lane.append((time, sequence, fire, setting, changes, timers))
-            return
-        time = max(time, self.now)
-        if lane:
-            heappush(self._heap, (time, sequence, fire, (setting, changes)))
-        else:
-            lane.append((time, sequence, fire, setting, changes, timers))
-            heappush(self._heap, (time, sequence, self._fire_first, (lane,)))
-
-    def _fire_first(self, lane: _Lane) -> None:
-        """The first timer of a lane is due: put the next one that is still set into the heap."""
-        _, _, fire, setting, changes, _ = lane.popleft()
-        while lane:
-            time, sequence, _, following, _, timers = lane[0]
-            if timers.get(following.timer) is following:
-                heappush(self._heap, (time, sequence, self._fire_first, (lane,)))
-                break
-            lane.popleft()
-        fire(setting, changes)
+    def timers(self, fire: Callable[[SetTimer], None]) -> Timers:
+        """Timers that call `fire` with their setting."""
+        return Timers(self, fire)
 
     def next_time(self) -> float | None:
         """When the next action is due; None if nothing is left to happen."""
-        return self._heap[0][0] if self._heap else None
+        heap = self._heap
+        while heap:
+            time, _, action, arguments = heap[0]
+            if action is not _TIMER:
+                return time
+            timers, setting, changes = arguments
+            if timers.settings.get(setting.timer) is setting and changes == timers.changes:
+                return time
+            heappop(heap)
+        return None
 
     def step(self) -> bool:
         """Carry out the earliest action; False if there is none."""
-        if not self._heap:
+        if self.next_time() is None:
             return False
-        self.now, _, action, arguments = heappop(self._heap)
-        self.executed += 1
-        action(*arguments)
+        self._run_first()
         return True
 
     def run_until(self, time: float) -> None:
         """Carry out everything due up to and including `time`, then let it be `time`."""
-        heap = self._heap
-        executed = 0
-        try:
-            while heap and heap[0][0] <= time:
-                self.now, _, action, arguments = heappop(heap)
-                executed += 1
-                action(*arguments)
-        finally:
-            self.executed += executed
+        while (due := self.next_time()) is not None and due <= time:
+            self._run_first()
         self.now = max(self.now, time)
+
+    def _run_first(self) -> None:
+        self.now, _, action, arguments = heappop(self._heap)
+        self.executed += 1
+        if action is _TIMER:
+            arguments[0].fire(arguments[1])
+        else:
+            action(*arguments)
+
+
+NativeSchedule: Final[type[Schedule] | None] = find_native("sim._schedule", "Schedule")
+
+
+def new_schedule() -> Schedule:
+    """A schedule at the time 0, with nothing in it."""
+    return (NativeSchedule or Schedule)()

@@ -12,7 +12,7 @@ from swimnomad.names import Address
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host, Observer, core_seed
 from swimnomad.sim.network import Link, Network
-from swimnomad.sim.schedule import Schedule
+from swimnomad.sim.schedule import new_schedule
 from swimnomad.sim.streams import StreamNetwork
 
 GOSSIP_PORT = 4648
@@ -36,7 +36,7 @@ class World:
         self.seed = seed
         self.journal = journal
         self.rests = rests
-        self.schedule = Schedule()
+        self.schedule = new_schedule()
         self.network = Network(self.schedule, random.Random(f"{seed}/network"), journal)
         self.hosts: dict[str, Host] = {}
         self.observers: list[Observer] = []

@@ -50,16 +50,21 @@ class SwimContext:
             differs from process to process, and a shutdown cancels them in this order.
         is_stopped: Whether the node was shut down.
         is_compressing: Whether the node has the time to compress, see `gossip`.
+        has_user_news: `delegate.has_broadcasts`, which is asked several times for each probe.
+        can_remind: Whether the next claim that is too old draws a reminder. Set for each datagram,
+            so that a crowd of such claims draws one and not a flood.
     """
 
     __slots__ = (
         "_sequence",
         "allowed",
         "awareness",
+        "can_remind",
         "config",
         "counters",
         "delegate",
         "effects",
+        "has_user_news",
         "is_compressing",
         "is_stopped",
         "note_remark",
@@ -85,6 +90,8 @@ class SwimContext:
         self.config = config
         self.rng = rng
         self.delegate = delegate
+        self.has_user_news: Callable[[], bool] = delegate.has_broadcasts
+        self.can_remind = False
         self.rules = Rules(
             config.name,
             is_safe=config.compat == "safe",

@@ -68,7 +68,7 @@ class Sender:
     def send_piggybacked(self, to: Address, message: bytes) -> None:
         """Send a message with as many broadcasts as fit behind it."""
         context = self._context
-        if not (context.queue.count or context.delegate.has_broadcasts()):
+        if not (context.queue.count or context.has_user_news()):
             self.send(to, message)
             return
         budget = (
@@ -86,7 +86,7 @@ class Sender:
 
     def has_news(self) -> bool:
         """Whether any broadcast waits to be sent."""
-        return self._context.queue.count > 0 or self._context.delegate.has_broadcasts()
+        return self._context.queue.count > 0 or self._context.has_user_news()
 
     def fetch(self, budget: int) -> list[bytes]:
         """The broadcasts for one datagram with `budget` bytes left."""

@@ -59,7 +59,7 @@ class CancelTimer(Value, frozen=True, gc=False):
     timer: Timer
 
 
-class Emit(Value, frozen=True):
+class Emit(Value, frozen=True, gc=False):
     """Announce an event."""
 
     event: Event

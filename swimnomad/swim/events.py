@@ -11,7 +11,7 @@ from swimnomad.swim.effects import Event
 from swimnomad.swim.inputs import JoinTarget
 
 
-class NodeView(Event, frozen=True):
+class NodeView(Event, frozen=True, gc=False):
     """A member as the gossip layer saw it at the moment of an event; base of the node events.
 
     `ip` is 4 or 16 bytes exactly as received, `versions` the six bytes PMin PMax PCur DMin DMax
@@ -65,7 +65,7 @@ class NameConflictSeen(Event, frozen=True):
     other: NodeView
 
 
-class UserMessageReceived(Event, frozen=True):
+class UserMessageReceived(Event, frozen=True, gc=False):
     """An opaque application message, whole, never empty. `by_stream` if it came over TCP."""
 
     payload: bytes
@@ -80,7 +80,7 @@ class UserStateReceived(Event, frozen=True):
     is_join: bool
 
 
-class PingCompleted(Event, frozen=True):
+class PingCompleted(Event, frozen=True, gc=False):
     """A direct probe was acknowledged after `rtt` seconds; `payload` as the target sent it."""
 
     node: str

@@ -56,19 +56,13 @@ def view_of(entry: NodeEntry, cls: type[_View], **more: object) -> _View:
 
 
 class Membership:
-    """Applies claims to the table and refutes those about ourselves.
+    """Applies claims to the table and refutes those about ourselves."""
 
-    Attributes:
-        can_remind: Whether the next claim that is too old draws a reminder. Set for each datagram,
-            so that a crowd of such claims draws one and not a flood.
-    """
-
-    __slots__ = ("_context", "_sender", "can_remind")
+    __slots__ = ("_context", "_sender")
 
     def __init__(self, context: SwimContext, sender: Sender) -> None:
         self._context = context
         self._sender = sender
-        self.can_remind = False
 
     # --- alive ------------------------------------------------------------------------------------
 
@@ -186,9 +180,9 @@ class Membership:
         A restarted node begins at incarnation 1 while the pool remembers a higher one. Its claims
         lose everywhere, and it would not learn why before the next push/pull.
         """
-        if not self.can_remind:
+        if not self._context.can_remind:
             return
-        self.can_remind = False
+        self._context.can_remind = False
         own_name = self._context.config.name
         what: Suspect | Dead
         if entry.state is NodeState.SUSPECT:

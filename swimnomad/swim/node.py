@@ -73,7 +73,7 @@ from swimnomad.swim.timers import (
     StreamDeadline,
     SuspicionTimeout,
 )
-from swimnomad.wire.codec import decode_untrusted, encode_ack
+from swimnomad.wire.codec import decode_untrusted, encode_ack, known_messages
 from swimnomad.wire.encryption import NONCE_BYTES
 from swimnomad.wire.keyring import Keyring
 from swimnomad.wire.messages import (
@@ -298,10 +298,11 @@ class SwimNode:
             self._on_timer.get(type(timer), _refuse_timer)(timer)
         else:
             self._on_other(incoming)
-        if context.queue.finished:
-            for token in context.queue.take_finished():
+        queue = context.queue
+        if queue.finished:
+            for token in queue.take_finished():
                 self._announcements.on_broadcast_finished(token)
-        if self._gossiper.is_resting and (context.queue.count or context.delegate.has_broadcasts()):
+        if self._gossiper.is_resting and (queue.count or context.has_user_news()):
             self._gossiper.wake()
         effects, context.effects = context.effects, []
         return effects
@@ -416,18 +417,19 @@ class SwimNode:
         except MalformedMessage as error:
             context.drop(source, "datagram", str(error))
             return
-        self._membership.can_remind = context.rules.is_safe
+        context.can_remind = True
         # A message that cannot be read costs only itself; the rest of the datagram counts.
         for raw in packet.messages:
             try:
-                message = decode_untrusted(raw)
+                message = known_messages[raw[0]].get(raw) or decode_untrusted(raw)
             except MalformedMessage as error:
                 context.drop(source, "message", str(error))
                 continue
             self._on_message[type(message)](message, source)
-        self._membership.can_remind = False
-        for problem in packet.problems:
-            context.drop(source, "message", problem)
+        context.can_remind = False
+        if packet.problems:
+            for problem in packet.problems:
+                context.drop(source, "message", problem)
 
     def _on_restricted_alive(self, alive: Alive, source: Address) -> None:
         if self._context.allowed.allow_host(source.host):
@@ -440,18 +442,19 @@ class SwimNode:
         if not self._prober.on_ack(ack):
             self._relays.on_ack(ack.sequence)
 
+    def _on_ping(self, ping: Ping, source: Address) -> None:
+        context = self._context
+        if ping.node == context.config.name or self._is_for_us(ping, source):
+            to = reply_address(ping.source_ip, ping.source_port, source)
+            ack = encode_ack(ping.sequence, context.delegate.ack_payload())
+            self._sender.send_piggybacked(to, ack)
+
     def _is_for_us(self, ping: Ping, source: Address) -> bool:
         if not ping.node or ping.node == self._context.config.name:
             return True
         # The address belonged to another node before. An ack from us would keep that one alive.
         self._context.drop(source, "ping", f"ping for {ping.node!r}")
         return False
-
-    def _on_ping(self, ping: Ping, source: Address) -> None:
-        if self._is_for_us(ping, source):
-            payload = self._context.delegate.ack_payload()
-            to = reply_address(ping.source_ip, ping.source_port, source)
-            self._sender.send_piggybacked(to, encode_ack(ping.sequence, payload))
 
     def _on_user_message(
         self, message: UserMessage, source: Address, by_stream: bool = False

@@ -21,7 +21,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from swimnomad.names import Stream
+import msgspec
+
+from swimnomad.names import Address, Stream
 from swimnomad.swim.context import SwimContext
 from swimnomad.swim.datagrams import Sender
 from swimnomad.swim.events import PingCompleted
@@ -39,44 +41,27 @@ _SUSPECT: Final = NodeState.SUSPECT
 _TICK: Final = ProbeTick()
 
 
-class ProbeRound:
+class ProbeRound(msgspec.Struct, gc=False):
     """One round as plain data.
 
     Address and incarnation are those of the target when the round began. If the target refutes
     meanwhile, this round's suspicion is about an old incarnation and has no effect.
     """
 
-    __slots__ = (
-        "address",
-        "deadline",
-        "deadline_timer",
-        "expected_nacks",
-        "has_contact",
-        "incarnation",
-        "is_indirect",
-        "nacks",
-        "sequence",
-        "started",
-        "stream",
-        "target",
-        "timeout_timer",
-    )
-
-    def __init__(self, sequence: int, target: NodeEntry, started: float, deadline: float) -> None:
-        self.sequence = sequence
-        self.target = target
-        self.address = target.address
-        self.incarnation = target.incarnation
-        self.started = started
-        self.deadline = deadline
-        self.timeout_timer = ProbeTimeout(sequence)
-        self.deadline_timer = ProbeDeadline(sequence)
-        self.is_indirect = False
-        self.expected_nacks = 0
-        self.nacks = 0
-        self.stream: Stream | None = None
-        self.has_contact = False
-        """Whether the stream ping was answered: the target lives, though datagrams fail."""
+    sequence: int
+    target: NodeEntry
+    address: Address
+    incarnation: int
+    started: float
+    deadline: float
+    timeout_timer: ProbeTimeout
+    deadline_timer: ProbeDeadline
+    is_indirect: bool = False
+    expected_nacks: int = 0
+    nacks: int = 0
+    stream: Stream | None = None
+    has_contact: bool = False
+    """Whether the stream ping was answered: the target lives, though datagrams fail."""
 
 
 class Prober:
@@ -130,7 +115,8 @@ class Prober:
     # --- choosing ---------------------------------------------------------------------------------
 
     def _next_target(self) -> NodeEntry | None:
-        table = self._context.table
+        context = self._context
+        table = context.table
         order = table.order
         checked = 0
         # The wrap counts as a check, as in the reference: in a pool of two a round may find nobody.
@@ -138,17 +124,17 @@ class Prober:
             checked += 1
             if self._index >= len(order):
                 self._index = 0
-                keep = self._context.config.gossip_to_the_dead_time
-                self._context.count("forgotten", table.compact(self._context.now, keep))
+                keep = context.config.gossip_to_the_dead_time
+                context.count("forgotten", table.compact(context.now, keep))
                 order = table.order
                 continue
             entry = order[self._index]
             self._index += 1
-            if not self._context.config.round_robin:
+            if not context.config.round_robin:
                 # The index only says when the table is due for compaction.
-                drawn = select_random(table, 1, self._is_probeable, self._context.rng)
+                drawn = select_random(table, 1, self._is_probeable, context.rng)
                 return drawn[0] if drawn else None
-            if entry.state <= _SUSPECT and entry is not self._context.own:
+            if entry.state <= _SUSPECT and entry is not context.own:
                 return entry
         return None
 
@@ -171,26 +157,27 @@ class Prober:
                 context.count("degraded.probe")
             if config.lha_probe_timeout:
                 timeout = context.awareness.scale(timeout)
-        now = context.now
-        probe = self._round = ProbeRound(context.next_sequence(), target, now, now + interval)
-        self._send_ping(probe)
+        now, sequence, own = context.now, context.next_sequence(), context.own
+        probe = self._round = ProbeRound(
+            sequence,
+            target,
+            target.address,
+            target.incarnation,
+            now,
+            now + interval,
+            ProbeTimeout(sequence),
+            ProbeDeadline(sequence),
+        )
+        ping = encode_ping(Ping(sequence, target.name, own.ip, own.port, own.name))
+        if target.state is _SUSPECT and config.buddy:
+            # Gossip may not have reached the accused. It can refute as soon as it gets the ping.
+            suspect = Suspect(target.name, target.incarnation, own.name)
+            self._sender.send_parts(target.address, [ping, encode(suspect)], target)
+        else:
+            self._sender.send_piggybacked(target.address, ping)
         if timeout < interval:
             context.set_timer(probe.timeout_timer, now + timeout)
         context.set_timer(probe.deadline_timer, probe.deadline)
-
-    def _ping(self, probe: ProbeRound) -> Ping:
-        own = self._context.own
-        return Ping(probe.sequence, probe.target.name, own.ip, own.port, own.name)
-
-    def _send_ping(self, probe: ProbeRound) -> None:
-        ping = encode_ping(self._ping(probe))
-        target = probe.target
-        if target.state is _SUSPECT and self._context.config.buddy:
-            # Gossip may not have reached the accused. It can refute as soon as it gets the ping.
-            suspect = Suspect(target.name, target.incarnation, self._context.own.name)
-            self._sender.send_parts(probe.address, [ping, encode(suspect)], target)
-        else:
-            self._sender.send_piggybacked(probe.address, ping)
 
     def on_timeout(self, timer: ProbeTimeout) -> None:
         """No direct ack in time: ask helpers, and try a stream."""
@@ -235,9 +222,9 @@ class Prober:
         def on_failure(_reason: str) -> None:
             probe.stream = None  # No contact: that the port is closed is no error.
 
-        probe.stream = self._streams.open(
-            probe.address, self._ping(probe), on_reply, on_failure, probe.deadline
-        )
+        own = self._context.own
+        ping = Ping(probe.sequence, probe.target.name, own.ip, own.port, own.name)
+        probe.stream = self._streams.open(probe.address, ping, on_reply, on_failure, probe.deadline)
 
     def on_ack(self, ack: Ack) -> bool:
         """Take an ack; return False if it is not for the present round."""
@@ -276,23 +263,25 @@ class Prober:
         self._end(probe)
         claim = Suspect(probe.target.name, probe.incarnation, context.own.name)
         self._membership.apply_suspect(claim, context.own.address)
-        self._start_missed_round()
+        if self._has_missed_tick:
+            self._start_missed_round()
 
     def _succeed(self, probe: ProbeRound) -> None:
         if self._context.awareness.score:
             self._context.apply_health(-1)
         self._end(probe)
-        self._start_missed_round()
+        if self._has_missed_tick:
+            self._start_missed_round()
 
     def _end(self, probe: ProbeRound) -> None:
-        self._context.measure("memberlist.probeNode", probe.started)
-        self._context.cancel_timer(probe.timeout_timer)
-        self._context.cancel_timer(probe.deadline_timer)
+        context = self._context
+        context.measure("memberlist.probeNode", probe.started)
+        context.cancel_timer(probe.timeout_timer)
+        context.cancel_timer(probe.deadline_timer)
         if probe.stream is not None:
             self._streams.abandon(probe.stream)
         self._round = None
 
     def _start_missed_round(self) -> None:
-        if self._has_missed_tick:
-            self._has_missed_tick = False
-            self._start_round()
+        self._has_missed_tick = False
+        self._start_round()

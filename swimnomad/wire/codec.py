@@ -120,7 +120,6 @@ _ENCODERS: Final[dict[type, tuple[bytes, Callable[[Any], bytes]]]] = {
 
 NUMBER_KEY: Final = pack("SeqNo")
 """Key of the sequence number, as it stands in a message."""
-_PING: Final = int(MessageType.PING)
 _ACK: Final = int(MessageType.ACK)
 ACK_START: Final = b"\x02" + ACK.encode(Ack(0))[:-1]
 """An ack without a payload up to its sequence number, with which it ends."""
@@ -132,6 +131,15 @@ _REPEATED: Final = frozenset(
     map(int, (MessageType.SUSPECT, MessageType.ALIVE, MessageType.DEAD, MessageType.USER))
 )
 _REPEATED_BYTES_MAX: Final = 1024
+_PROBES_KNOWN_MAX: Final = 1024
+
+_known_claims: Final[dict[bytes, PacketMessage]] = {}
+known_messages: Final = tuple(_known_claims if one in _REPEATED else {} for one in range(256))
+"""By the type byte: messages that need not be decoded, by their bytes. Only to be read.
+
+Gossip delivers the same claim several times within a second. In a simulation the nodes' acks have
+the same numbers, and a ping is read by another node of the process that wrote it."""
+written_pings: Final = known_messages[MessageType.PING]
 
 
 def encode(message: PacketMessage) -> bytes:
@@ -161,36 +169,28 @@ _written_claims: Final[dict[PacketMessage, bytes]] = {}
 # each time, so they are put together from parts that were encoded before.
 
 
-written_pings: Final[dict[bytes, tuple[Ping, bytes, bytes]]] = {}
-"""Pings by their bytes, each with the bytes before and behind its sequence number.
-
-In a simulation, another node of this process reads them next."""
-_WRITTEN_MAX: Final = 1024
-
-
 def encode_ping(ping: Ping) -> bytes:
     """`encode` for a ping."""
     if not (ping.source_ip and ping.source_port and ping.source_node):
         return b"\x00" + PING.encode(ping)
-    head, tail = (
-        _ping_head(ping.node),
-        _ping_tail(ping.source_ip, ping.source_port, ping.source_node),
-    )
-    data = head + pack(ping.sequence) + tail
-    if len(written_pings) >= _WRITTEN_MAX:
+    tail = ping_tail(ping.source_ip, ping.source_port, ping.source_node)
+    data = ping_head(ping.node) + pack(ping.sequence) + tail
+    if len(written_pings) >= _PROBES_KNOWN_MAX:
         written_pings.clear()
-    written_pings[data] = ping, head, tail
+    written_pings[data] = ping
     return data
 
 
 @lru_cache(maxsize=MEMBERS_CACHED)
-def _ping_head(node: str) -> bytes:
+def ping_head(node: str) -> bytes:
+    """What stands before the sequence number in a ping for this node."""
     ping = PING.encode(Ping(0, node, b"ip", 1, "source"))
     return b"\x00" + ping[: ping.rindex(NUMBER_KEY) + len(NUMBER_KEY)]
 
 
 @lru_cache(maxsize=MEMBERS_CACHED)
-def _ping_tail(ip: bytes, port: int, node: str) -> bytes:
+def ping_tail(ip: bytes, port: int, node: str) -> bytes:
+    """What stands behind it in a ping from this one."""
     return PING.encode(Ping(0, "", ip, port, node)).partition(NUMBER_KEY + b"\x00")[2]
 
 
@@ -208,14 +208,16 @@ def decode_untrusted(data: bytes) -> PacketMessage:
     if not data:
         raise MalformedMessage("empty message")
     number = data[0]
-    if number in _REPEATED and len(data) <= _REPEATED_BYTES_MAX:
-        return _decode_repeated(data)
-    if number == _PING:
-        written = written_pings.get(data)
-        return _decode(data) if written is None else written[0]
-    if number == _ACK and data.startswith(ACK_START):
-        return _decode_ack(data)
-    return _decode(data)
+    known = known_messages[number]
+    if (message := known.get(data)) is not None:
+        return message
+    message = _decode(data)
+    is_ack = number == _ACK and data.startswith(ACK_START)
+    if (is_ack or number in _REPEATED) and len(data) <= _REPEATED_BYTES_MAX:
+        if len(known) >= (_PROBES_KNOWN_MAX if is_ack else MEMBERS_CACHED):
+            known.clear()
+        known[data] = message
+    return message
 
 
 def _decode(data: bytes) -> PacketMessage:
@@ -226,9 +228,3 @@ def _decode(data: bytes) -> PacketMessage:
         raise MalformedMessage(f"message type {data[0]} is not supported in a packet")
     message: PacketMessage = decode_body(data[1:])
     return message
-
-
-# The nodes of a simulation use the same numbers.
-_decode_ack = lru_cache(maxsize=1024)(_decode)
-# Gossip delivers the same claim several times within a second.
-_decode_repeated = lru_cache(maxsize=MEMBERS_CACHED)(_decode)

@@ -15,10 +15,10 @@ from typing import Final, NamedTuple
 from swimnomad.errors import MalformedMessage
 from swimnomad.wire import estimate, lzw
 from swimnomad.wire.cache import Cache
-from swimnomad.wire.codec import ACK_START, written_pings
+from swimnomad.wire.codec import ACK_START, ping_head, ping_tail, written_pings
 from swimnomad.wire.dialect import BYTES, U8, Field, Schema, pack
 from swimnomad.wire.lzw import ExpandsTooFar
-from swimnomad.wire.messages import MessageType
+from swimnomad.wire.messages import MessageType, Ping
 
 ALGORITHM_LZW: Final = 0
 
@@ -37,12 +37,11 @@ COMPRESSED: Final = Schema(
     Field("Buf", "data", BYTES),
 )
 
-_PING: Final = int(MessageType.PING)
-
 _HEAD: Final = (
     bytes((MessageType.COMPRESS,)) + COMPRESSED.encode(Compressed(ALGORITHM_LZW, b""))[:-1]
 )
 """A compress message up to the length of its stream."""
+_HEAD_BYTES: Final = len(_HEAD)
 
 _SHORT_BYTES_MAX: Final = 200
 """Longest message that is estimated first: longer ones nearly always become shorter."""
@@ -77,7 +76,7 @@ def wrap_if_shorter(message: bytes) -> bytes:
         return message
     if (compress := lzw.native_compress) is not None:  # quicker than any estimate
         stream = compress(message)
-        if len(stream) + len(_HEAD) < length and len(wrapped := _wrapped(stream)) < length:
+        if len(stream) < length - _HEAD_BYTES and len(wrapped := _HEAD + pack(stream)) < length:
             return wrapped
         return message
     if length <= _SHORT_BYTES_MAX:
@@ -89,9 +88,9 @@ def wrap_if_shorter(message: bytes) -> bytes:
 
 def _needs_more_codes(message: bytes, codes_max: int) -> bool:
     """Whether the stream certainly has more codes than that; the cheapest check comes first."""
-    if message[0] == _PING and (written := written_pings.get(message)):
-        ping, head, tail = written
-        if codes := estimate.ping_codes(head, ping.sequence, tail):
+    if type(ping := written_pings.get(message)) is Ping:
+        tail = ping_tail(ping.source_ip, ping.source_port, ping.source_node)
+        if codes := estimate.ping_codes(ping_head(ping.node), ping.sequence, tail):
             return codes > codes_max
     return estimate.codes_min(message) > codes_max
 

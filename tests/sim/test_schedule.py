@@ -1,12 +1,25 @@
-"""Virtual time: the order of what happens."""
+"""Virtual time: the order of what happens, in Python and in C."""
 
 from __future__ import annotations
 
-from swimnomad.sim.schedule import Schedule
+import gc
+import random
+import weakref
+
+import pytest
+
+from swimnomad.sim.schedule import NativeSchedule, Schedule
+from swimnomad.swim.effects import SetTimer
+from tests.sim.sim_toys import Alarm, Toy
 
 
-def test_what_is_due_first_happens_first_and_ties_in_the_order_they_were_asked_for() -> None:
-    schedule, done = Schedule(), list[str]()
+@pytest.fixture(params=["python", pytest.param("c", marks=pytest.mark.needs("compiler"))])
+def schedule(request):
+    return (Schedule if request.param == "python" else NativeSchedule)()
+
+
+def test_what_is_due_first_happens_first_and_ties_in_the_order_of_asking(schedule) -> None:
+    done = list[str]()
     for time, name in ((2.0, "c"), (1.0, "a"), (2.0, "d"), (1.0, "b"), (0.5, "first")):
         schedule.at(time, done.append, name)
     schedule.run_until(10.0)
@@ -14,16 +27,16 @@ def test_what_is_due_first_happens_first_and_ties_in_the_order_they_were_asked_f
     assert (schedule.now, schedule.executed) == (10.0, 5)
 
 
-def test_actions_are_never_compared_with_each_other() -> None:
-    schedule, done = Schedule(), list[object]()
+def test_actions_are_never_compared_with_each_other(schedule) -> None:
+    done = list[object]()
     for thing in ({}, object(), None):  # none of which can be ordered
         schedule.at(1.0, done.append, thing)
     schedule.run_until(1.0)
     assert len(done) == 3
 
 
-def test_a_time_that_has_passed_means_now_but_after_what_is_due_now() -> None:
-    schedule, done = Schedule(), list[str]()
+def test_a_time_that_has_passed_means_now_but_after_what_is_due_now(schedule) -> None:
+    done = list[str]()
 
     def late() -> None:
         done.append("late")
@@ -35,8 +48,8 @@ def test_a_time_that_has_passed_means_now_but_after_what_is_due_now() -> None:
     assert done == ["late", "due anyway", "asked for while it happened"]
 
 
-def test_the_moment_itself_belongs_to_what_is_run_and_a_step_is_one_action() -> None:
-    schedule, done = Schedule(), list[str]()
+def test_the_moment_itself_belongs_to_what_is_run_and_a_step_is_one_action(schedule) -> None:
+    done = list[str]()
     schedule.at(1.0, done.append, "on time")
     schedule.at(1.5, done.append, "later")
     schedule.run_until(1.0)
@@ -46,33 +59,78 @@ def test_the_moment_itself_belongs_to_what_is_run_and_a_step_is_one_action() -> 
     assert (schedule.now, schedule.next_time(), schedule.step()) == (1.5, None, False)
 
 
-class Setting:
-    """That a timer was set."""
-
-    def __init__(self, timer: str) -> None:
-        self.timer = timer
-
-
-def test_timers_fire_among_all_else_in_the_order_of_their_times() -> None:
-    schedule, done, timers = Schedule(), list[tuple[str, int]](), dict[str, Setting]()
-
-    def fire(setting: Setting, changes: int) -> None:
-        done.append((setting.timer, changes))
-
-    for number, (name, time) in enumerate({"a": 1.0, "d": 3.0, "b": 1.0, "c": 2.0}.items()):
-        timers[name] = Setting(name)
-        schedule.set_timer(time, timers[name], timers, fire, number)
-        schedule.at(time, done.append, (name, -1))
+def test_timers_fire_among_all_else_in_the_order_of_their_times(schedule) -> None:
+    done = list[object]()
+    timers = schedule.timers(lambda setting: done.append(setting.timer))
+    for number, time in enumerate((1.0, 3.0, 1.0, 2.0)):
+        timers.set(SetTimer(Alarm(number), 0.0), time)
+        schedule.at(time, done.append, number)
     schedule.run_until(5.0)
-    assert [name for name, _ in done] == ["a", "a", "b", "b", "c", "c", "d", "d"]
-    assert [changes for _, changes in done] == [0, -1, 2, -1, 3, -1, 1, -1]
+    assert done == [Alarm(0), 0, Alarm(2), 2, Alarm(3), 3, Alarm(1), 1]
 
 
-def test_timers_that_were_cancelled_or_set_anew_take_no_turn() -> None:
-    schedule, done, timers = Schedule(), list[object](), dict[str, Setting]()
-    for number in range(100):
-        setting = timers["probe"] = Setting("probe")
-        schedule.set_timer(1.0 + number, setting, timers, lambda *fired: done.append(fired), number)
+def test_timers_that_were_cancelled_or_set_anew_take_no_turn(schedule) -> None:
+    done = list[SetTimer]()
+    timers = schedule.timers(done.append)
+    timers.set(SetTimer(Alarm(1), 0.25), 0.25)
+    timers.changes += 1
+    timers.set(SetTimer(Alarm(2), 0.5), 0.5)
+    del timers.settings[Alarm(2)]
+    for time in range(1, 101):
+        timers.set(SetTimer(Alarm(3), time), time)
+    assert schedule.next_time() == 100
     schedule.run_until(200.0)
-    assert done[-1] == (timers["probe"], 99)
-    assert schedule.executed == len(done) == 2  # the first one was in the heap already
+    assert (done, schedule.executed) == ([SetTimer(Alarm(3), 100)], 1)
+
+
+def test_an_action_that_raises_is_over_and_the_rest_stays(schedule) -> None:
+    done = list[str]()
+    schedule.at(1.0, int, "no number")
+    schedule.at(2.0, done.append, "later")
+    with pytest.raises(ValueError, match="no number"):
+        schedule.run_until(5.0)
+    assert (schedule.now, done) == (1.0, [])
+    schedule.run_until(5.0)
+    assert done == ["later"]
+
+
+def test_what_waits_in_a_schedule_is_collected_with_it(schedule) -> None:
+    toy = Toy()
+    toy.schedule = type(schedule)()
+    toy.timers = toy.schedule.timers(toy.inputs)
+    toy.timers.set(SetTimer(Alarm(), 1.0), 1.0)
+    toy.schedule.at(1.0, toy.inputs, toy)
+    gone = weakref.ref(toy)
+    del toy
+    gc.collect()
+    assert gone() is None
+
+
+def story(schedule):
+    """All that happens if actions and timers do something random, with many ties."""
+    rng, told = random.Random(1), []
+
+    def act(what):
+        told.append((repr(schedule.now), what, schedule.next_time()))
+        for _ in range(rng.randrange(5)):
+            time = rng.choice((int, float))(schedule.now + rng.randint(-2, 30) / 2)
+            timer = Alarm(rng.randrange(40))
+            if (draw := rng.random()) < 0.45:
+                schedule.at(time, act, len(told))
+            elif draw < 0.85:
+                timers.set(SetTimer(timer, time), time)
+            elif draw < 0.998:
+                timers.settings.pop(timer, None)
+            else:
+                timers.changes += 1
+
+    timers = schedule.timers(act)
+    while len(told) < 20_000:
+        act("from outside")
+        schedule.step() if rng.random() < 0.5 else schedule.run_until(schedule.now + 0.5)
+    return told, schedule.executed
+
+
+@pytest.mark.needs("compiler")
+def test_schedules_in_c_and_in_python_do_the_same() -> None:
+    assert story(NativeSchedule()) == story(Schedule())

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import string
 from collections.abc import Sequence
-from typing import Protocol
+from typing import Final, Protocol
 
 from swimnomad.serf.events import Member, Status
 from swimnomad.serf.tags import tags_of_meta
@@ -14,6 +14,8 @@ from swimnomad.wire.messages import NodeState
 
 NAME_BYTES_MAX = 128
 NAME_CHARACTERS = frozenset(string.ascii_letters + string.digits + "-.")
+_NONE: Final = Status.NONE  # looking these up for each member would take time
+_LEFT: Final = NodeState.LEFT
 
 
 class MemberFilter(Protocol):
@@ -61,7 +63,7 @@ class AdmissionControl:
             return ""
         if len(node.versions) != 6:
             return f"node {node.name!r} announces no protocol versions"
-        return self._filter.refuse((_member_of(node, Status.NONE),))
+        return self._filter.refuse((_member_of(node, _NONE),))
 
     def refuse_merge(self, nodes: Sequence[NodeView], states: Sequence[int]) -> str:
         """Why a join exchange with these records must be refused; empty to accept."""
@@ -71,7 +73,7 @@ class AdmissionControl:
         if self._filter is None:
             return ""
         members = [
-            _member_of(node, Status.LEFT if state == NodeState.LEFT else Status.NONE)
+            _member_of(node, Status.LEFT if state == _LEFT else _NONE)
             for node, state in zip(nodes, states, strict=True)
         ]
         return self._filter.refuse(members)

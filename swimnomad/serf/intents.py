@@ -54,10 +54,9 @@ class IntentBuffer:
         self._intents[name] = BufferedIntent(kind, ltime, now)
         return True
 
-    def find(self, name: str, kind: IntentKind) -> int | None:
-        """Lamport time of the intent of this kind about `name`; None if there is none."""
-        known = self._intents.get(name)
-        return known.ltime if known is not None and known.kind is kind else None
+    def find(self, name: str) -> BufferedIntent | None:
+        """The intent about `name`, if there is one."""
+        return self._intents.get(name)
 
     def reap(self, now: float, timeout: float) -> int:
         """Forget every intent that is older than `timeout` seconds; return how many."""

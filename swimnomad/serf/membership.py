@@ -39,6 +39,7 @@ from swimnomad.swim.inputs import Roster
 
 _ALIVE: Final = Status.ALIVE
 _LEAVING: Final = Status.LEAVING
+_JOIN: Final = IntentKind.JOIN
 
 ReapTimeout = Callable[[Member, float], float]
 """Seconds to keep one gone member, given the usual limit; the application decides."""
@@ -123,7 +124,8 @@ class SerfMembership:
         self.ghosts.pop(node.name, None)
         events: list[MemberEvent] = []
         if known is None:
-            events += self._make_room()
+            if len(self.table) >= self._config.swim.nodes_max:
+                events += self._make_room()
             status, ltime = self._status_by_buffered_intent(node.name)
         else:
             status, ltime = _ALIVE, known.status_ltime
@@ -177,7 +179,7 @@ class SerfMembership:
             ghost = self.ghosts.get(name)
             if ghost is not None and self._ends_leaving(ghost, ltime, is_implied=is_implied):
                 return self._revive(ghost, ltime)
-            is_news = self.intents.upsert(name, IntentKind.JOIN, ltime, now)
+            is_news = self.intents.upsert(name, _JOIN, ltime, now)
             return PASS_ON if is_news else IGNORE
         if ltime <= known.status_ltime and not (
             known.status is _LEAVING and self._ends_leaving(known, ltime, is_implied=is_implied)
@@ -284,23 +286,18 @@ class SerfMembership:
         return IntentVerdict(rebroadcast=True, event=MemberJoined(member))
 
     def _make_room(self) -> list[MemberEvent]:
-        """Forget the longest gone member if the table is at its limit.
+        """Forget the longest gone member, for the table is at its limit.
 
         The gossip layer limits its own table, but Serf remembers gone members much longer.
         """
-        if len(self.table) < self._config.swim.nodes_max:
-            return []
         oldest = self.table.oldest_gone()
         return [] if oldest is None else [self._erase(self.table.members[oldest])]
 
     def _status_by_buffered_intent(self, name: str) -> tuple[Status, int]:
-        joined = self.intents.find(name, IntentKind.JOIN)
-        if joined is not None:
-            return _ALIVE, joined
-        left = self.intents.find(name, IntentKind.LEAVE)
-        if left is not None:
-            return _LEAVING, left
-        return _ALIVE, 0
+        intent = self.intents.find(name)
+        if intent is None:
+            return _ALIVE, 0
+        return _ALIVE if intent.kind is _JOIN else _LEAVING, intent.ltime
 
 
 def _updated(member: Member, node: NodeView) -> Member:

@@ -53,6 +53,8 @@ class StateWriter:
         self._events = events
         self._written = b""
         self._written_at: tuple[int, ...] = ()
+        self._slots: tuple[EventSlot | None, ...] = ()
+        self._slots_version = -1
 
     def write(self) -> bytes:
         """The state as a Serf message."""
@@ -74,13 +76,16 @@ class StateWriter:
         return self._written
 
     def _state(self) -> MemberState:
+        if self._slots_version != self._events.version:
+            self._slots = tuple([None if one is None else _wire_slot(one) for one in self._events])
+            self._slots_version = self._events.version
         return MemberState(
             ltime=self._clocks.member.time,
             status_ltimes=self._table.status_ltimes()
             | {name: ghost.status_ltime for name, ghost in self._ghosts.items()},
             left_members=self._table.left,
             event_ltime=self._clocks.event.time,
-            events=tuple([None if slot is None else _wire_slot(slot) for slot in self._events]),
+            events=self._slots,
             query_ltime=self._clocks.query.time,
         )
 

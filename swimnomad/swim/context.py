@@ -16,7 +16,7 @@ from swimnomad.swim.addresses import AllowedNetworks
 from swimnomad.swim.awareness import Awareness
 from swimnomad.swim.broadcasts import TransmitLimitedQueue
 from swimnomad.swim.config import SwimConfig
-from swimnomad.swim.delegate import Delegate
+from swimnomad.swim.delegate import Delegate, NoDelegate
 from swimnomad.swim.effects import CancelTimer, Effect, Emit, Event, SetTimer
 from swimnomad.swim.events import HealthChanged, InputDropped
 from swimnomad.swim.inputs import Timer
@@ -50,7 +50,7 @@ class SwimContext:
             differs from process to process, and a shutdown cancels them in this order.
         is_stopped: Whether the node was shut down.
         is_compressing: Whether the node has the time to compress, see `gossip`.
-        has_user_news: `delegate.has_broadcasts`, which is asked several times for each probe.
+        has_application: Whether there is a delegate; if not, a probe saves the time to ask it.
         can_remind: Whether the next claim that is too old draws a reminder. Set for each datagram,
             so that a crowd of such claims draws one and not a flood.
     """
@@ -64,7 +64,7 @@ class SwimContext:
         "counters",
         "delegate",
         "effects",
-        "has_user_news",
+        "has_application",
         "is_compressing",
         "is_stopped",
         "note_remark",
@@ -90,7 +90,7 @@ class SwimContext:
         self.config = config
         self.rng = rng
         self.delegate = delegate
-        self.has_user_news: Callable[[], bool] = delegate.has_broadcasts
+        self.has_application = type(delegate) is not NoDelegate
         self.can_remind = False
         self.rules = Rules(
             config.name,

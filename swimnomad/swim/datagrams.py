@@ -55,10 +55,9 @@ class Sender:
                 receiver gets none.
             parts: The messages in it, needed if it is a compound.
         """
-        with_crc = entry is not None and entry.protocol_max >= PROTOCOL_CRC
         context = self._context
         codec = self._codec if context.is_compressing else self._plain_codec
-        data = codec.pack(message, with_crc, parts)
+        data = codec.pack(message, entry is not None and entry.protocol_max >= PROTOCOL_CRC, parts)
         context.udp_sent += len(data)
         context.udp_datagrams += 1
         if context.sent is not None:
@@ -68,13 +67,11 @@ class Sender:
     def send_piggybacked(self, to: Address, message: bytes) -> None:
         """Send a message with as many broadcasts as fit behind it."""
         context = self._context
-        if not (context.queue.count or context.has_user_news()):
+        if context.queue.count or (context.has_application and context.delegate.has_broadcasts()):
+            budget = context.config.packet_bytes_max - HEADER_BYTES - self._codec.overhead
+            self.send_parts(to, [message, *self.fetch(budget - len(message))], None)
+        else:
             self.send(to, message)
-            return
-        budget = (
-            context.config.packet_bytes_max - len(message) - HEADER_BYTES - self._codec.overhead
-        )
-        self.send_parts(to, [message, *self.fetch(budget)], None)
 
     def gossip(self, entry: NodeEntry) -> bool:
         """Send a datagram of broadcasts; return False if there was nothing to send."""
@@ -86,7 +83,7 @@ class Sender:
 
     def has_news(self) -> bool:
         """Whether any broadcast waits to be sent."""
-        return self._context.queue.count > 0 or self._context.has_user_news()
+        return self._context.queue.count > 0 or self._context.delegate.has_broadcasts()
 
     def fetch(self, budget: int) -> list[bytes]:
         """The broadcasts for one datagram with `budget` bytes left."""

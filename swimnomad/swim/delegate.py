@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Protocol
 
 from swimnomad.swim.events import NodeView
@@ -56,7 +56,9 @@ class NoDelegate:
         """Return nothing to gossip."""
         return []
 
-    has_broadcasts: Callable[[], bool] = bool  # always False, in less time than a method
+    def has_broadcasts(self) -> bool:
+        """Have nothing to gossip."""
+        return False
 
     def local_state(self, is_join: bool) -> bytes:
         """Return an empty state."""

@@ -189,11 +189,11 @@ class MemberTable:
         assert entry.name not in self._by_name
         self.records = None
         self._by_name[entry.name] = entry
-        old_size = len(self.order)
-        self.order.append(entry)
-        place = self._rng.randrange(old_size) if old_size else 0
-        self.order[place], self.order[-1] = entry, self.order[place]
-        self.live_count += entry.is_live
+        order = self.order
+        place = self._rng.randrange(len(order)) if order else 0
+        order.append(entry)
+        order[place], order[-1] = entry, order[place]
+        self.live_count += entry.state <= _SUSPECT
 
     def fill(self, entries: Mapping[str, NodeEntry]) -> None:
         """Share `entries`, all live, with other tables; this node's own entry stays."""

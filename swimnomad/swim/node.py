@@ -20,7 +20,7 @@ import random
 from collections.abc import Callable, Mapping
 from functools import partial
 from types import MappingProxyType
-from typing import Any, assert_never
+from typing import Any, Final, assert_never
 
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.names import Address, Stream, ip_of_host
@@ -73,7 +73,7 @@ from swimnomad.swim.timers import (
     StreamDeadline,
     SuspicionTimeout,
 )
-from swimnomad.wire.codec import decode_untrusted, encode_ack, known_messages
+from swimnomad.wire.codec import decode_untrusted, encode_ack, known_claims, known_probes
 from swimnomad.wire.encryption import NONCE_BYTES
 from swimnomad.wire.keyring import Keyring
 from swimnomad.wire.messages import (
@@ -93,6 +93,8 @@ from swimnomad.wire.messages import (
 
 _StreamInput = StreamOpened | StreamReceived | StreamEnded | StreamFailed
 _Command = Start | Converge | LetTicksRest | Join | Leave | UpdateMeta | SendUserMessage | Shutdown
+_find_probe: Final = known_probes.get
+_find_claim: Final = known_claims.get
 
 
 class SwimNode:
@@ -113,7 +115,7 @@ class SwimNode:
         "_context",
         "_exchanger",
         "_gossiper",
-        "_is_started",
+        "_is_active",
         "_joins",
         "_keyring",
         "_membership",
@@ -124,6 +126,7 @@ class SwimNode:
         "_relays",
         "_sender",
         "_streams",
+        "_takes_bare",
     )
 
     def __init__(
@@ -142,6 +145,7 @@ class SwimNode:
         self._packets, stream_codec = codecs(
             config, keyring, nonces, compression=config.compression
         )
+        self._takes_bare = not self._packets.must_check_label
         plain_packets, plain_stream_codec = codecs(config, keyring, nonces, compression=False)
         self._sender = Sender(self._context, self._packets, plain_packets)
         self._membership = Membership(self._context, self._sender)
@@ -152,7 +156,8 @@ class SwimNode:
         self._gossiper = Gossiper(self._context, self._sender)
         self._joins = Joins(self._context, self._exchanger)
         self._announcements = Announcements(self._context, self._membership)
-        self._is_started = False
+        self._is_active = False
+        """Whether it was started, and not shut down."""
         # Tables and not `match`: a node does little else than to look up what a thing is for.
         self._on_message: dict[type[PacketMessage], Callable[[Any, Address], None]] = {
             Ping: self._on_ping,
@@ -288,10 +293,17 @@ class SwimNode:
         """
         context = self._context
         context.now = now
-        if context.is_stopped or not self._is_started:
+        if not self._is_active:
             self._handle_when_inactive(incoming)
         elif type(incoming) is DatagramReceived:  # `isinstance` is slow to say no of a struct
-            self._on_datagram(incoming.data, incoming.source)
+            data = incoming.data
+            context.udp_received += len(data)
+            # A ping or an ack alone, as nearly all datagrams of a quiet pool are.
+            probe = _find_probe(data) if self._takes_bare else None
+            if probe is not None and self._keyring.primary is None:
+                self._on_message[type(probe)](probe, incoming.source)
+            else:
+                self._on_datagram(data, incoming.source)
         elif type(incoming) is TimerFired:
             timer = incoming.timer
             context.timers.pop(timer, False)
@@ -302,7 +314,9 @@ class SwimNode:
         if queue.finished:
             for token in queue.take_finished():
                 self._announcements.on_broadcast_finished(token)
-        if self._gossiper.is_resting and (queue.count or context.has_user_news()):
+        if self._gossiper.is_resting and (
+            queue.count or (context.has_application and context.delegate.has_broadcasts())
+        ):
             self._gossiper.wake()
         effects, context.effects = context.effects, []
         return effects
@@ -371,7 +385,7 @@ class SwimNode:
         refusal = context.delegate.refuse_alive(view_of(own, NodeView))
         if refusal:
             raise UsageError(f"this node's own delegate refuses it: {refusal}")
-        self._is_started = True
+        self._is_active = True
         context.own = own
         context.table.insert(own)
         self._membership.announce(start.incarnation, config.meta)
@@ -395,7 +409,7 @@ class SwimNode:
 
     def _on_shutdown(self) -> None:
         context = self._context
-        context.is_stopped = True
+        context.is_stopped, self._is_active = True, False
         self._gossiper.stop()
         self._streams.close_all("this node is shut down")
         self._announcements.give_up()
@@ -411,7 +425,6 @@ class SwimNode:
 
     def _on_datagram(self, data: bytes, source: Address) -> None:
         context = self._context
-        context.udp_received += len(data)
         try:
             packet = self._packets.unpack_untrusted(data)
         except MalformedMessage as error:
@@ -421,15 +434,14 @@ class SwimNode:
         # A message that cannot be read costs only itself; the rest of the datagram counts.
         for raw in packet.messages:
             try:
-                message = known_messages[raw[0]].get(raw) or decode_untrusted(raw)
+                message = _find_claim(raw) or decode_untrusted(raw)
             except MalformedMessage as error:
                 context.drop(source, "message", str(error))
                 continue
             self._on_message[type(message)](message, source)
         context.can_remind = False
-        if packet.problems:
-            for problem in packet.problems:
-                context.drop(source, "message", problem)
+        for problem in packet.problems:
+            context.drop(source, "message", problem)
 
     def _on_restricted_alive(self, alive: Alive, source: Address) -> None:
         if self._context.allowed.allow_host(source.host):
@@ -446,8 +458,8 @@ class SwimNode:
         context = self._context
         if ping.node == context.config.name or self._is_for_us(ping, source):
             to = reply_address(ping.source_ip, ping.source_port, source)
-            ack = encode_ack(ping.sequence, context.delegate.ack_payload())
-            self._sender.send_piggybacked(to, ack)
+            payload = context.delegate.ack_payload() if context.has_application else b""
+            self._sender.send_piggybacked(to, encode_ack(ping.sequence, payload))
 
     def _is_for_us(self, ping: Ping, source: Address) -> bool:
         if not ping.node or ping.node == self._context.config.name:

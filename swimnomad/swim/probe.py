@@ -117,23 +117,22 @@ class Prober:
     def _next_target(self) -> NodeEntry | None:
         context = self._context
         table = context.table
-        order = table.order
         checked = 0
         # The wrap counts as a check, as in the reference: in a pool of two a round may find nobody.
-        while checked < len(order):
+        while checked < (size := len(table.order)):
             checked += 1
-            if self._index >= len(order):
+            index = self._index
+            if index >= size:
                 self._index = 0
                 keep = context.config.gossip_to_the_dead_time
                 context.count("forgotten", table.compact(context.now, keep))
-                order = table.order
                 continue
-            entry = order[self._index]
-            self._index += 1
+            self._index = index + 1
             if not context.config.round_robin:
                 # The index only says when the table is due for compaction.
                 drawn = select_random(table, 1, self._is_probeable, context.rng)
                 return drawn[0] if drawn else None
+            entry = table.order[index]
             if entry.state <= _SUSPECT and entry is not context.own:
                 return entry
         return None
@@ -275,7 +274,8 @@ class Prober:
 
     def _end(self, probe: ProbeRound) -> None:
         context = self._context
-        context.measure("memberlist.probeNode", probe.started)
+        if context.note_sample is not None:
+            context.measure("memberlist.probeNode", probe.started)
         context.cancel_timer(probe.timeout_timer)
         context.cancel_timer(probe.deadline_timer)
         if probe.stream is not None:

@@ -120,7 +120,6 @@ _ENCODERS: Final[dict[type, tuple[bytes, Callable[[Any], bytes]]]] = {
 
 NUMBER_KEY: Final = pack("SeqNo")
 """Key of the sequence number, as it stands in a message."""
-_ACK: Final = int(MessageType.ACK)
 ACK_START: Final = b"\x02" + ACK.encode(Ack(0))[:-1]
 """An ack without a payload up to its sequence number, with which it ends."""
 _DECODERS: Final[dict[int, Callable[[bytes], Any]]] = {
@@ -133,13 +132,11 @@ _REPEATED: Final = frozenset(
 _REPEATED_BYTES_MAX: Final = 1024
 _PROBES_KNOWN_MAX: Final = 1024
 
-_known_claims: Final[dict[bytes, PacketMessage]] = {}
-known_messages: Final = tuple(_known_claims if one in _REPEATED else {} for one in range(256))
-"""By the type byte: messages that need not be decoded, by their bytes. Only to be read.
-
-Gossip delivers the same claim several times within a second. In a simulation the nodes' acks have
-the same numbers, and a ping is read by another node of the process that wrote it."""
-written_pings: Final = known_messages[MessageType.PING]
+known_claims: Final[dict[bytes, PacketMessage]] = {}
+"""Gossiped messages by their bytes, only to be read: each arrives several times within a second."""
+known_probes: Final[dict[bytes, PacketMessage]] = {}
+"""The same of pings and acks. In a simulation a ping is read by another node of the process that
+wrote it, and the acks of all nodes have the same numbers."""
 
 
 def encode(message: PacketMessage) -> bytes:
@@ -175,9 +172,9 @@ def encode_ping(ping: Ping) -> bytes:
         return b"\x00" + PING.encode(ping)
     tail = ping_tail(ping.source_ip, ping.source_port, ping.source_node)
     data = ping_head(ping.node) + pack(ping.sequence) + tail
-    if len(written_pings) >= _PROBES_KNOWN_MAX:
-        written_pings.clear()
-    written_pings[data] = ping
+    if len(known_probes) >= _PROBES_KNOWN_MAX:
+        known_probes.clear()
+    known_probes[data] = ping
     return data
 
 
@@ -207,14 +204,13 @@ def decode_untrusted(data: bytes) -> PacketMessage:
     """
     if not data:
         raise MalformedMessage("empty message")
-    number = data[0]
-    known = known_messages[number]
+    is_claim = data[0] in _REPEATED
+    known = known_claims if is_claim else known_probes
     if (message := known.get(data)) is not None:
         return message
     message = _decode(data)
-    is_ack = number == _ACK and data.startswith(ACK_START)
-    if (is_ack or number in _REPEATED) and len(data) <= _REPEATED_BYTES_MAX:
-        if len(known) >= (_PROBES_KNOWN_MAX if is_ack else MEMBERS_CACHED):
+    if (is_claim or data.startswith(ACK_START)) and len(data) <= _REPEATED_BYTES_MAX:
+        if len(known) >= (MEMBERS_CACHED if is_claim else _PROBES_KNOWN_MAX):
             known.clear()
         known[data] = message
     return message

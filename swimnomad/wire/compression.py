@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from swimnomad.errors import MalformedMessage
 from swimnomad.wire import estimate, lzw
 from swimnomad.wire.cache import Cache
-from swimnomad.wire.codec import ACK_START, ping_head, ping_tail, written_pings
+from swimnomad.wire.codec import ACK_START, known_probes, ping_head, ping_tail
 from swimnomad.wire.dialect import BYTES, U8, Field, Schema, pack
 from swimnomad.wire.lzw import ExpandsTooFar
 from swimnomad.wire.messages import MessageType, Ping
@@ -88,7 +88,7 @@ def wrap_if_shorter(message: bytes) -> bytes:
 
 def _needs_more_codes(message: bytes, codes_max: int) -> bool:
     """Whether the stream certainly has more codes than that; the cheapest check comes first."""
-    if type(ping := written_pings.get(message)) is Ping:
+    if type(ping := known_probes.get(message)) is Ping:
         tail = ping_tail(ping.source_ip, ping.source_port, ping.source_node)
         if codes := estimate.ping_codes(ping_head(ping.node), ping.sequence, tail):
             return codes > codes_max

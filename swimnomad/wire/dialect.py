@@ -343,7 +343,11 @@ def list_of(item: Kind) -> Kind:
     def write(value: Iterable[object] | None) -> object:
         if value is None:
             return None
-        return list(value) if write_item is None else list(map(write_item, value))
+        items = list(value)
+        # Serf's state has a list of 512 events, which is mostly all nil.
+        if write_item is None or (items and items[0] is None and items.count(None) == len(items)):
+            return items
+        return list(map(write_item, items))
 
     return Kind(read, write)
 

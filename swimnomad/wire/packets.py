@@ -87,9 +87,9 @@ class PacketCodec:
         "_keyring",
         "_label",
         "_label_header",
-        "_must_check_label",
         "_nonces",
         "_settings",
+        "must_check_label",
     )
 
     def __init__(
@@ -104,7 +104,7 @@ class PacketCodec:
         self._label = label_bytes(settings.label)
         self._label_header = label_header(self._label)
         self._has_usual_limits = _limits_of(settings) == _limits_of(PacketSettings())
-        self._must_check_label = bool(self._label) or settings.skip_inbound_label_check
+        self.must_check_label = bool(self._label) or settings.skip_inbound_label_check
 
     @property
     def overhead(self) -> int:
@@ -122,10 +122,10 @@ class PacketCodec:
         """
         assert message
         data = wrap_if_shorter(message) if self._compression else message
-        if parts is not None and len(data) + len(message) <= _REMEMBERED_BYTES_MAX:
-            _packets.put(data, Packet(tuple(parts)))
         if crc:
             data = add_crc(data)
+        if parts is not None and len(data) + len(message) <= _REMEMBERED_BYTES_MAX:
+            _packets.put(data, Packet(tuple(parts)))
         primary = self._keyring.primary
         if primary is not None and self._settings.verify_outgoing:
             version = self._settings.encryption_version
@@ -141,19 +141,13 @@ class PacketCodec:
         """
         if not data:
             raise MalformedMessage("empty datagram")
-        if data[0] in _BARE and not self._must_check_label and self._keyring.primary is None:
+        if data[0] in _BARE and not self.must_check_label and self._keyring.primary is None:
             return Packet((data,))
-        if self._must_check_label or data[0] == _HAS_LABEL:
+        if self.must_check_label or data[0] == _HAS_LABEL:
             label, data = strip_label_untrusted(data)
             check_label_untrusted(label, self._label, self._settings.skip_inbound_label_check)
         if self._keyring.primary is not None:
             data = self._decrypt_untrusted(data)
-        if data and data[0] == _HAS_CRC:
-            data = strip_crc_untrusted(data)
-        if not data:
-            raise MalformedMessage("missing message type byte")
-        if data[0] != _COMPOUND and data[0] != _COMPRESS:
-            return Packet((data,))
         if not self._has_usual_limits:
             return _open(data, self._settings)
         packet = _packets.get(data)
@@ -183,7 +177,16 @@ def _limits_of(settings: PacketSettings) -> tuple[int, int, int]:
 
 
 def _open(data: bytes, settings: PacketSettings) -> Packet:
-    """Take a compound or a compress message apart."""
+    """Take apart what is inside the encryption.
+
+    Raises:
+        MalformedMessage: If the checksum is wrong, or there is no message.
+    """
+    data = strip_crc_untrusted(data)
+    if not data:
+        raise MalformedMessage("missing message type byte")
+    if data[0] != _COMPOUND and data[0] != _COMPRESS:
+        return Packet((data,))
     unpacking = _Unpacking(settings)
     unpacking.take(data, 0)
     return Packet(tuple(unpacking.messages), tuple(unpacking.problems))

@@ -177,7 +177,7 @@ def test_a_join_intent_about_an_unknown_name_is_passed_on_once() -> None:
     bench = Bench()
     assert bench.m.on_join_intent("x", 20, 1.0) == PASS_ON
     assert bench.m.on_join_intent("x", 20, 1.0) == IGNORE
-    assert bench.m.intents.find("x", IntentKind.JOIN) == 20
+    assert bench.m.intents.find("x")[:2] == (IntentKind.JOIN, 20)
     assert bench.clock.time == 21
 
 
@@ -205,7 +205,7 @@ def test_a_leave_intent_about_an_unknown_name_is_buffered_once() -> None:
     bench = Bench()
     assert bench.m.on_leave_intent("x", 30, 1.0) == PASS_ON
     assert bench.m.on_leave_intent("x", 30, 1.0) == IGNORE
-    assert bench.m.intents.find("x", IntentKind.LEAVE) == 30
+    assert bench.m.intents.find("x")[:2] == (IntentKind.LEAVE, 30)
 
 
 def test_a_leave_intent_makes_a_failed_member_left_since_it_failed() -> None:

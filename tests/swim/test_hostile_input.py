@@ -74,6 +74,16 @@ def test_undecryptable_datagram_is_dropped() -> None:
     assert rig.node.counters["dropped.datagram"] >= 1
 
 
+@pytest.mark.parametrize("guard", [{"keyring": Keyring((), bytes(16))}, {"label": "ours"}])
+def test_a_plain_ping_that_this_process_has_written_passes_no_key_and_no_label(guard) -> None:
+    ping = DatagramReceived(encode(Ping(1, "a", bytes((10, 0, 0, 2)), 7946, "b")), PEER)
+    guarded, plain = Rig(**guard), Rig()
+    guarded.feed(ping)
+    plain.feed(ping)
+    assert (guarded.node.counters["dropped.datagram"], guarded.sent()) == (1, [])
+    assert [messages[0] for _, messages in plain.sent()] == [Ack(1)]
+
+
 def test_name_that_is_not_unicode_travels_unchanged() -> None:
     rig = rig_with()
     name = b"\xff\xfe".decode(errors="surrogateescape")

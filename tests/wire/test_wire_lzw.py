@@ -9,7 +9,7 @@ import pytest
 
 from swimnomad.errors import MalformedMessage
 from swimnomad.wire import estimate, lzw
-from swimnomad.wire.codec import encode, ping_head, ping_tail, written_pings
+from swimnomad.wire.codec import encode, known_probes, ping_head, ping_tail
 from swimnomad.wire.compression import unwrap_untrusted, wrap, wrap_if_shorter
 from swimnomad.wire.messages import Ping
 
@@ -129,7 +129,7 @@ def ping(sequence: int, node: str = "server-2.global", source: str = "server-1.g
 
 def known_codes(message: bytes) -> int:
     """What is known without compressing the message."""
-    written = written_pings[message]
+    written = known_probes[message]
     tail = ping_tail(written.source_ip, written.source_port, written.source_node)
     return estimate.ping_codes(ping_head(written.node), written.sequence, tail)
 

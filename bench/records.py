@@ -3,16 +3,18 @@
     python -m bench records                  100 and 1,000 nodes, and the shipped scenarios
     python -m bench records churn -s 30      this one, for 30 seconds
 
-Runs with and without take turns, and each is compared with its neighbour: what else runs on the
-machine touches both alike, more or less. The first run of each scenario does not count, since it
-loads the program. `simulation` is the ratio for the run alone. `command` relates the same added
-time to `swimnomad run SCENARIO`, which also starts Python and reads the file.
+A shared machine changes its speed by more than the difference to be measured. So two processes on
+one core run the scenario at the same time, one with records and one without: both meet the same
+conditions. `simulation` is the ratio of their CPU times. `command` relates the same added time to
+`swimnomad run SCENARIO`, which also starts Python and reads the file.
 """
 
 from __future__ import annotations
 
 import argparse
 import gc
+import multiprocessing
+import os
 import resource
 import statistics
 import subprocess
@@ -33,7 +35,6 @@ from swimnomad.scenario.shipped import find_scenario, shipped_scenarios
 from swimnomad.scenario.watching import NOBODY
 
 WANTED = 1.05
-PAIRS_MIN = 9
 TROUBLE = """
 description: A member is killed, and another one freezes until it is suspected.
 cluster: {nodes: %d, profile: lan, start: converged}
@@ -74,22 +75,37 @@ def command_seconds(path: Path) -> float:
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
+def mean_seconds(scenario: Scenario, runs: int, is_recorded: bool) -> float:
+    """Mean CPU time of some runs. One before them does not count: a new process copies pages."""
+    os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
+    with tempfile.TemporaryDirectory() as folder:
+        # A file each: emptying an old one takes longer than making a new one.
+        records = [Path(folder, f"{number}") for number in range(1 + runs)]
+        times = [cpu_seconds(scenario, record if is_recorded else None) for record in records]
+    return statistics.mean(times[1:])
+
+
 def measure(path: Path, seconds: float, folder: Path) -> Cost:
-    """Compare pairs of runs for some seconds."""
+    """Compare runs with and without a record for about so many seconds."""
     scenario = load_scenario(path, "sim")
-    cpu_seconds(scenario, folder / "first")
-    alone: list[float] = []
-    recorded: list[float] = []
-    end = time.monotonic() + seconds
-    while len(alone) < PAIRS_MIN or time.monotonic() < end:
-        # A file of its own: emptying an old one takes longer than making a new one.
-        record = folder / f"{len(alone)}"
-        for is_recorded in (False, True) if len(alone) % 2 else (True, False):
-            times = recorded if is_recorded else alone
-            times.append(cpu_seconds(scenario, record if is_recorded else None))
-    ratio = statistics.median(one / other for one, other in zip(recorded, alone, strict=True))
-    run = statistics.median(alone)
-    return Cost(run, command_seconds(path), run * (ratio - 1))
+    once = cpu_seconds(scenario, folder / "first")  # which also loads the program
+    runs = max(round(seconds / 2 / once), 1)
+    gc.freeze()  # or collecting before each run takes longer than a short run
+    context = multiprocessing.get_context("fork")
+    means = context.Array("d", 2)
+
+    def work(is_recorded: bool) -> None:
+        means[is_recorded] = mean_seconds(scenario, runs, is_recorded)
+
+    workers = [context.Process(target=work, args=(one,), daemon=True) for one in (False, True)]
+    for worker in workers:
+        worker.start()
+    for worker in workers:
+        worker.join()
+    if any(worker.exitcode for worker in workers):
+        sys.exit(f"a run of {path} has failed")
+    alone, recorded = means[:]
+    return Cost(alone, command_seconds(path), recorded - alone)
 
 
 def path_of(name: str, folder: Path) -> Path:
@@ -113,7 +129,7 @@ def main() -> None:
     shipped = [one.name for one in shipped_scenarios() if one.backends != "hosts"]
     parser = argparse.ArgumentParser(prog="python -m bench records")
     parser.add_argument("scenario", nargs="*", default=[*LARGE, *shipped])
-    parser.add_argument("-s", "--seconds", type=float, default=5.0, help="for each scenario")
+    parser.add_argument("-s", "--seconds", type=float, default=4.0, help="for each scenario")
     given = parser.parse_args()
     table = Table(title=f"with a record over without; wanted: below {WANTED}", title_justify="left")
     for column in ("scenario", "CPU ms", "added", "simulation", "command"):

@@ -23,6 +23,8 @@ from swimnomad.wire.keyring import Keyring
 class ServersOnly:
     """A member filter that refuses a pool with even one member that is no Nomad server."""
 
+    is_fixed = True
+
     def refuse(self, members: Iterable[Member]) -> str:
         """Why these members are refused, in Nomad's words; empty to accept."""
         for member in members:

@@ -6,6 +6,7 @@ import string
 from collections.abc import Sequence
 from typing import Final, Protocol
 
+from swimnomad.names import MEMBERS_CACHED
 from swimnomad.serf.events import Member, Status
 from swimnomad.serf.tags import tags_of_meta
 from swimnomad.swim.config import META_BYTES_MAX
@@ -19,7 +20,10 @@ _LEFT: Final = NodeState.LEFT
 
 
 class MemberFilter(Protocol):
-    """The application's decision about joins and alive messages."""
+    """The application's decision about joins and alive messages.
+
+    One whose answers depend on nothing but its class and each member may set `is_fixed = True`.
+    """
 
     def refuse(self, members: Sequence[Member]) -> str:
         """Why these members must be refused; empty to accept.
@@ -29,6 +33,10 @@ class MemberFilter(Protocol):
         layer says so, else `NONE`. Must not raise.
         """
         ...
+
+
+_admitted: Final[dict[NodeView, type]] = {}
+"""Nodes that a fixed filter has accepted, to its class: all nodes of a simulation ask the same."""
 
 
 def why_name_is_invalid(name: str) -> str:
@@ -54,16 +62,24 @@ class AdmissionControl:
     def __init__(self, member_filter: MemberFilter | None, *, validate_names: bool) -> None:
         self._filter = member_filter
         self._validate_names = validate_names
+        self._is_fixed = bool(getattr(member_filter, "is_fixed", False)) and not validate_names
 
     def refuse_alive(self, node: NodeView) -> str:
         """Why an alive message must be ignored; empty to accept."""
+        if self._is_fixed and _admitted.get(node) is type(self._filter):
+            return ""
         if reason := self._why_malformed(node):
             return reason
         if self._filter is None:
             return ""
         if len(node.versions) != 6:
             return f"node {node.name!r} announces no protocol versions"
-        return self._filter.refuse((_member_of(node, _NONE),))
+        reason = self._filter.refuse((_member_of(node, _NONE),))
+        if self._is_fixed and not reason:
+            if len(_admitted) >= MEMBERS_CACHED:
+                _admitted.clear()
+            _admitted[node] = type(self._filter)
+        return reason
 
     def refuse_merge(self, nodes: Sequence[NodeView], states: Sequence[int]) -> str:
         """Why a join exchange with these records must be refused; empty to accept."""

@@ -348,8 +348,7 @@ class SimCluster:
     def _on_event(self, now: float, node: str, event: Event) -> None:
         if self.servers is not None:
             self.servers.on_gossip(node, event)
-        operation = getattr(event, "operation", None)
-        if operation in self._waiting:
+        if self._waiting and (operation := getattr(event, "operation", None)) in self._waiting:
             self._outcomes[operation] = event
             if then := self._waiting.pop(operation):
                 then(event)

@@ -88,7 +88,7 @@ class Sender:
     def fetch(self, budget: int) -> list[bytes]:
         """The broadcasts for one datagram with `budget` bytes left."""
         context = self._context
-        parts = context.queue.fetch(PART_OVERHEAD_BYTES, budget, len(context.table))
+        parts = context.queue.fetch(PART_OVERHEAD_BYTES, budget, len(context.table.order))
         left = budget - sum(map(len, parts)) - PART_OVERHEAD_BYTES * len(parts)
         if left > _USER_OVERHEAD:
             for payload in context.delegate.broadcasts(_USER_OVERHEAD, left, context.now):

@@ -123,7 +123,7 @@ class Membership:
         problem = _find_fault(claim, context.config.name_bytes_max)
         if not problem and not context.allowed.allow_ip(claim.ip or b""):
             kind, problem = "network", "an address in no allowed network"
-        if not problem and entry is None and len(context.table) >= context.config.nodes_max:
+        if not problem and entry is None and len(context.table.order) >= context.config.nodes_max:
             kind, problem = "full", f"a table full with {context.config.nodes_max} nodes"
         if not problem:
             kind, problem = "refused", context.delegate.refuse_alive(_view_of_claim(claim))

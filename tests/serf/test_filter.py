@@ -84,3 +84,23 @@ def test_a_filter_sees_who_has_left_in_a_join_exchange() -> None:
 def test_with_a_filter_an_alive_node_must_announce_its_versions() -> None:
     control = AdmissionControl(Recorder(), validate_names=False)
     assert "no protocol versions" in control.refuse_alive(node(versions=b"\1\5\2"))
+
+
+def test_what_a_fixed_filter_has_accepted_counts_only_for_its_class_and_that_very_node() -> None:
+    class Fixed(Recorder):
+        is_fixed = True
+
+    class Closed(Fixed):
+        def refuse(self, members: Sequence[Member]) -> str:
+            return "closed"
+
+    def ask(member_filter, view, *, validate_names=False) -> str:
+        return AdmissionControl(member_filter, validate_names=validate_names).refuse_alive(view)
+
+    first, second = Fixed(), Fixed()
+    assert ask(first, node("a b")) == ask(second, node("a b")) == ""
+    assert (len(first.asked), len(second.asked)) == (1, 0)
+    assert ask(Closed(), node("a b")) == "closed"
+    assert "other characters" in ask(second, node("a b"), validate_names=True)
+    assert "address of 3 bytes" in ask(second, node("a b", ip=b"abc"))
+    assert ask(first, node("bad")) == ask(second, node("bad")) == "bad is not welcome"

@@ -35,7 +35,7 @@ def recorded(folder: Path) -> Iterator[RunObserver]:
         raise
     problem = recorder.problem
     try:
-        write_page_in(folder)
+        write_page_in(folder, is_trusted=problem is None)
     except OSError as error:
         problem = problem or error
     if problem is not None:
@@ -43,8 +43,8 @@ def recorded(folder: Path) -> Iterator[RunObserver]:
         click.echo(f"swimnomad run: the report in {folder} is not whole: {why}", err=True)
 
 
-def write_page_in(folder: Path) -> None:
-    """Make the page of the record in a folder."""
+def write_page_in(folder: Path, *, is_trusted: bool = False) -> None:
+    """Make the page of the record in a folder; see `write_page`."""
     from swimnomad.report.page import write_page
 
-    write_page(folder / RECORD_NAME, folder / PAGE_NAME)
+    write_page(folder / RECORD_NAME, folder / PAGE_NAME, is_trusted=is_trusted)

@@ -18,7 +18,8 @@ def read_record(path: Path) -> RunRecord:
     Raises:
         UsageError: If it is no record that can be read; names the file, and the line if it is one.
     """
-    rows = _rows(path)
+    numbered = enumerate(read_record_bytes(path).splitlines(), 1)
+    rows = [(number, row) for number, row in numbered if row.strip()]
     if not rows:
         raise UsageError(f"{path}: found an empty file; allowed is the record of a run")
     number, first = rows[0]
@@ -42,8 +43,12 @@ def read_record(path: Path) -> RunRecord:
     return RunRecord(header, tuple(lines), ending)
 
 
-def _rows(path: Path) -> list[tuple[int, bytes]]:
-    """The rows that are not empty, with their numbers from 1."""
+def read_record_bytes(path: Path) -> bytes:
+    """What is in the file of a record, in UTF-8.
+
+    Raises:
+        UsageError: If it cannot be read or is too large.
+    """
     try:
         if path.exists() and not path.is_file():  # a pipe might never end
             raise UsageError(f"{path}: found something else; allowed is a file")
@@ -57,5 +62,4 @@ def _rows(path: Path) -> list[tuple[int, bytes]]:
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data = decode_text(data, path).encode()
     # After a power cut a file may end in zeros that were never written.
-    data = data.removeprefix(codecs.BOM_UTF8).rstrip(b"\0")
-    return [(number, row) for number, row in enumerate(data.splitlines(), 1) if row.strip()]
+    return data.removeprefix(codecs.BOM_UTF8).rstrip(b"\0")

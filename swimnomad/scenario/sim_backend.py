@@ -6,7 +6,7 @@ import random
 from collections.abc import Callable, Coroutine, Mapping, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 
@@ -35,7 +35,6 @@ from swimnomad.scenario.outside import OutsideClients
 from swimnomad.scenario.server_cluster import ServerCluster
 from swimnomad.scenario.settings import TunedAgent
 from swimnomad.scenario.sim_events import SimEvents
-from swimnomad.scenario.sim_watch import SimWatch
 from swimnomad.scenario.tokens import Then, TokenRequest
 from swimnomad.scenario.virtual_tasks import TimePasses, VirtualTasks
 from swimnomad.scenario.watching import NOBODY
@@ -70,6 +69,9 @@ from swimnomad.swim.events import JoinFinished
 from swimnomad.swim.inputs import Join, Leave
 from swimnomad.swim.remarks import Remark, SuspicionEnded
 from swimnomad.wire.keyring import Keyring
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.sim_watch import SimWatch
 
 TWIN_MARK = "+twin"
 """Ends the name of the machine that runs a second node of a name; no node can be called so."""
@@ -143,6 +145,8 @@ class SimBackend(Backend):
         self.world.observers.append(events.on_event)
         self._facts.close_calls.is_followed = True
         if self._facts.observer is not NOBODY:
+            from swimnomad.scenario.sim_watch import SimWatch  # other runs need not load it
+
             self.watch = SimWatch(self.world, self._facts.observer, self._names)
             self.watch.follow_servers(self.cluster)
             events.add_handlers(self.watch.handlers)

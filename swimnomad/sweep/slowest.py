@@ -103,7 +103,7 @@ def write_run(run: RecordedRun) -> None:
         if recorder.problem is not None:
             raise recorder.problem
         # A page that is there is taken for whole.
-        write_page(record, part)
+        write_page(record, part, is_trusted=True)
         part.replace(run.folder / PAGE)
         record.unlink()
     except OSError as error:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.report.page import make_page
+from swimnomad.report.page import make_page, write_page
 from swimnomad.report.reader import read_record
 from tests.cli.cli_support import CommandLine
 from tests.report.records import write_frozen_leader
@@ -30,11 +30,17 @@ def record(tmp_path: Path) -> Path:
     return path
 
 
+def packed_in(page):
+    return re.search(r'id="record"[^>]*>([^<]*)</script>', page)[1]
+
+
+def lines_in(page):
+    return json.loads(gzip.decompress(base64.b64decode(packed_in(page))))
+
+
 def test_a_page_holds_its_record_and_loads_nothing(record: Path) -> None:
     page = make_page(read_record(record))
-    packed = re.search(r'id="record"[^>]*>([^<]*)</script>', page)
-    assert packed is not None
-    lines = json.loads(gzip.decompress(base64.b64decode(packed[1])))
+    lines = lines_in(page)
     kept = record.with_name("kept.jsonl")
     kept.write_text("\n".join(map(json.dumps, lines)))
     assert read_record(kept) == read_record(record)
@@ -59,6 +65,39 @@ def test_the_page_is_written_beside_its_record(swimnomad: CommandLine, record: P
     other = record.with_name("other.html")
     assert swimnomad("report", str(record), "-o", str(other)).status == 0
     assert other.read_bytes() == page.read_bytes()
+
+
+@pytest.mark.parametrize("scenario", ["short-freeze", "junk-flood", "two-regions"])
+def test_a_run_writes_the_page_that_its_record_gives_later(swimnomad, tmp_path, scenario):
+    assert swimnomad("run", scenario, "--report", str(tmp_path)).status == 0
+    later = tmp_path / "later.html"
+    assert swimnomad("report", str(tmp_path), "-o", str(later)).status == 0
+    assert later.read_bytes() == (tmp_path / "report.html").read_bytes()
+
+
+@pytest.mark.parametrize("is_trusted", [False, True])
+def test_a_large_record_is_packed_tighter_and_then_loses_its_packets(
+    swimnomad, tmp_path, monkeypatch, is_trusted
+):
+    assert swimnomad("run", "cascading-pause", "--report", str(tmp_path)).status == 0
+    path = tmp_path / "report.html"
+
+    def smaller_than(page):
+        limit = len(packed_in(page)) - 1
+        monkeypatch.setattr("swimnomad.report.page.PACKED_MAX", limit)
+        write_page(tmp_path / "record.jsonl", path, is_trusted=is_trusted)
+        smaller = path.read_text(encoding="utf-8")
+        assert len(packed_in(smaller)) <= limit
+        return smaller
+
+    usual = path.read_text(encoding="utf-8")
+    tighter = smaller_than(usual)
+    assert lines_in(tighter) == lines_in(usual)
+    assert 'data-left-out=""' in tighter
+
+    shortened = smaller_than(tighter)
+    assert lines_in(shortened) == [line for line in lines_in(usual) if "message" not in line]
+    assert 'data-left-out="messages"' in shortened
 
 
 def test_what_is_no_record_is_refused(swimnomad: CommandLine, record: Path) -> None:

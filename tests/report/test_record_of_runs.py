@@ -2,6 +2,9 @@
 
 from __future__ import annotations
 
+import subprocess
+import sys
+
 import pytest
 
 from swimnomad.report.reader import read_record
@@ -196,3 +199,11 @@ def test_the_record_of_a_run_that_broke_off_has_no_end(tmp_path):
     found = read_record(tmp_path / "record.jsonl")
     assert found.ending is None
     assert found.lines[-1].time > 1
+
+
+def test_a_run_without_a_report_loads_nothing_that_records():
+    command = [sys.executable, "-X", "importtime", "-m", "swimnomad", "run", "kill-one"]
+    done = subprocess.run(command, capture_output=True, text=True, check=True, timeout=60)
+    loaded = {line.rpartition("|")[2].strip() for line in done.stderr.splitlines()}
+    assert "swimnomad.scenario.sim_backend" in loaded
+    assert not loaded & {"swimnomad.report", "swimnomad.scenario.sim_watch"}

@@ -262,7 +262,7 @@ class Recorder(LineMaker):
         """Note what was sent, and write the lines that have waited long enough."""
         super().sent(now, kinds)
         if self._writer is not None:
-            self._writer.write_due(now)
+            self._writer.write_due()
 
     def end(self, now: float, result: Result) -> None:
         """End the file with the result."""

@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from pathlib import Path
+from time import monotonic  # noqa: TID251 - decides when lines are written, not what they say
 
 from swimnomad.report.record import Ending, Header, RecordLine, encode_line, encode_lines
 
 FLUSH_INTERVAL = 1.0
-"""Seconds of cluster time after which what was written is given to the system."""
-SIMULATED_FLUSH_INTERVAL = 60.0
-"""The same in a simulation, where a second takes a moment and would be spent on writing."""
+"""Seconds of real time that lines may wait. In a simulation that is minutes of cluster time."""
 PENDING_MAX = 1_000
 """Lines that wait to be encoded: many at once take half the time of one by one."""
 
@@ -31,21 +30,19 @@ class RecordWriter:
         self._file = path.open("wb")
         self._pending: list[RecordLine] = []
         self.add = self._pending.append
-        is_simulated = header.backend == "sim"
-        self._interval = SIMULATED_FLUSH_INTERVAL if is_simulated else FLUSH_INTERVAL
-        self._flush_at = self._interval
-        """Lines later than this do not wait."""
+        self._flush_at = monotonic() + FLUSH_INTERVAL
         self._write(encode_line(header) + b"\n")
 
     def write(self, line: RecordLine) -> None:
         """Add a line."""
         self._pending.append(line)
-        self.write_due(line.time)
+        self.write_due()
 
-    def write_due(self, now: float) -> None:
+    def write_due(self) -> None:
         """Write the lines that wait, if they are many or old."""
+        now = monotonic()
         if now > self._flush_at or len(self._pending) >= PENDING_MAX:
-            self._flush_at = max(self._flush_at, now + self._interval)
+            self._flush_at = now + FLUSH_INTERVAL
             self._write_pending()
 
     def close(self, ending: Ending | None = None) -> None:

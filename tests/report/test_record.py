@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import codecs
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -65,6 +66,14 @@ def write(path, ending=None):
     for line in LINES:
         writer.write(line)
     writer.close(ending)
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """Real time as the writer sees it; it stands until a test moves it."""
+    clock = SimpleNamespace(now=1000.0)
+    monkeypatch.setattr("swimnomad.report.writer.monotonic", lambda: clock.now)
+    return clock
 
 
 def test_a_record_reads_back_as_it_was_written(path):
@@ -191,12 +200,15 @@ def test_the_manual_describes_every_kind_of_line():
     assert rows == list(KINDS)
 
 
-def test_the_record_of_a_simulation_is_written_each_minute_even_if_nothing_is_sent(path):
+@pytest.mark.parametrize("backend", ["sim", "live"])
+def test_lines_are_written_after_a_real_second_even_if_nothing_is_sent(path, clock, backend):
     recorder = Recorder(path)
-    recorder.start(Header(1, backend="sim"))
+    recorder.start(Header(1, backend=backend))
     recorder.health(3.0, "node-1", 1)
-    recorder.sent(59.0, {})
+    clock.now += 0.9
+    recorder.sent(500.0, {})
     assert read_record(path).lines == ()
-    recorder.sent(61.0, {})
+    clock.now += 0.2
+    recorder.sent(501.0, {})
     assert read_record(path).lines[-1] == HealthLine(3.0, 0, 1)
     recorder.close()

@@ -5,8 +5,9 @@
 
 A shared machine changes its speed by more than the difference to be measured. So two processes on
 one core run the scenario at the same time, one with records and one without: both meet the same
-conditions. `simulation` is the ratio of their CPU times. `command` relates the same added time to
-`swimnomad run SCENARIO`, which also starts Python and reads the file.
+conditions. `simulation` is the ratio of their CPU times. `--report` is the same ratio for the whole
+command `swimnomad run SCENARIO`, with and without that flag: both start Python, and the flag also
+writes the page and the journal.
 """
 
 from __future__ import annotations
@@ -35,6 +36,8 @@ from swimnomad.scenario.shipped import find_scenario, shipped_scenarios
 from swimnomad.scenario.watching import NOBODY
 
 WANTED = 1.05
+COMMAND_PAIRS = 3
+"""Times that the commands are compared; the median counts."""
 TROUBLE = """
 description: A member is killed, and another one freezes until it is suspected.
 cluster: {nodes: %d, profile: lan, start: converged}
@@ -50,11 +53,17 @@ LARGE = {"100-nodes": (100, 60), "1000-nodes": (1000, 15)}
 
 
 class Cost(NamedTuple):
-    """CPU seconds of a run alone, of the command for it, and those that a record adds."""
+    """CPU seconds of a simulation without and with a record, and the same of the command."""
 
     run: float
+    recorded_run: float
     command: float
-    added: float
+    reporting_command: float
+
+
+def use_one_core() -> None:
+    """Keep this process on the same core as the one that it is compared with."""
+    os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
 
 
 def cpu_seconds(scenario: Scenario, record: Path | None) -> float:
@@ -66,18 +75,30 @@ def cpu_seconds(scenario: Scenario, record: Path | None) -> float:
     return time.process_time() - start
 
 
-def command_seconds(path: Path) -> float:
-    """CPU time of `swimnomad run`, without a record."""
-    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+def command_seconds(path: Path, folder: Path) -> tuple[float, float]:
+    """CPU time of `swimnomad run` without and with `--report`, side by side."""
     command = [sys.executable, "-m", "swimnomad", "run", str(path)]
-    subprocess.run(command, capture_output=True, check=False)  # some scenarios show a failure
+    with tempfile.TemporaryDirectory(dir=folder) as report:
+        processes = [
+            subprocess.Popen([*command, *flags], stdout=subprocess.DEVNULL, preexec_fn=use_one_core)
+            for flags in ([], ["--report", report])
+        ]
+        plain, reporting = map(wait_for_cpu_seconds, processes)
+    return plain, reporting
+
+
+def wait_for_cpu_seconds(process: subprocess.Popen[bytes]) -> float:
+    """CPU time of a command, once it has ended."""
+    before = resource.getrusage(resource.RUSAGE_CHILDREN)
+    if process.wait() not in (0, 1):  # 1: some scenarios show a failure
+        sys.exit(f"{process.args!r} has failed")
     after = resource.getrusage(resource.RUSAGE_CHILDREN)
     return after.ru_utime + after.ru_stime - before.ru_utime - before.ru_stime
 
 
 def mean_seconds(scenario: Scenario, runs: int, is_recorded: bool) -> float:
     """Mean CPU time of some runs. One before them does not count: a new process copies pages."""
-    os.sched_setaffinity(0, {min(os.sched_getaffinity(0))})
+    use_one_core()
     with tempfile.TemporaryDirectory() as folder:
         # A file each: emptying an old one takes longer than making a new one.
         records = [Path(folder, f"{number}") for number in range(1 + runs)]
@@ -105,7 +126,9 @@ def measure(path: Path, seconds: float, folder: Path) -> Cost:
     if any(worker.exitcode for worker in workers):
         sys.exit(f"a run of {path} has failed")
     alone, recorded = means[:]
-    return Cost(alone, command_seconds(path), recorded - alone)
+    pairs = [command_seconds(path, folder) for _ in range(COMMAND_PAIRS)]
+    pairs.sort(key=lambda pair: pair[1] / pair[0])
+    return Cost(alone, recorded, *pairs[COMMAND_PAIRS // 2])
 
 
 def path_of(name: str, folder: Path) -> Path:
@@ -119,9 +142,10 @@ def path_of(name: str, folder: Path) -> Path:
 
 def add_row(table: Table, name: str, cost: Cost) -> None:
     """One line of the table; a ratio that misses is marked."""
-    ratios = [1 + cost.added / whole for whole in (cost.run, cost.command)]
+    ratios = cost.recorded_run / cost.run, cost.reporting_command / cost.command
     cells = [f"{ratio:.3f}{' !' if ratio >= WANTED else '  '}" for ratio in ratios]
-    table.add_row(name, f"{cost.run * 1e3:,.0f}", f"{cost.added * 1e3:.1f}", *cells)
+    added = cost.recorded_run - cost.run
+    table.add_row(name, f"{cost.run * 1e3:,.0f}", f"{added * 1e3:.1f}", *cells)
 
 
 def main() -> None:
@@ -132,7 +156,7 @@ def main() -> None:
     parser.add_argument("-s", "--seconds", type=float, default=4.0, help="for each scenario")
     given = parser.parse_args()
     table = Table(title=f"with a record over without; wanted: below {WANTED}", title_justify="left")
-    for column in ("scenario", "CPU ms", "added", "simulation", "command"):
+    for column in ("scenario", "CPU ms", "added", "simulation", "--report"):
         table.add_column(column, justify="left" if column == "scenario" else "right")
     costs: dict[str, Cost] = {}
     for name in given.scenario:

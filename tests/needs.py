@@ -1,7 +1,8 @@
 """What tests need besides Python, make and git: `@pytest.mark.needs("serf", "namespaces")`.
 
 Where something is missing the test is skipped, and the reason names it. `pytest --needed` runs
-exactly the tests that need something, and there what is missing is an error.
+exactly the tests that need something, and there what is missing is an error. A test that is too
+slow for `make test` needs "time", and runs only with `--needed`.
 """
 
 from __future__ import annotations
@@ -108,7 +109,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> None:
-    missing = {need: why for need in needs_of(item) if (why := why_missing(need))}
+    needs = needs_of(item)
+    if "time" in needs and not item.config.option.needed:
+        pytest.skip("too slow for `make test`: run `make test-needed`")
+    missing = {need: why for need in needs if need != "time" and (why := why_missing(need))}
     if not missing:
         return
     # CI starts an engine, and says in this variable why none can run on its machine.

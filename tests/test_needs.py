@@ -42,3 +42,11 @@ def test_what_is_needed_must_be_there_when_only_such_tests_run(run) -> None:
     result = run("--needed")
     result.assert_outcomes(errors=1, deselected=1)
     result.stdout.fnmatch_lines("*the program serf is missing: install the Debian package serf")
+
+
+def test_a_slow_test_runs_only_with_needed(run, pytester) -> None:
+    pytester.makepyfile("import pytest\n@pytest.mark.needs('time')\ndef test_slow(): pass")
+    skipped = run("-k", "test_slow")
+    skipped.assert_outcomes(skipped=1)
+    skipped.stdout.fnmatch_lines("*too slow for `make test`*")
+    run("--needed", "-k", "test_slow").assert_outcomes(passed=1)

@@ -80,6 +80,14 @@ def _check_profile(name: str) -> str:
     metavar="IP",
     help="Address of the first agent; the others follow.",
 )
+@option(
+    "--raft-protocol",
+    type=click.IntRange(2, 3),
+    default=2,
+    show_default=True,
+    metavar="N",
+    help="Raft protocol version, 2 or 3. `operator autopilot health` needs 3.",
+)
 @option("--allow-faults", is_flag=True, help="Open fault injection at every server.")
 @option("--serf-rpc", is_flag=True, help="Have every server answer the `serf` command line (7373).")
 @option("--detach", is_flag=True, help="Return when the cluster is ready; leave it running.")

@@ -15,6 +15,10 @@ if TYPE_CHECKING:
     from swimnomad.cli.client import AgentClient, Answers
 
 CONFIGURATION = "/v1/operator/autopilot/configuration"
+PROTOCOL_3_REMEDY = (
+    "start every server with --raft-protocol 3 (`agent` or `cluster up`), "
+    "or set SWIMNOMAD_RAFT_PROTOCOL=3 for docker-compose.yml"
+)
 INDEXES = ("CreateIndex", "ModifyIndex")
 HEALTH_HEADINGS = (
     *("Node", "ID", "Address", "SerfStatus", "Version", "State", "Voter", "Healthy"),
@@ -102,13 +106,18 @@ def _value(value: str | int) -> str | bool | int:
 def health(*, agent: AgentClient, as_json: bool) -> None:
     """Show how the servers are, as the leader sees them.
 
-    Exit status 0 if all are healthy, 1 if one is not. All must speak Raft protocol 3
-    (`raft_protocol = 3` in the `server` block).
+    Exit status 0 if all are healthy, 1 if one is not. Every server must use Raft protocol 3: pass
+    `--raft-protocol 3` to `agent` or `cluster up`, or set `raft_protocol` in the `server` block.
     """
     from swimnomad.api.operators import RegionHealth
-    from swimnomad.cli.failures import CheckFailed
+    from swimnomad.cli.failures import CheckFailed, QuestionFailed
 
-    answer = agent.ask("/v1/operator/autopilot/health", accept=(429,))
+    try:
+        answer = agent.ask("/v1/operator/autopilot/health", accept=(429,))
+    except QuestionFailed as error:
+        if "raft_protocol set to 3" not in str(error):
+            raise
+        raise QuestionFailed(f"{error}; {PROTOCOL_3_REMEDY}") from None
     region = answer.read(RegionHealth)
     if as_json:
         click.echo(answer.text())

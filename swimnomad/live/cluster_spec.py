@@ -52,6 +52,7 @@ class ClusterSpec(Value, frozen=True):
     elects: bool = False
     hosts: tuple[NodeHost, ...] = ()
     clients: int = 0
+    raft_protocol: int = 2
 
 
 def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
@@ -102,6 +103,7 @@ def _server_command(
     if spec.has_journals:
         command += ["--journal", str((directory / JOURNAL).absolute())]
     if spec.elects:
+        command += ["--raft-protocol", str(spec.raft_protocol)]
         command += ["--config", str(directory.parent.absolute() / REGION_FILE)]
     return (*command, *spec.flags)
 

@@ -303,6 +303,7 @@ async def local_cluster(
     clients: int = 0,
     fake_jobs: bool = False,
     acl: Mapping[str, str] | None = None,
+    raft_protocol: int = 2,
 ) -> AsyncIterator[InProcessCluster]:
     """A cluster for the length of the block; at its start every agent sees all the others.
 
@@ -315,6 +316,7 @@ async def local_cluster(
         clients: How many client nodes; they are ready at the start.
         fake_jobs: Whether servers accept jobs and imitate them on the client nodes.
         acl: Turns ACLs on, with these policies, name to rules. Each gets a token, see `token`.
+        raft_protocol: Raft protocol version, 2 or 3. The autopilot health endpoint needs 3.
 
     Raises:
         UsageError: If the settings are impossible.
@@ -326,6 +328,8 @@ async def local_cluster(
         raise UsageError(f"there is room for 0 to {NODES_MAX - count} client nodes, not {clients}")
     if not elects and (clients or fake_jobs or acl is not None):
         raise UsageError("client nodes, fake jobs and ACLs need a leader: leave `elects` on")
+    if raft_protocol not in (2, 3):
+        raise UsageError(f"raft_protocol must be 2 or 3, got {raft_protocol!r}")
     check_policies(acl or {})
     places = plan_places(_free_base(), count + clients, Ports(0, 0, 0))
     with TemporaryDirectory(prefix="swimnomad-") as folder:
@@ -337,7 +341,10 @@ async def local_cluster(
                 # Without it a server that starts again would have forgotten how it voted.
                 data_dir=str(Path(folder, f"s{number}")) if elects else "",
                 server=ServerConfig(
-                    enabled=True, bootstrap_expect=count if elects else 0, fake_jobs=fake_jobs
+                    enabled=True,
+                    bootstrap_expect=count if elects else 0,
+                    fake_jobs=fake_jobs,
+                    raft_protocol=raft_protocol,
                 ),
                 acl=AclConfig(enabled=acl is not None),
                 gossip=GossipConfig(profile=profile, scale=scale, allow_faults=True),

@@ -122,6 +122,7 @@ def running_cluster(
     clients: int = 0,
     fake_jobs: bool = False,
     acl: Mapping[str, str] | None = None,
+    raft_protocol: int = 2,
 ) -> Iterator[RunningCluster]:
     """A cluster for the length of the block, beside whatever the test does; see `local_cluster`."""
     cluster = partial(
@@ -134,6 +135,7 @@ def running_cluster(
         clients=clients,
         fake_jobs=fake_jobs,
         acl=acl,
+        raft_protocol=raft_protocol,
     )
     loop = Future[trio.lowlevel.TrioToken]()
     ready = Future[RunningCluster]()

@@ -34,6 +34,7 @@ def swimnomad(
         (["up", "--profile", "fast"], ["--profile", "'fast'", *PROFILES]),
         (["up", "--base", "nowhere"], ["base address", "'nowhere'"]),
         (["up", "--nope"], ["--nope", "--detach", "--base"]),
+        (["up", "--raft-protocol", "4"], ["--raft-protocol", "4"]),
         (["up", "extra"], ["extra"]),
         (["up", "--base", "224.0.0.1"], ["224.0.0.1 is the address of many machines"]),
         (["up", "--base", "127.255.255.255"], ["is the address of many machines"]),

@@ -370,6 +370,7 @@ def test_health_needs_a_new_raft_protocol(site: Site) -> None:
     outcome = site.ask({HEALTH: recorded("autopilot-health-old")}, *words)
     assert outcome.status == 1
     outcome.assert_one_line("raft_protocol set to 3 or higher")
+    outcome.assert_one_line("--raft-protocol 3 (`agent` or `cluster up`)")
 
 
 # --- ACL ------------------------------------------------------------------------------------------

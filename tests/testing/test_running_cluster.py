@@ -101,3 +101,14 @@ def test_a_client_node_that_is_cut_off_goes_down_and_a_restart_brings_it_back() 
         cluster.wait_until(lambda: statuses() == ["ready"])
         with pytest.raises(UsageError, match="has no ACLs"):
             cluster.token()
+
+
+def test_raft_protocol_3_enables_the_autopilot_health_endpoint() -> None:
+    with running_cluster(3, raft_protocol=3) as cluster, httpx.Client(timeout=30) as http:
+        url = f"{cluster.http_url()}/v1/operator/autopilot/health"
+        cluster.wait_until(lambda: http.get(url).status_code == 200)
+        health = http.get(url).json()
+        assert [server["Voter"] for server in health["Servers"]] == [True] * 3
+        assert health["FailureTolerance"] == 1
+    with pytest.raises(UsageError, match="2 or 3, got 4"), running_cluster(raft_protocol=4):
+        pytest.fail("the cluster started")

@@ -60,10 +60,15 @@ export class Sees {
     this.words.replaceChildren(...this.tell(views));
   }
 
+  /** Return the space available to the matrix and its labels, in px. */
+  maxSize() {
+    return { width: Math.min(Math.max(this.element.clientWidth, 260), 620), height: Infinity };
+  }
+
   drawCells(views) {
     const { nodes } = this.run;
     const isNamed = nodes.length <= NAMED;
-    const room = Math.min(Math.max(this.element.clientWidth, 260), 620);
+    const max = this.maxSize();
     const labels = Math.min(
       Math.max(...nodes.slice(0, NAMED).map(({ short }) => textWidth(short, 11))),
       110,
@@ -71,8 +76,10 @@ export class Sees {
     const left = isNamed ? labels + 10 : 4;
     const top = this.members.length <= NAMED ? labels * 0.72 + 14 : 4;
     const widest = nodes.length <= FEW ? 40 : 26;
-    const across = Math.min((room - left - top * 0.7) / this.members.length, widest);
-    const down = isNamed ? across : Math.min(HIGHEST / nodes.length, 12);
+    const tallest = (max.height - top - 3) / nodes.length;
+    const fitting = (max.width - left - top * 0.7) / this.members.length;
+    const across = Math.min(fitting, widest, isNamed ? tallest : Infinity);
+    const down = isNamed ? across : Math.min(HIGHEST / nodes.length, 12, tallest);
     const [width, height] = [across * this.members.length, down * nodes.length];
     const place = (this.cells = { left, top, across, down });
     const cells = new Rects();

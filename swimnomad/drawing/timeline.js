@@ -101,6 +101,16 @@ export class Timeline {
     return Math.max(width * 0.05, 20);
   }
 
+  /** Return the number of lanes above which the least affected nodes are folded. */
+  maxLanes() {
+    return MANY;
+  }
+
+  /** Return the height of a node's lane in px. `this.shown` and `this.top` are set. */
+  laneHeight() {
+    return this.shown.length > MANY ? 20 : 32;
+  }
+
   /** Somebody points at a moment. */
   choose(at) {
     this.cursor.moveTo(at);
@@ -119,10 +129,10 @@ export class Timeline {
     }
     if (this.showsAll()) return nodes.slice(0, MOST);
     if (!this.told.length) return nodes.slice(0, 5);
-    if (this.told.length <= MANY) return this.told;
+    if (this.told.length <= this.maxLanes()) return this.told;
     const weighed = this.told.map((node) => ({ node, weight: weight(node) }));
     weighed.sort((one, other) => other.weight - one.weight);
-    const most = weighed.slice(0, MANY).map(({ node }) => node);
+    const most = weighed.slice(0, this.maxLanes()).map(({ node }) => node);
     return most.sort((one, other) => one.number - other.number);
   }
 
@@ -130,10 +140,10 @@ export class Timeline {
     const width = Math.max(this.frame.clientWidth, 280);
     this.told = this.run.nodes.filter(hasStory);
     this.shown = this.nodesToShow();
-    this.lane = this.shown.length > MANY ? 20 : 32;
     const scale = (this.scale = this.makeScale(width));
     const steps = placeSteps(this.run.steps, scale);
     this.top = steps.height;
+    this.lane = this.laneHeight();
     const others = this.observers();
     const lanes = this.shown.map((node, number) =>
       drawNode(node, others, scale, this.top + number * this.lane, this.lane),

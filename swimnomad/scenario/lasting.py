@@ -236,6 +236,10 @@ class LastingFaults:
                 found |= {name: None for name in names if len(apart) - (name in apart) > most}
         return found
 
+    def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
+        """Return the two sides of each active partition."""
+        return [(rule.targets, rule.peers) for rule in self._rules.values() if rule.is_partition]
+
     def cut_off(self) -> dict[str, None]:
         """The nodes that cannot reach others, or be reached, as long as rules are in force."""
         return {

@@ -257,6 +257,10 @@ class Runner:
         self._tell_step(step, place, start, hit)
         return hit
 
+    def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
+        """Return the two sides of each active partition."""
+        return self._context.lasting.partitions()
+
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
         """Do one step; returns the nodes that it acted upon.
 

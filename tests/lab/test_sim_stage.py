@@ -146,3 +146,12 @@ def test_a_scenario_plays_as_it_runs(name: str) -> None:
     stage = SimStage(scenario, 1)
     assert stage.advance(end)
     assert news(stage.lines, end) == news(lines, end)
+
+
+def test_the_runner_lists_active_partitions() -> None:
+    stage = new_stage(3)
+    do(stage, 1.0, partition={"side": "node-2", "for": "5s"})
+    do(stage, 2.0, block="node-3")
+    assert stage.runner.partitions() == [(("node-2",), ("node-1", "node-3"))]
+    assert stage.advance(7.0)
+    assert stage.runner.partitions() == []

@@ -20,6 +20,7 @@ VERSION = 1
 
 Seen = Literal["alive", "suspect", "failed", "left", "none"]
 Transport = Literal["udp", "tcp"]
+OperationOutcome = Literal["ok", "failed", "indeterminate"]
 
 
 class Header(Value, frozen=True, rename={"version": "swimnomad-record"}):
@@ -128,6 +129,7 @@ class SuspicionLine(RecordLine, frozen=True, array_like=True):
     """A suspicion is over at this observer.
 
     `seconds_left`: how much later it would have declared the member failed.
+    `is_close_call`: whether the result counts it as one; null if the record does not say.
     """
 
     kind = "suspicion"
@@ -136,6 +138,7 @@ class SuspicionLine(RecordLine, frozen=True, array_like=True):
     confirmations: int
     seconds_left: float
     outcome: Literal["refuted", "failed", "left"]
+    is_close_call: bool | None = None
 
 
 class RefutesLine(RecordLine, frozen=True, array_like=True):
@@ -163,6 +166,16 @@ class LeadsLine(RecordLine, frozen=True, array_like=True):
     node: int | None
     term: int
     region: str = ""
+
+
+class OperationLine(RecordLine, frozen=True, array_like=True):
+    """A client operation, invoked at `time`; `latency` is in seconds."""
+
+    kind = "operation"
+    server: int
+    action: Literal["read", "write"]
+    outcome: OperationOutcome
+    latency: float
 
 
 class SentLine(RecordLine, frozen=True, array_like=True):

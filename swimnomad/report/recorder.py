@@ -26,6 +26,8 @@ from swimnomad.report.record import (
     MeetsLine,
     MessageLine,
     NodeLine,
+    OperationLine,
+    OperationOutcome,
     OverLine,
     RefutesLine,
     Seen,
@@ -38,6 +40,7 @@ from swimnomad.report.record import (
     RecordLine as Line,
 )
 from swimnomad.report.writer import RecordWriter
+from swimnomad.scenario.histories import AccessOutcome, KeyAccess
 from swimnomad.scenario.watching import Life, RunObserver, ShownPacket
 from swimnomad.swim.remarks import SuspicionEnded
 from swimnomad.texts import printable
@@ -48,9 +51,16 @@ if TYPE_CHECKING:
 
 MESSAGES_MAX = 50_000
 """Packets in a record."""
+OPERATIONS_MAX = 100_000
+"""Client operations in a record; `page/operations.js` has the same number."""
 ERRORS_MAX = 2_000
 TEXT_MAX = 300
 """Characters of any text: some come from the network."""
+_OUTCOMES: Mapping[AccessOutcome, OperationOutcome] = {
+    AccessOutcome.DONE: "ok",
+    AccessOutcome.NOT_DONE: "failed",
+    AccessOutcome.UNKNOWN: "indeterminate",
+}
 
 
 class LineMaker(RunObserver):
@@ -64,6 +74,7 @@ class LineMaker(RunObserver):
         self._leaders: dict[str, tuple[str | None, int]] = {}
         """Region to its leader, and the term."""
         self._messages = 0
+        self._operations = 0
         self._errors = 0
         self._met: tuple[float, str] | None = None
         """When an observer met the nodes in `_subjects`; the line is not written yet."""
@@ -116,6 +127,13 @@ class LineMaker(RunObserver):
         number = None if node is None else self._number(now, node)
         self._write(LeadsLine(_time(now), number, term, _text(region)))
 
+    def operation(self, now: float, server: str, access: KeyAccess) -> None:
+        """Record a client operation, up to `OPERATIONS_MAX`."""
+        self._operations += 1
+        if self._operations <= OPERATIONS_MAX:
+            how = access.action.value, _OUTCOMES[access.outcome], round(now - access.invoked, 6)
+            self._write(OperationLine(_time(access.invoked), self._number(now, server), *how))
+
     def error(self, now: float, node: str | None, text: str) -> None:
         """Note what went wrong; the first are kept."""
         self._errors += 1
@@ -151,11 +169,13 @@ class LineMaker(RunObserver):
         numbers = tuple(self._number(now, node) for node in nodes)
         self._write(MeetsLine(_time(now), None, numbers))
 
-    def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
+    def suspicion_ended(
+        self, now: float, observer: str, ended: SuspicionEnded, is_close_call: bool | None = None
+    ) -> None:
         """Note how a suspicion ended, and how close it was."""
         watcher, member = self._number(now, observer), self._number(now, ended.node)
         how = ended.confirmations, _time(max(ended.left, 0.0)), ended.outcome
-        self._write(SuspicionLine(_time(now), watcher, member, *how))
+        self._write(SuspicionLine(_time(now), watcher, member, *how, is_close_call))
 
     def refuted(self, now: float, node: str, claim: str, accuser: str, incarnation: int) -> None:
         """Note a refutation."""

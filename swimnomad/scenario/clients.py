@@ -13,6 +13,8 @@ from __future__ import annotations
 
 import random
 
+import msgspec
+
 from swimnomad.scenario.backend import Backend
 from swimnomad.scenario.facts import Facts
 from swimnomad.scenario.histories import AccessOutcome, Action, KeyAccess
@@ -82,7 +84,7 @@ class Clients:
 
         def then(answer: TokenAnswer) -> None:
             history.end(number, self._backend.now, answer.outcome)
-            self._idle.append(client)
+            self._finish(server, access, answer.outcome)
             if not is_kept:
                 self._making -= 1
                 if answer.outcome is AccessOutcome.DONE:
@@ -102,7 +104,14 @@ class Clients:
         def then(answer: TokenAnswer) -> None:
             found = {"value": next(iter(answer.names), None)} if is_read else {}
             history.end(number, self._backend.now, answer.outcome, **found)
-            self._idle.append(client)
+            self._finish(server, access, answer.outcome)
 
         request = TokenRequest("read" if is_read else "rename", accessor, value or "")
         self._backend.ask(server, request, then)
+
+    def _finish(self, server: str, access: KeyAccess, outcome: AccessOutcome) -> None:
+        """Report a completed operation to the observer, and free its client."""
+        now = self._backend.now
+        ended = msgspec.structs.replace(access, returned=now, outcome=outcome)
+        self._facts.observer.operation(now, server, ended)
+        self._idle.append(access.client)

@@ -47,12 +47,16 @@ class CloseCalls:
         """A dead node runs again; suspicions that end before `until` may be of its death."""
         self._dead_before[member] = until
 
-    def refuted(self, call: CloseCall, reserve: float) -> None:
-        """A suspicion was refuted; `reserve` as of `SuspicionEnded`."""
+    def refuted(self, call: CloseCall, reserve: float) -> bool:
+        """Count a refuted suspicion; return whether it is a close call.
+
+        `reserve` is that of `SuspicionEnded`.
+        """
         if call.time_s < self._dead_before.get(call.member, call.time_s):
-            return
+            return False
         self.count += 1
         reserve = reserve if call.confirmations else call.left_s
         self.reserve = reserve if self.reserve is None else min(self.reserve, reserve)
         if self.closest is None or call.left_s < self.closest.left_s:
             self.closest = call
+        return True

@@ -229,11 +229,12 @@ class Facts:
 
     def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
         """An observer no longer suspects a member; see `RunObserver.suspicion_ended`."""
-        self.observer.suspicion_ended(now, observer, ended)
+        is_close_call = False
         if ended.outcome == "refuted" and not self.is_apart(observer, ended.node):
             left = round(max(ended.left, 0.0), 6)
             call = CloseCall(round(now, 6), observer, ended.node, left, ended.confirmations)
-            self.close_calls.refuted(call, round(ended.reserve, 6))
+            is_close_call = self.close_calls.refuted(call, round(ended.reserve, 6))
+        self.observer.suspicion_ended(now, observer, ended, is_close_call)
 
     def saw_user_event(self, now: float, observer: str, name: str) -> None:
         """A user event arrived at a node."""

@@ -15,6 +15,7 @@ from swimnomad.swim.remarks import SuspicionEnded
 
 if TYPE_CHECKING:
     from swimnomad.scenario.cluster import Setup
+    from swimnomad.scenario.histories import KeyAccess
     from swimnomad.scenario.result import CheckResult, Result
 
 Life = Literal["absent", "running", "paused", "killed", "left"]
@@ -83,8 +84,13 @@ class RunObserver:
     def all_see_all(self, now: float, nodes: Sequence[str]) -> None:
         """Each of these nodes sees each other one as alive: a cluster that begins converged."""
 
-    def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
-        """A node no longer suspects a member, `ended.node`."""
+    def suspicion_ended(
+        self, now: float, observer: str, ended: SuspicionEnded, is_close_call: bool | None = None
+    ) -> None:
+        """A node no longer suspects a member, `ended.node`.
+
+        `is_close_call` is whether the result counts it as one; None if there is no result.
+        """
 
     def refuted(self, now: float, node: str, claim: str, accuser: str, incarnation: int) -> None:
         """A node answered a wrong claim about itself: `suspect`, `dead`, or another's `alive`."""
@@ -94,6 +100,9 @@ class RunObserver:
 
     def leader(self, now: float, node: str | None, term: int, region: str) -> None:
         """Somebody else leads a region, or nobody."""
+
+    def operation(self, now: float, server: str, access: KeyAccess) -> None:
+        """A client's read or write at `server` has ended, with `access.outcome`."""
 
     def sent(self, now: float, kinds: Mapping[str, tuple[int, int]]) -> None:
         """What all nodes sent since the last call: kind of message to messages and bytes."""

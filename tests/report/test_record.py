@@ -23,6 +23,7 @@ from swimnomad.report.record import (
     MeetsLine,
     MessageLine,
     NodeLine,
+    OperationLine,
     OverLine,
     RefutesLine,
     SeesLine,
@@ -51,6 +52,7 @@ LINES = (
     SuspicionLine(9.5, 0, 1, 2, 1.25, "refuted"),
     RefutesLine(9.4, 1, "suspect", 0, 3),
     HealthLine(9.6, 1, 2),
+    OperationLine(4.0, 1, "write", "indeterminate", 8.0),
     SentLine(10.0, {"ping": (12, 400)}),
     MessageLine(9.4, 1, 0, "udp", None, ("ping node-1 #17",)),
 )

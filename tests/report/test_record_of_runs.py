@@ -16,6 +16,7 @@ from swimnomad.report.record import (
     LifeLine,
     MeetsLine,
     MessageLine,
+    OperationLine,
     OverLine,
     RefutesLine,
     SeesLine,
@@ -26,6 +27,7 @@ from swimnomad.report.record import (
 from swimnomad.report.recorder import Recorder
 from swimnomad.scenario.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.tokens import ANSWER_TIME
 
 FROZEN = """
 cluster: {nodes: 5, raft: true}
@@ -100,12 +102,41 @@ def test_a_frozen_leader_and_how_close_it_came(run):
     assert (refutation.node, refutation.claim) == (leader, "suspect")
     ends = of(record, SuspicionLine)
     assert {line.outcome for line in ends} == {"refuted"}
-    assert result.close_calls == len(ends) == 4
+    assert result.close_calls == sum(line.is_close_call for line in ends) == 4
     assert min(line.seconds_left for line in ends) == pytest.approx(
         result.closest_call.left_s, abs=0.001
     )
     assert record.ending.result["close_calls"] == 4
     assert record.ending.result["wall_seconds"] == result.wall_seconds
+
+
+def test_only_suspicions_that_the_result_counts_are_close_calls(run):
+    result, record = run(
+        "cluster: {nodes: 5, start: converged, profile: lan}\n"
+        "steps: [{at: 1s, kill: node-2}, {after: 4s, restart: node-2}]\n"
+        "duration: 10s\nexpect: [{converged: }]"
+    )
+    ends = of(record, SuspicionLine)
+    assert {(line.outcome, line.is_close_call) for line in ends} == {("refuted", False)}
+    assert result.close_calls == 0
+
+
+def test_client_operations_are_recorded_with_outcome_and_latency(run):
+    _, record = run(
+        "cluster: {nodes: 3, raft: true}\n"
+        "steps: [{after: leader, write: {rate: 10, for: 3s, clients: 30}},"
+        " {after: 1s, pause: node-2}, {kill: node-3}]\nexpect: [{linearizable: }]"
+    )
+    operations = of(record, OperationLine)
+    _, pause, _ = of(record, StepLine)
+    assert len(operations) == 30
+    before = [line for line in operations if line.time < pause.time - 0.05]
+    assert {(line.action, line.outcome) for line in before} == {("read", "ok"), ("write", "ok")}
+    assert all(0 < line.latency < 0.05 for line in before)
+    after = [line for line in operations if line.time > pause.time]
+    assert {line.outcome for line in after if line.server == 2} == {"failed"}
+    unanswered = {(line.outcome, line.latency) for line in after if line.server == 1}
+    assert unanswered == {("indeterminate", ANSWER_TIME)}
 
 
 def test_the_messages_that_led_to_a_suspicion_are_there(run):

@@ -2,12 +2,20 @@
 
 from __future__ import annotations
 
+import gzip
+import io
+import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 import click
 
+from swimnomad import __version__
 from swimnomad.cli.failures import OPERATION_FAILED
 from swimnomad.cli.options import json_option, option
+
+_GZIP_MAGIC = b"\x1f\x8b"
 
 
 @click.command("replay")
@@ -17,21 +25,23 @@ from swimnomad.cli.options import json_option, option
 def command(journal: Path, node: str, *, as_json: bool) -> int:
     """Replay a node from a journal and compare what it does.
 
-    The JOURNAL is of `swimnomad run --journal` or `swimnomad agent --journal`. The node's core is
-    made anew from the settings and the seed that stand at its boot, is given its inputs again, and
-    must ask for the same effects. The first difference is shown with its line, and the exit status
-    is 1. Of a journal that was cut off, as a killed agent's, what is there is compared, and a
-    second line says so.
+    JOURNAL is a file from `swimnomad run --journal` or `swimnomad agent --journal`, optionally
+    gzipped. The node's core is rebuilt from the recorded settings and seed, receives the recorded
+    inputs, and must produce the recorded effects. The first difference is shown with its line and
+    the version that wrote the file, and the exit status is 1. A truncated journal, such as that of
+    a killed agent, is compared up to its end.
     """
     from swimnomad.cli.output import echo_line, json_text
     from swimnomad.errors import UsageError
     from swimnomad.journal.replay import replay
 
     try:
-        with journal.open(encoding="utf-8-sig") as lines:
+        with _open_journal(journal) as lines:
             result = replay(lines, node)
     except UnicodeDecodeError:
         raise UsageError(f"{journal}: not a journal: it is not text") from None
+    except (gzip.BadGzipFile, EOFError, zlib.error) as error:
+        raise UsageError(f"{journal}: damaged gzip file: {error}") from None
     except UsageError as error:
         raise UsageError(f"{journal}: {error}") from None
     difference = result.difference
@@ -50,4 +60,16 @@ def command(journal: Path, node: str, *, as_json: bool) -> int:
         click.echo(f"{node}: differs at line {difference.line}, after {result.inputs} inputs")
         echo_line(f"  journal: {difference.expected or 'no such effect'}")
         echo_line(f"  replay:  {difference.found or 'no such effect'}")
+        echo_line(f"  written by swimnomad {result.written_by}, replayed by {__version__}")
+        click.echo("  Either a protocol rule was corrected since then, or the file was edited.")
     return 0 if difference is None else OPERATION_FAILED
+
+
+@contextmanager
+def _open_journal(path: Path) -> Iterator[io.TextIOWrapper]:
+    with path.open("rb") as file:
+        # Peek instead of seeking: the journal may come through a pipe.
+        is_gzipped = file.peek(2).startswith(_GZIP_MAGIC)
+        source = gzip.GzipFile(fileobj=file) if is_gzipped else file
+        with io.TextIOWrapper(source, encoding="utf-8-sig") as lines:
+            yield lines

@@ -73,15 +73,15 @@ def raft_recipe_of(config: RaftConfig, seed: str, stored: Stored) -> RaftRecipe:
     )
 
 
-def make_raft_node(recipe: RaftRecipe) -> RaftNode:
-    """The same Raft core once more.
+def make_raft_node(recipe: RaftRecipe, *, recalls: bool = True) -> RaftNode:
+    """Rebuild a Raft core from its recipe; `recalls` is passed to `RaftNode`.
 
     Raises:
         UsageError: If what the disk held does not fit together.
     """
     log = MemoryLog(recipe.entries, recipe.base)
     stored = Stored(recipe.term, recipe.voted_for, log, recipe.snapshot, recipe.marks)
-    return RaftNode(recipe.config, random.Random(recipe.seed), stored)
+    return RaftNode(recipe.config, random.Random(recipe.seed), stored, recalls=recalls)
 
 
 def generator(seed: str) -> random.Random:

@@ -21,7 +21,8 @@ from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding
 from swimnomad.journal.recipe import RaftRecipe, Recipe, make_core, make_raft_node
 from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
-from swimnomad.journal.writer import FORMAT, line_of_effect, line_of_raft_effect
+from swimnomad.journal.versions import BEFORE_MARKS, is_before_marks, line_before_marks, writer_of
+from swimnomad.journal.writer import line_of_effect, line_of_raft_effect
 from swimnomad.names import Value
 from swimnomad.raft.node import RaftNode
 from swimnomad.swim.core import Core
@@ -45,7 +46,8 @@ class Replay(Value, frozen=True):
     """How a replay went; the numbers with `raft` are of the Raft core, if the node had one.
 
     A server's duties are not in the journal: what they asked of Raft is among its inputs. `cut`
-    says what is missing if the journal was read to its end and is not whole.
+    says what is missing if the journal was read to its end and is not whole. `written_by` is
+    the version that wrote the journal.
     """
 
     inputs: int
@@ -54,9 +56,10 @@ class Replay(Value, frozen=True):
     raft_inputs: int = 0
     raft_effects: int = 0
     cut: str | None = None
+    written_by: str = ""
 
 
-LineOfEffect = Callable[[float, str, object], str]
+LineOfEffect = Callable[[float, str, object], str | None]
 ReadInput = Callable[[dict[str, Any], str], object]
 
 
@@ -69,7 +72,7 @@ class _Player:
         self.inputs = 0
         self.effects = 0
         self.pending: deque[str] = deque()
-        self._line_of = line_of
+        self.line_of = line_of
 
     def feed(self, line: dict[str, Any], read_input: ReadInput, where: str) -> None:
         if self.core is None:
@@ -86,7 +89,7 @@ class _Player:
             error.add_note(f"{where} of the journal: node {self.name} given {incoming!r}"[:2000])
             raise
         self.inputs += 1
-        self.pending.extend(self._line_of(now, self.name, effect) for effect in effects)
+        self.pending.extend(filter(None, (self.line_of(now, self.name, one) for one in effects)))
 
     def compare(self, text: str, number: int) -> Difference | None:
         found = self.pending.popleft() if self.pending else None
@@ -106,6 +109,7 @@ class _Node:
     def __init__(self, name: str) -> None:
         self.name = name
         self.boots = 0
+        self.written_by = ""
         self.gossip = _Player(name, line_of_effect)
         self.raft = _Player(name, line_of_raft_effect)
         self.rosters: dict[int, Roster] = {}
@@ -130,7 +134,7 @@ class _Node:
             self._boot(line, where)
         elif fault == "raft-boot":
             with _told_of_line(where):
-                self.raft.core = make_raft_node(read_struct(RaftRecipe, line["recipe"]))
+                self._boot_raft(line["recipe"])
         elif fault in ("kill", "stop"):
             self.gossip.core = self.raft.core = None
         elif "fault" not in line:
@@ -142,6 +146,13 @@ class _Node:
         with _told_of_line(where):
             self.gossip.core = make_core(read_struct(Recipe, line["recipe"]))
         self.boots += 1
+
+    def _boot_raft(self, fields: Mapping[str, Any]) -> None:
+        recipe, is_early = read_struct(RaftRecipe, fields), is_before_marks(fields)
+        self.raft.core = make_raft_node(recipe, recalls=not is_early)
+        if is_early:
+            self.written_by = BEFORE_MARKS
+            self.raft.line_of = line_before_marks
 
     def _gossip_input(self, line: dict[str, Any], where: str) -> object:
         kind = _kind_of(INPUTS, line["input"], where)
@@ -196,7 +207,9 @@ def replay(lines: Iterable[str], node: str) -> Replay:
         raise UsageError(f"no node {node!r} boots in this journal")
     gossip, raft = one.gossip, one.raft
     cut = ending.cut if difference is None else None
-    return Replay(gossip.inputs, gossip.effects, difference, raft.inputs, raft.effects, cut)
+    return Replay(
+        gossip.inputs, gossip.effects, difference, raft.inputs, raft.effects, cut, one.written_by
+    )
 
 
 def _differences(
@@ -207,7 +220,7 @@ def _differences(
     for number, text in enumerate(ending.watch(lines), 1):
         where = f"line {number}"
         if number == 1:
-            _check_header(text)
+            one.written_by = writer_of(_parse(text, where))
         elif text.startswith('{"roster"'):
             line = _parse(text, where)
             with _told_of_line(where):
@@ -233,13 +246,6 @@ def _told_of_line(where: str) -> Iterator[None]:
     except (KeyError, TypeError, ValueError, AttributeError, OverflowError) as error:
         found = f"{type(error).__name__}: {error}"[:200]
         raise UsageError(f"{where}: not a line of a journal: {found}") from None
-
-
-def _check_header(text: str) -> None:
-    header = _parse(text, "line 1")
-    if header.get("journal") != FORMAT:
-        found = header.get("journal", "none")
-        raise UsageError(f"line 1: a journal of format {FORMAT} is wanted, this has {found}")
 
 
 def _parse(text: str, where: str) -> dict[str, Any]:

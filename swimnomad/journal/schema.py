@@ -33,7 +33,13 @@ _CLOCK: Json = {"type": "number", "description": "what the core was told, if it 
 def journal_schema() -> Json:
     """JSON Schema (2020-12) of one line of a journal."""
     lines = [
-        _object({"journal": {"const": FORMAT}, "seed": {"type": ["integer", "string"]}}),
+        _object(
+            {
+                "journal": {"const": FORMAT},
+                "seed": {"type": ["integer", "string"]},
+                "program": {"type": "string", "description": "the version that wrote the journal"},
+            }
+        ),
         _object(
             {
                 "roster": {"type": "integer", "minimum": 1},

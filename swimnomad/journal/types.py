@@ -81,16 +81,23 @@ def subclasses(kind: type) -> Iterator[type]:
 
 
 def read_struct(kind: type, fields: Mapping[str, Any]) -> Any:  # noqa: ANN401 - of class `kind`
-    """A struct from its fields as JSON.
+    """Build a struct from its JSON fields.
+
+    A field with a default may be absent: the journal may be older than the field.
 
     Raises:
-        UsageError: If a field is missing or not what its annotation says.
+        UsageError: If a required field is missing, or a value does not match its annotation.
     """
-    wanted = hints(kind)
-    missing = [field for field in wanted if field not in fields]
-    if missing:
-        raise UsageError(f"a {kind.__name__} without {missing[0]}")
-    return kind(**{field: read(fields[field], hint) for field, hint in wanted.items()})
+    for field in _required_fields(kind):
+        if field not in fields:
+            raise UsageError(f"a {kind.__name__} without {field}")
+    given = (item for item in hints(kind).items() if item[0] in fields)
+    return kind(**{field: read(fields[field], hint) for field, hint in given})
+
+
+@cache
+def _required_fields(kind: type) -> tuple[str, ...]:
+    return tuple(field.name for field in msgspec.structs.fields(kind) if field.required)
 
 
 def read(value: Any, hint: Any) -> Any:  # noqa: ANN401 - whatever the annotation says

@@ -18,10 +18,11 @@ from contextlib import suppress
 from io import FileIO
 from pathlib import Path
 
+from swimnomad import __version__
 from swimnomad.journal.rendering import render, rest_of_line
 from swimnomad.swim.inputs import Converge, Roster
 
-FORMAT = 2
+FORMAT = 3
 """Raised when the lines change their meaning."""
 FLUSH_LINES = 512
 
@@ -38,7 +39,8 @@ class Journal:
     def __init__(self, seed: int | str, path: Path | None = None) -> None:
         self._hash = hashlib.sha256()
         self._file = _open_private(path) if path else None
-        self._lines: list[str] = [f'{{"journal":{FORMAT},"seed":{render(seed)}}}\n']
+        header = f'"journal":{FORMAT},"seed":{render(seed)},"program":{render(__version__)}'
+        self._lines: list[str] = [f"{{{header}}}\n"]
         self._flushed = 0
         self._last_start = -1.0, "", ""
         """Time, node and beginning of the last line: effects have those of their input."""

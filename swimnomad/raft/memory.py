@@ -49,6 +49,12 @@ COPIED: Final[ServerId] = ""
 class Memory:
     """The marks that this server knows, and what they say about itself.
 
+    Args:
+        context: The shared state of the node.
+        replication: The followers, while this node leads.
+        marks: The marks that were on disk.
+        recalls: Whether to exchange marks. Without them, a server trusts its own log.
+
     Attributes:
         has_lost: Whether this server lacks entries that it had acknowledged.
         copied: The mark of a log that is a copy of another server's; None for any other.
@@ -57,7 +63,12 @@ class Memory:
     """
 
     def __init__(
-        self, context: RaftContext, replication: Followers, marks: Iterable[Mark] = ()
+        self,
+        context: RaftContext,
+        replication: Followers,
+        marks: Iterable[Mark] = (),
+        *,
+        recalls: bool = True,
     ) -> None:
         self._context = context
         self._replication = replication
@@ -69,7 +80,8 @@ class Memory:
         self._able: dict[ServerAddress, bool] = {}
         self._told: tuple[Mark, ...] = ()
         self._told_at = 0.0
-        self._is_settled = False
+        self._recalls = recalls
+        self._is_settled = not recalls
         self.settled_index = 0
         self.has_lost = False
 
@@ -231,13 +243,13 @@ class Memory:
         self._told, self._told_at = (), self._context.now
         self.on_up_to_date()
         for peer in self._replication:
-            if peer.server.address not in self._able:
+            if self._recalls and peer.server.address not in self._able:
                 self._send(peer.server.address, ())
 
     def send_marks(self) -> None:
         """As leader: send the marks to all followers, at most once a heartbeat timeout."""
         context = self._context
-        if context.now < self._told_at + context.config.heartbeat_timeout:
+        if not self._recalls or context.now < self._told_at + context.config.heartbeat_timeout:
             return
         self._told_at = context.now
         marks = self._own_marks()

@@ -172,13 +172,20 @@ class RaftNode:
         rng: Where all randomness comes from.
         stored: What storage held; None for a new server. The state machine must have been restored
             from `stored.snapshot` before the first input.
+        recalls: Whether to check for lost entries, see `memory`. Off only to replay a journal that
+            was written before that check existed.
 
     Raises:
         UsageError: If the configuration is wrong, or what storage held does not fit together.
     """
 
     def __init__(
-        self, config: RaftConfig, rng: random.Random, stored: Stored | None = None
+        self,
+        config: RaftConfig,
+        rng: random.Random,
+        stored: Stored | None = None,
+        *,
+        recalls: bool = True,
     ) -> None:
         config.validate()
         stored = Stored() if stored is None else stored
@@ -187,7 +194,7 @@ class RaftNode:
         deadlines = Deadlines(context)
         self._deadlines = deadlines
         self._replication = Followers(context)
-        self._memory = Memory(context, self._replication, stored.marks)
+        self._memory = Memory(context, self._replication, stored.marks, recalls=recalls)
         self._elections = Elections(context, self._memory)
         self._proposals = Proposals(context, deadlines)
         self._reads = Reads(context, self._replication, deadlines)

@@ -2,11 +2,13 @@
 
 from __future__ import annotations
 
+import gzip
 import json
 from pathlib import Path
 
 import pytest
 
+from swimnomad import __version__
 from swimnomad.journal.writer import Journal
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.world import World
@@ -51,6 +53,7 @@ def test_the_first_difference_is_shown_with_its_line(swimnomad: CommandLine, jou
     assert outcome.status == 1
     assert f"node-2: differs at line {number + 1}, after " in outcome.out
     assert f"journal: {lines[number]}" in outcome.out
+    assert f"written by swimnomad {__version__}," in outcome.out
     told = json.loads(swimnomad("replay", str(journal), "--node", "node-2", "--json").out)
     assert (told["equal"], told["difference"]["line"]) == (False, number + 1)
 
@@ -80,7 +83,12 @@ def test_a_journal_that_an_editor_saved_is_read(swimnomad: CommandLine, journal:
     [
         (None, "node-9", "no node 'node-9' boots in this journal"),
         ("", "a", "an empty file is no journal"),
-        ('{"journal":1,"seed":1}\n', "a", "line 1: a journal of format 2 is wanted, this has 1"),
+        ('{"journal":1,"seed":1}\n', "a", "line 1: expected journal format 2 to 3, got 1"),
+        (
+            '{"journal":9,"seed":1,"program":"7.0"}\n',
+            "a",
+            "line 1: expected journal format 2 to 3, got 9 (written by swimnomad 7.0)",
+        ),
         ("[]\n", "a", "line 1: not a line of a journal"),
         ("{\n", "a", "line 1: not a line of a journal"),
     ],
@@ -100,3 +108,13 @@ def test_bytes_that_are_no_text_are_no_journal(swimnomad: CommandLine, journal: 
     outcome = swimnomad("replay", str(journal), "--node", "a")
     assert outcome.status == 2
     assert "it is not text" in outcome.err
+
+
+def test_a_gzipped_journal_is_read_unless_damaged(swimnomad: CommandLine, journal: Path) -> None:
+    words = ("replay", str(journal), "--node", "node-2")
+    plain = swimnomad(*words)
+    packed = gzip.compress(journal.read_bytes())
+    journal.write_bytes(packed)
+    assert swimnomad(*words) == plain
+    journal.write_bytes(packed[:-100])
+    swimnomad(*words).assert_usage_error("damaged gzip file")

@@ -13,6 +13,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from swimnomad import __version__
 from swimnomad.faults import Latency, LinkFault
 from swimnomad.journal.rendering import render
 from swimnomad.journal.writer import Journal
@@ -95,7 +96,7 @@ def test_the_file_holds_what_was_hashed_one_json_object_a_line(tmp_path: Path) -
     data = path.read_bytes()
     assert hashlib.sha256(data).hexdigest() == digest
     first, *lines, last = [json.loads(line) for line in data.splitlines()]
-    assert first == {"journal": 2, "seed": 3}
+    assert first == {"journal": 3, "seed": 3, "program": __version__}
     assert last == {"end": 1 + len(lines)}
     assert {"input", "effect", "fault"} == {
         kind for line in lines for kind in ("input", "effect", "fault") if kind in line
@@ -121,7 +122,7 @@ def test_a_line_shows_time_node_and_fields_in_the_order_of_the_class(tmp_path: P
     journal.fault(2.0, "b", "kill")
     journal.close()
     assert path.read_text().splitlines() == [
-        '{"journal":2,"seed":"s"}',
+        f'{{"journal":3,"seed":"s","program":"{__version__}"}}',
         '{"time":0.5,"node":"a","input":"Start","advertise":"10.0.0.1:4648","incarnation":1}',
         '{"time":1.0,"node":"a","effect":"SetTimer","timer":{"type":"Alarm","number":3},"at":2.25}',
         '{"time":1.5,"node":"a","effect":"Emit","event":{"type":"Noted","text":"say \\"hi\\""}}',
@@ -150,7 +151,7 @@ def test_a_journal_is_for_its_owner_alone(tmp_path: Path) -> None:
     for path in (fresh, there, link):
         Journal(1, path).close()
     assert [stat.S_IMODE(path.stat().st_mode) for path in (fresh, there)] == [0o600, 0o600]
-    assert there.read_text() == '{"journal":2,"seed":1}\n{"end":1}\n'
+    assert there.read_text() == f'{{"journal":3,"seed":1,"program":"{__version__}"}}\n{{"end":1}}\n'
     assert os.stat(os.devnull).st_mode == device
 
 

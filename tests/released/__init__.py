@@ -1,0 +1,6 @@
+"""Files that released versions wrote, and the tests that open them."""
+
+from pathlib import Path
+
+FIRST = Path(__file__).parent / "1"
+SECOND = Path(__file__).parent / "2"

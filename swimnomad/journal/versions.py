@@ -1,0 +1,49 @@
+"""Journals of earlier versions: which version wrote one, and what it did differently.
+
+format 2, commit 08ce260   Raft without the check for lost entries (`raft.memory`)
+format 2, commit c984ef2   Raft recipes have `marks`
+format 3                   the header names the version
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Any
+
+from swimnomad.errors import UsageError
+from swimnomad.journal.writer import FORMAT, line_of_raft_effect
+from swimnomad.raft.effects import Emit
+from swimnomad.raft.events import ElectionAborted, VoteFailed
+
+OLDEST_FORMAT = 2
+BEFORE_MARKS = "0.1.0 at commit 08ce260"
+_FORMAT_2 = "0.1.0 at commit c984ef2 or earlier"
+_VERSION_CHARACTERS_MAX = 100
+
+
+def writer_of(header: Mapping[str, Any]) -> str:
+    """Return the version that wrote a journal, as far as its first line shows.
+
+    Raises:
+        UsageError: If this version cannot read the journal's format.
+    """
+    found = header.get("journal", "none")
+    version = str(header.get("program", ""))[:_VERSION_CHARACTERS_MAX]
+    if found not in range(OLDEST_FORMAT, FORMAT + 1):
+        writer = f" (written by swimnomad {version})" if version else ""
+        raise UsageError(
+            f"line 1: expected journal format {OLDEST_FORMAT} to {FORMAT}, got {found}{writer}"
+        )
+    return version or _FORMAT_2
+
+
+def is_before_marks(raft_recipe: Mapping[str, Any]) -> bool:
+    """Return whether a Raft recipe was written before servers checked for lost entries."""
+    return "marks" not in raft_recipe
+
+
+def line_before_marks(now: float, node: str, effect: object) -> str | None:
+    """Render a Raft effect as commit 08ce260 did; return None for an event that it lacked."""
+    if isinstance(effect, Emit) and isinstance(effect.event, ElectionAborted | VoteFailed):
+        return None
+    return line_of_raft_effect(now, node, effect).replace(',"if_unanimous":false', "")

@@ -1,0 +1,123 @@
+"""Journals and records of released versions open, and today's output keeps their fields."""
+
+from __future__ import annotations
+
+import gzip
+import json
+import tarfile
+from collections.abc import Iterator
+from contextlib import nullcontext
+from pathlib import Path
+
+import pytest
+
+from swimnomad.journal.replay import replay
+from swimnomad.report.reader import read_record
+from tests.cli.cli_support import CommandLine
+from tests.released import FIRST, SECOND
+from tests.tune.formula_engine import FormulaEngine
+
+
+@pytest.fixture
+def swimnomad(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> CommandLine:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.chdir(tmp_path)
+    return CommandLine(capsys, monkeypatch)
+
+
+@pytest.mark.parametrize(
+    ("journal", "counts"),
+    [
+        (FIRST / "journal.jsonl.gz", [42, 84, 0, 0]),
+        (FIRST / "raft-journal.jsonl.gz", [45, 117, 148, 177]),
+        (SECOND / "raft-journal.jsonl.gz", [45, 117, 161, 192]),
+    ],
+    ids=["1-gossip", "1-raft", "2-raft"],
+)
+def test_a_journal_replays_as_in_the_version_that_wrote_it(
+    swimnomad: CommandLine, journal: Path, counts: list[int]
+) -> None:
+    found = swimnomad("replay", str(journal), "--node", "node-1", "--json").json()
+    assert found["difference"] is None
+    assert [found[key] for key in ("inputs", "effects", "raft_inputs", "raft_effects")] == counts
+    for node in ("node-2", "node-3"):
+        assert swimnomad("replay", str(journal), "--node", node).status == 0
+
+
+def test_every_raft_scenario_of_the_first_release_replays() -> None:
+    with tarfile.open(FIRST / "raft-scenarios.tar.xz") as archive:
+        for member in archive:
+            lines = archive.extractfile(member).read().decode().splitlines(keepends=True)
+            outcome = replay(lines, member.name.split(".")[1])
+            assert outcome.difference is None, member.name
+            assert outcome.raft_effects == sum('"raft_effect":' in line for line in lines) > 0
+        assert len(archive.getmembers()) == 9
+
+
+@pytest.mark.parametrize(("release", "commit"), [(FIRST, "08ce260"), (SECOND, "c984ef2")])
+def test_a_difference_names_the_line_and_the_release(
+    swimnomad: CommandLine, release: Path, commit: str
+) -> None:
+    lines = gzip.decompress((release / "raft-journal.jsonl.gz").read_bytes()).decode().split("\n")
+    at = next(at for at, line in enumerate(lines) if '"node-1","raft_effect":"Answer"' in line)
+    lines[at] = lines[at].replace('"ticket":', '"other":')
+    Path("journal").write_text("\n".join(lines))
+    outcome = swimnomad("replay", "journal", "--node", "node-1")
+    assert outcome.status == 1
+    assert f"differs at line {at + 1}," in outcome.out
+    assert f"written by swimnomad 0.1.0 at commit {commit}" in outcome.out
+
+
+def test_a_record_opens_whole_and_renders(swimnomad: CommandLine) -> None:
+    data = gzip.decompress((SECOND / "record.jsonl.gz").read_bytes())
+    Path("record.jsonl").write_bytes(data)
+    record = read_record(Path("record.jsonl"))
+    assert record.header.scenario == "leader-frozen"
+    assert record.ending is not None
+    assert len(record.lines) == len(data.splitlines()) - 2  # all but the header and the ending
+    assert swimnomad("report", "record.jsonl", "-o", "page.html").status == 0
+    assert "leader-frozen" in Path("page.html").read_text()
+
+
+def field_paths(value: object, path: str = "") -> Iterator[str]:
+    """Yield the dotted path of every field in a JSON value, ignoring list positions."""
+    if isinstance(value, list):
+        for item in value:
+            yield from field_paths(item, path)
+    elif isinstance(value, dict):
+        for key, inner in value.items():
+            yield f"{path}.{key}"
+            yield from field_paths(inner, f"{path}.{key}")
+
+
+def lost_fields(released: Path, today: object) -> set[str]:
+    return set(field_paths(json.loads(released.read_text()))) - set(field_paths(today))
+
+
+def test_run_keeps_its_fields(swimnomad: CommandLine) -> None:
+    outcome = swimnomad("run", str(SECOND / "raft.yaml"), "--seed", "7", "--json", "-")
+    assert outcome.status == 0, outcome
+    for release in (FIRST, SECOND):
+        assert lost_fields(release / "result.json", outcome.json()) == set()
+
+
+def test_sweep_keeps_its_fields_and_columns(swimnomad: CommandLine) -> None:
+    grid = ("--set", "cluster.overrides.probe_interval=500ms,1s", "--seeds", "1..3", "--jobs", "1")
+    outcome = swimnomad("sweep", "kill-one", *grid, "--json", "-", "--csv", "sweep.csv")
+    assert lost_fields(SECOND / "sweep.json", outcome.json()) == set()
+    released, today = (
+        set(file.read_text().splitlines()[0].split(","))
+        for file in (SECOND / "sweep.csv", Path("sweep.csv"))
+    )
+    assert released <= today
+
+
+def test_tune_keeps_its_fields(swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
+    # The fields do not depend on the figures, so formulas replace the 976 simulated runs.
+    monkeypatch.setattr("swimnomad.cli.tune.opened_engine", lambda *_: nullcontext(FormulaEngine()))
+    network = ("--latency", "1ms", "--loss", "0.3%")
+    targets = ("--detect-within", "15s", "--false-verdicts", "1/month")
+    outcome = swimnomad("tune", "--members", "3", *network, *targets, "--json", "-")
+    assert lost_fields(SECOND / "tune.json", outcome.json()) == set()

@@ -23,6 +23,7 @@ from swimnomad.config.agent import AgentConfig
 from swimnomad.config.gossip_keys import decode_key
 from swimnomad.errors import OperationError
 from swimnomad.faults import FaultTable
+from swimnomad.incremental import Incremental
 from swimnomad.names import Address, Operation
 from swimnomad.nomad.agent import Agent
 from swimnomad.nomad.client_node import ClientNode
@@ -48,6 +49,7 @@ from swimnomad.serf.inputs import SerfInput
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
 from swimnomad.swim.effects import Event
+from swimnomad.timeslices import run_sliced
 from swimnomad.wire.keyring import Keyring
 from tests.nomad.consensus_fakes import WatchedState
 
@@ -205,6 +207,10 @@ class SimServices:
         """Do it at once."""
         await trio.lowlevel.checkpoint()
         return work()
+
+    async def run_sliced(self, work: Incremental[T]) -> T:
+        """Run it as a live agent does."""
+        return await run_sliced(work)
 
     @contextmanager
     def log_lines(self, level: str, *, as_json: bool, recent: bool = False) -> Iterator[SimLog]:

@@ -13,7 +13,7 @@ PACKAGE = ROOT / "swimnomad"
 SOURCES = sorted(PACKAGE.rglob("*.py"))
 
 SHARED = {"names", "errors", "durations", "faults", "fault_json", "texts", "suggestions"}
-SHARED |= {"overlay", "native"}
+SHARED |= {"overlay", "native", "incremental"}
 CORE = {"wire", "swim", "serf", "raft"}
 MAY_IMPORT = {
     "api": "wire serf",
@@ -27,10 +27,11 @@ MAY_IMPORT = {
     "journal": "api wire swim serf raft config nomad",
     "sim": "api wire swim serf raft config nomad journal",
     "tls": "config nomad",
-    "rpc": "api wire serf raft config nomad tls",
-    "http": "api swim serf config nomad tls drawing",
+    "timeslices": "",
+    "rpc": "api wire serf raft config nomad tls timeslices",
+    "http": "api swim serf config nomad tls drawing timeslices",
     "ipc": "api wire swim serf config nomad",
-    "live": "api wire swim serf raft config nomad journal tls rpc http ipc",
+    "live": "api wire swim serf raft config nomad journal tls rpc http ipc timeslices",
     "engines": "",
     "scenario": "api wire swim serf raft config nomad journal sim scale live engines",
     "report": "api wire swim serf raft config nomad journal ipc live scenario drawing",
@@ -46,6 +47,7 @@ MAY_IMPORT = {
 """Room to those below it."""
 WORLD_MODULES = {"trio", "time", "socket", "asyncio", "threading", "select", "selectors"}
 MAY_IMPORT_TRIO = {
+    "timeslices",
     "live",
     "rpc",
     "http",

@@ -23,6 +23,7 @@ from swimnomad.durations import Duration
 from swimnomad.errors import SwimnomadError
 from swimnomad.http.bodies import read_body
 from swimnomad.http.calls import JSON, Call, HttpAnswer, QueryParameters, failure_answer
+from swimnomad.http.chunks import CHUNK_BYTES
 from swimnomad.http.cors import cors_headers, preflight
 from swimnomad.http.dialect import encode_json
 from swimnomad.http.endpoint import GET, HttpEndpoint
@@ -35,6 +36,7 @@ from swimnomad.http.sending import (
     UPGRADE,
     close_websocket,
     send_answer,
+    send_long_answer,
     send_stream,
     unless_gone,
 )
@@ -171,6 +173,8 @@ class EndpointApp:
                 _log_failure(scope, failure.code, str(failure))
         elif self._endpoint.is_websocket and UPGRADE in scope:
             await close_websocket(receive, send, outcome)
+        elif len(outcome.body) >= CHUNK_BYTES:
+            await send_long_answer(scope, receive, send, outcome, headers)
         else:
             await send_answer(scope, send, outcome, headers)
         if logger.isEnabledFor(logging.DEBUG):

@@ -6,7 +6,7 @@ Source: nomad v1.0.4, command/agent/http.go, parse, parseWait.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from urllib.parse import unquote_to_bytes
 
 from swimnomad.durations import parse_duration
@@ -104,12 +104,16 @@ class Call(Redacted, frozen=True):
 
 
 class HttpAnswer(Value, frozen=True):
-    """What goes back. An empty body has no content type."""
+    """An HTTP response. An empty body has no content type.
+
+    `rest` lazily produces the remainder of a long body in small parts, and must not raise.
+    """
 
     status: int = 200
     body: bytes = b""
     content_type: str = ""
     headers: Mapping[str, str] = {}
+    rest: Iterator[bytes] | None = None
 
 
 TEXT = "text/plain; charset=utf-8"

@@ -10,6 +10,7 @@ headers tell the rest, unless the operation `is_whole`. If that field is None, t
 from __future__ import annotations
 
 import inspect
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
 
 import msgspec
@@ -19,10 +20,13 @@ from swimnomad.api.operations import Answered, Done, Operation, Read, Request, W
 from swimnomad.durations import parse_duration
 from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.http.calls import JSON, TEXT, Call, HttpAnswer, parse_bool, read_index
-from swimnomad.http.dialect import encode_json
+from swimnomad.http.chunks import CHUNK_BYTES, next_chunk
+from swimnomad.http.dialect import encode_json, encode_json_list
 from swimnomad.http.endpoint import WRITE
 from swimnomad.http.paging import select_page
+from swimnomad.incremental import Incremental
 from swimnomad.nomad.failures import RequestFailed
+from swimnomad.timeslices import run_sliced
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
@@ -161,11 +165,11 @@ async def answer_declared(operation: Operation, agent: Agent, call: Call) -> obj
     if issubclass(kind, Write):
         return whole_answer(call, reply)
     if isinstance(reply, Answered):
-        return _read_answer(operation, call, reply)
+        return await _read_answer(operation, call, reply)
     return to_json(reply) if isinstance(reply, ApiRecord) else reply
 
 
-def _read_answer(operation: Operation, call: Call, reply: Answered) -> HttpAnswer:
+async def _read_answer(operation: Operation, call: Call, reply: Answered) -> HttpAnswer:
     name, shown, show = first_field(type(reply))
     value = getattr(reply, name)
     if value is None and operation.missing:
@@ -174,15 +178,31 @@ def _read_answer(operation: Operation, call: Call, reply: Answered) -> HttpAnswe
         return whole_answer(call, reply, is_read=True)
     if not _is_list(shown):
         return found_answer(call, show(value), reply)
-    rows: Any = show(value or ())
-    page, headers = select_page(sorted(rows, key=_row_key), call.query, _row_key)
-    answer = found_answer(call, page, reply)
-    return msgspec.structs.replace(answer, headers={**answer.headers, **headers})
+    return await run_sliced(_list_answer(call, value or (), show, reply))
+
+
+def _list_answer(
+    call: Call, rows: Sequence[object], show_list: Callable[[Any], Any], reply: Answered
+) -> Incremental[HttpAnswer]:
+    """Select a page and encode its first chunk. The rest is encoded while it is sent."""
+
+    def show(row: object) -> Json:
+        shown: Json = show_list((row,))[0]
+        return shown
+
+    # The filter runs first, because an error cannot be reported once the status is sent.
+    page, headers = yield from select_page(rows, call.query, _row_key, show)
+    parts = encode_json_list(map(show, page), pretty=call.query.pretty)
+    body = yield from next_chunk(parts)
+    rest = parts if len(body) >= CHUNK_BYTES else None
+    return HttpAnswer(200, body, JSON, meta_headers(reply) | headers, rest)
 
 
 def _is_list(shown: object) -> bool:
     return any(get_origin(one) is list for one in (shown, *get_args(shown)))
 
 
-def _row_key(row: Json) -> str:
-    return str(row.get("ID") or row.get("AccessorID") or row.get("Name"))
+def _row_key(row: object) -> str:
+    if isinstance(row, ApiRecord):
+        return getattr(row, "id", "") or getattr(row, "accessor_id", "") or getattr(row, "name", "")
+    return str(row.get("ID") if isinstance(row, Mapping) else row)

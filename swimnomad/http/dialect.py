@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import re
 import zlib
+from collections.abc import Iterable, Iterator
 from typing import TypeVar
 
 import msgspec
@@ -31,6 +32,21 @@ def encode_json(value: object, *, pretty: bool = False, keep_order: bool = False
         # A peer's name or tag need not be UTF-8; the members must be listed all the same.
         data = encoder.encode(_with_replacements(msgspec.to_builtins(value)))
     return msgspec.json.format(data, indent=4) + b"\n" if pretty else data
+
+
+def encode_json_list(rows: Iterable[object], *, pretty: bool) -> Iterator[bytes]:
+    """Yield what `encode_json` returns for a list, one row at a time."""
+    is_empty = True
+    for row in rows:
+        data = encode_json(row, pretty=pretty)
+        if pretty:
+            data = (b"\n" + data[:-1]).replace(b"\n", b"\n    ")
+        yield (b"[" if is_empty else b",") + data
+        is_empty = False
+    if is_empty:
+        yield encode_json([], pretty=pretty)
+    else:
+        yield b"\n]\n" if pretty else b"]"
 
 
 def decode_json(data: bytes, kind: type[Body]) -> Body:
@@ -91,3 +107,10 @@ def gzip(data: bytes) -> bytes:
     """A whole body compressed."""
     compressor = zlib.compressobj(wbits=31)
     return compressor.compress(data) + compressor.flush()
+
+
+def gzip_parts(parts: Iterable[bytes]) -> Iterator[bytes]:
+    """Compress a body lazily; some of the resulting parts are empty."""
+    compressor = zlib.compressobj(wbits=31)
+    yield from map(compressor.compress, parts)
+    yield compressor.flush()

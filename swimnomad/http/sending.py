@@ -4,14 +4,18 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from functools import partial
+from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 import trio
 from starlette.datastructures import Headers
 
 from swimnomad.http.calls import GZIP, HttpAnswer, text_answer
-from swimnomad.http.dialect import Gzip, accepts_gzip, gzip
+from swimnomad.http.chunks import CHUNK_BYTES, next_chunk, small_parts
+from swimnomad.http.dialect import Gzip, accepts_gzip, gzip, gzip_parts
+from swimnomad.incremental import collect
 from swimnomad.nomad.remote import RemoteStreamFailed
+from swimnomad.timeslices import run_sliced
 
 if TYPE_CHECKING:
     from collections.abc import Awaitable, Callable, Mapping
@@ -32,7 +36,7 @@ _FIRST_FRAME_SECONDS: Final = 1.0
 async def send_answer(
     scope: Scope, send: Send, answer: HttpAnswer, extra: Mapping[str, str]
 ) -> None:
-    """Send a whole answer; `extra` are headers that it does not bring itself."""
+    """Send a short response; `extra` are additional headers."""
     body, headers = answer.body, _headers(answer, extra)
     if body and answer.content_type != GZIP and _accepts_gzip(scope):
         body = gzip(body)
@@ -43,6 +47,41 @@ async def send_answer(
     with trio.move_on_after(ANSWER_SECONDS_MAX):
         await send({"type": "http.response.start", "status": answer.status, "headers": headers})
         await send({"type": "http.response.body", "body": content})
+
+
+async def send_long_answer(
+    scope: Scope, receive: Receive, send: Send, answer: HttpAnswer, extra: Mapping[str, str]
+) -> None:
+    """Produce, compress and send a body one chunk at a time, until the client disconnects."""
+    headers = _headers(answer, extra)
+    parts = small_parts(chain((answer.body,), answer.rest or ()))
+    if answer.content_type != GZIP and _accepts_gzip(scope):
+        parts = gzip_parts(parts)
+        headers.append((b"content-encoding", b"gzip"))
+    elif answer.rest is None:
+        headers.append((b"content-length", str(len(answer.body)).encode()))
+
+    seconds_left = ANSWER_SECONDS_MAX
+
+    async def send_in_time(chunk: bytes, *, has_more: bool) -> bool:
+        # Only the time spent waiting for the client counts against it.
+        nonlocal seconds_left
+        with trio.move_on_after(max(seconds_left, 0.0)) as waiting:
+            await send({"type": "http.response.body", "body": chunk, "more_body": has_more})
+            seconds_left = waiting.deadline - trio.current_time()
+        return not waiting.cancelled_caught
+
+    async def send_all_but_last() -> object:
+        while len(chunk := await run_sliced(next_chunk(parts))) >= CHUNK_BYTES:
+            if not await send_in_time(chunk, has_more=True):
+                return GONE
+        return chunk
+
+    await send({"type": "http.response.start", "status": answer.status, "headers": headers})
+    last = b"" if scope["method"] == "HEAD" else await unless_gone(receive, send_all_but_last)
+    # Outside `unless_gone`: ASGI reports the end of a response as a disconnect, too.
+    if isinstance(last, bytes):
+        await send_in_time(last, has_more=False)
 
 
 async def close_websocket(receive: Receive, send: Send, failure: HttpAnswer) -> None:
@@ -126,8 +165,11 @@ class _Reply:
             if self._compression:
                 headers.append((b"content-encoding", b"gzip"))
             await self.deliver({"type": "http.response.start", "status": 200, "headers": headers})
-        piece = self._compression.piece(data) if self._compression else data
-        await self.deliver({"type": "http.response.body", "body": piece, "more_body": True})
+        if self._compression:
+            data = b"".join(
+                await run_sliced(collect(small_parts((data,)), self._compression.piece))
+            )
+        await self.deliver({"type": "http.response.body", "body": data, "more_body": True})
 
     async def end(self, failure: RemoteStreamFailed | None) -> None:
         """Send what is left to say."""

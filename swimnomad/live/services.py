@@ -12,6 +12,7 @@ from typing import TypeVar
 import trio
 
 from swimnomad.errors import OperationError
+from swimnomad.incremental import Incremental
 from swimnomad.live.endpoint import GossipEndpoint
 from swimnomad.live.host import read_command_line, read_host, read_process
 from swimnomad.live.host_counters import read_counters
@@ -28,6 +29,7 @@ from swimnomad.nomad.remote import Remote
 from swimnomad.nomad.services import HostReading
 from swimnomad.serf.inputs import SerfInput
 from swimnomad.swim.effects import Event
+from swimnomad.timeslices import run_sliced
 
 T = TypeVar("T")
 
@@ -104,6 +106,10 @@ class LiveServices:
     async def compute(self, work: Callable[[], T]) -> T:
         """Do work in a thread."""
         return await trio.to_thread.run_sync(work)
+
+    async def run_sliced(self, work: Incremental[T]) -> T:
+        """See `timeslices.run_sliced`."""
+        return await run_sliced(work)
 
     def now(self) -> float:
         """The clock that the core is given (seconds, monotonic)."""

@@ -31,6 +31,7 @@ from swimnomad.api.acl import (
     ListedToken,
     PoliciesFound,
     PoliciesListed,
+    Policy,
     PolicyFound,
     Token,
     TokenFound,
@@ -40,6 +41,7 @@ from swimnomad.api.acl import (
     WrittenAt,
 )
 from swimnomad.api.operations import Answered, Read, Write
+from swimnomad.incremental import Incremental, collect
 from swimnomad.nomad.access import ANONYMOUS
 from swimnomad.nomad.failures import RequestFailed, coded, permission_denied
 from swimnomad.nomad.identifiers import key_of, prefix_flaw, uuid_flaw
@@ -61,7 +63,7 @@ from swimnomad.nomad.state.tables import Table
 if TYPE_CHECKING:
     from swimnomad.nomad.access import Access
     from swimnomad.nomad.forwarding import Forwarding
-    from swimnomad.nomad.replicated import Replicated
+    from swimnomad.nomad.replicated import Look, Replicated
     from swimnomad.nomad.services import Services
 
 Reply = TypeVar("Reply")
@@ -252,13 +254,15 @@ class ACLRequests:
         async def answer() -> PoliciesListed:
             own = await self._own_policies(request.token)
 
-            def look() -> PoliciesListed:
-                policies = tuple(
-                    msgspec.convert(policy, ListedPolicy, from_attributes=True)
-                    for policy in self._state.policies(request.prefix)
-                    if own is None or policy.name in own
-                )
-                return PoliciesListed(policies=policies, **self._about(Table.POLICIES))
+            def listed(policy: Policy) -> ListedPolicy | None:
+                if own is not None and policy.name not in own:
+                    return None
+                return msgspec.convert(policy, ListedPolicy, from_attributes=True)
+
+            def look() -> Incremental[PoliciesListed]:
+                about = self._about(Table.POLICIES)
+                policies = yield from collect(self._state.policies(request.prefix), listed)
+                return PoliciesListed(policies=policies, **about)
 
             return await self._look(request, Table.POLICIES, look)
 
@@ -322,15 +326,17 @@ class ACLRequests:
     async def list_tokens(self, request: ACLListTokens) -> TokensListed:
         """All tokens, without their secrets."""
 
-        def look() -> TokensListed:
+        def listed(token: Token) -> ListedToken | None:
+            if request.global_only and not token.is_global:
+                return None
+            return msgspec.convert(token, ListedToken, from_attributes=True)
+
+        def look() -> Incremental[TokensListed]:
             if request.prefix and (flaw := prefix_flaw(request.prefix)):
                 raise RequestFailed(f"acl token lookup failed: index error: {flaw}")
-            tokens = tuple(
-                msgspec.convert(token, ListedToken, from_attributes=True)
-                for token in self._state.tokens(request.prefix)
-                if token.is_global or not request.global_only
-            )
-            return TokensListed(tokens=tokens, **self._about(Table.TOKENS))
+            about = self._about(Table.TOKENS)
+            tokens = yield from collect(self._state.tokens(request.prefix), listed)
+            return TokensListed(tokens=tokens, **about)
 
         return await self._read(request, Table.TOKENS, look)
 
@@ -338,10 +344,10 @@ class ACLRequests:
         # Index 0 would not let anybody wait; Nomad says 1.
         return self._replicated.about(max(1, self._state.index_of(table)))
 
-    async def _read(self, request: Read[Found], table: Table, look: Callable[[], Found]) -> Found:
+    async def _read(self, request: Read[Found], table: Table, look: Look[Found]) -> Found:
         return await self._at_leader(request, lambda: self._look(request, table, look))
 
-    async def _look(self, request: Read[Found], table: Table, look: Callable[[], Found]) -> Found:
+    async def _look(self, request: Read[Found], table: Table, look: Look[Found]) -> Found:
         return await self._replicated.read(request, (table,), look, self._services)
 
     async def _at_authority(

@@ -6,7 +6,7 @@ Source: nomad v1.0.4, nomad/search_endpoint.go, search_endpoint_oss.go, namespac
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from typing import Final
 
 from swimnomad.api.catalog import (
@@ -22,15 +22,18 @@ from swimnomad.api.catalog import (
     SearchPrefixSearch,
     VolumesFound,
 )
+from swimnomad.api.job_records import ScalingPolicy
+from swimnomad.api.nodes import Node
 from swimnomad.api.operations import DEFAULT_NAMESPACE, Read, Right, namespace_of
+from swimnomad.incremental import Incremental, collect, sort
 from swimnomad.nomad.access import Access
 from swimnomad.nomad.failures import RequestFailed, permission_denied
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.jobs.scaling_policies import all_policies
-from swimnomad.nomad.replicated import Found, Replicated
+from swimnomad.nomad.replicated import Found, Look, Replicated
 from swimnomad.nomad.services import Services
 from swimnomad.nomad.state.tables import Table
-from swimnomad.nomad.state.work import TABLE_OF
+from swimnomad.nomad.state.work import TABLE_OF, Work, WorkView
 
 _DESCRIPTION: Final = "Default shared namespace"
 _DEFAULT: Final = JobNamespace(
@@ -82,32 +85,26 @@ class CatalogRequests:
 
         return await self._forwarding.at_leader(request, answer)
 
-    def _matches(self, request: SearchPrefixSearch, contexts: list[str]) -> MatchesFound:
-        found = {}
-        for context in contexts:
-            prefix = request.prefix.lower() if context == "nodes" else request.prefix
-            names = self._names(context, namespace_of(request))
-            found[context] = tuple(name for name in names if name.startswith(prefix))
+    def _matches(
+        self, request: SearchPrefixSearch, contexts: list[str]
+    ) -> Incremental[MatchesFound]:
         index = self._state.index_of(*(table for table in Table if table in contexts))
+        about = self._replicated.about(
+            max(index, _DEFAULT.modify_index if "namespaces" in contexts else 0)
+        )
+        nodes, work, found = self._state.nodes(), self._state.work.snapshot(), {}
+        for context in contexts:
+            if context == "nodes":
+                found[context] = yield from _ids(nodes, request.prefix.lower())
+            elif namespace_of(request) == DEFAULT_NAMESPACE:
+                found[context] = yield from _search_namespace(work, context, request.prefix)
+            else:
+                found[context] = ()
         return MatchesFound(
             matches={context: names[:MATCHES_MAX] or None for context, names in found.items()},
             truncations={context: len(names) > MATCHES_MAX for context, names in found.items()},
-            **self._replicated.about(
-                max(index, _DEFAULT.modify_index if "namespaces" in contexts else 0)
-            ),
+            **about,
         )
-
-    def _names(self, context: str, namespace: str) -> Iterable[str]:
-        if context == "nodes":
-            return (node.id for node in self._state.nodes())
-        if namespace != DEFAULT_NAMESPACE:
-            return ()
-        if context == "namespaces":
-            return (DEFAULT_NAMESPACE,)
-        if context == "scaling_policy":
-            return sorted(one.id for one in all_policies(self._state.work))
-        kinds = (kind for kind, table in TABLE_OF.items() if table == context)
-        return dict.fromkeys(one.id for kind in kinds for one in self._state.work.find(kind))
 
     async def namespaces(self, request: NamespaceListNamespaces) -> NamespacesFound:
         """The default namespace, if the caller may do anything in it."""
@@ -145,6 +142,28 @@ class CatalogRequests:
             request, lambda: self._read(request, lambda: reply(**self._replicated.about(index)))
         )
 
-    async def _read(self, request: Read[Found], look: Callable[[], Found]) -> Found:
+    async def _read(self, request: Read[Found], look: Look[Found]) -> Found:
         """A read of what never changes: a blocking one waits until its time is up."""
         return await self._replicated.read(request, (), look, self._services)
+
+
+def _search_namespace(work: WorkView, context: str, prefix: str) -> Incremental[tuple[str, ...]]:
+    """Return the sorted IDs with this prefix in one context of the default namespace."""
+    if context == "namespaces":
+        return (DEFAULT_NAMESPACE,) if DEFAULT_NAMESPACE.startswith(prefix) else ()
+    if context == "jobs":
+        return (yield from _ids(filter(None, map(work.job, work.job_ids())), prefix))
+    if context == "scaling_policy":
+        policies = yield from all_policies(work)
+        return (yield from _ids((yield from sort(policies, lambda one: one.id)), prefix))
+    for kind, table in TABLE_OF.items():
+        if table == context:
+            records = yield from work.scan(kind, lambda one: one.id.startswith(prefix))
+            return (yield from _ids(records, prefix))
+    return ()
+
+
+def _ids(
+    records: Iterable[Node | Work | ScalingPolicy], prefix: str
+) -> Incremental[tuple[str, ...]]:
+    return collect(records, lambda one: one.id if one.id.startswith(prefix) else None)

@@ -6,22 +6,25 @@ nomad/state/events.go, eventFromChange.
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable, Mapping
+from collections.abc import AsyncGenerator, Iterator, Mapping
+from functools import partial
 from typing import Any, Final
 
 import msgspec
 
 from swimnomad.api.acl import Policy, Token
 from swimnomad.api.events import EventStream
-from swimnomad.api.fields import ApiRecord, Json, to_json
+from swimnomad.api.fields import ApiRecord, to_json
 from swimnomad.api.job_records import Allocation, Deployment, Evaluation, NomadJob
 from swimnomad.api.nodes import Node
 from swimnomad.api.operations import Right, namespace_of
 from swimnomad.errors import OperationError
+from swimnomad.incremental import Incremental, collect
 from swimnomad.nomad.access import Access
 from swimnomad.nomad.failures import PERMISSION_DENIED, TOKEN_NOT_FOUND
 from swimnomad.nomad.remote import RemoteStreamFailed
 from swimnomad.nomad.replicated import Replicated
+from swimnomad.nomad.services import Services
 from swimnomad.nomad.state.changes import StateChange
 from swimnomad.nomad.state.tables import Table
 
@@ -41,14 +44,14 @@ _RIGHTS: Final = {topic: right for topic, _, right in _TOPICS.values()}
 
 
 async def state_events(
-    request: EventStream, replicated: Replicated, access: Access, now: Callable[[], float]
+    request: EventStream, replicated: Replicated, access: Access, services: Services
 ) -> AsyncGenerator[bytes, None]:
     """The events that a request asks for; `{}` at the start and as a heartbeat.
 
     Raises:
         RemoteStreamFailed: The token does not allow them (any more), or the reader fell behind.
     """
-    state, tables = replicated.state, tuple(Table)
+    state, tables, now = replicated.state, tuple(Table), services.now
     sent, heartbeat_at = max(request.index - 1, state.changes.dropped_until), now()
     while True:
         written = state.index_of(*tables)
@@ -59,11 +62,10 @@ async def state_events(
         if now() >= heartbeat_at:
             heartbeat_at = now() + HEARTBEAT_INTERVAL
             yield b"{}"
-        for change in changes:
-            sent = change.at
-            found = (_event(change, record, request) for record in change.records)
-            if events := [event for event in found if event is not None]:
-                yield msgspec.json.encode({"Events": events, "Index": sent}, order="sorted")
+        pending = iter(changes)
+        while message := await services.run_sliced(_next_message(pending, request)):
+            yield message
+        sent = changes[-1].at if changes else sent
         await replicated.watch.changed(tables, written, heartbeat_at - now())
 
 
@@ -77,8 +79,16 @@ async def _check_rights(request: EventStream, access: Access) -> None:
         raise RemoteStreamFailed(str(error), code=code) from None
 
 
-def _event(change: StateChange, record: Any, request: EventStream) -> Json | None:  # noqa: ANN401
-    """The event about one record of any kind; None if the request does not ask for it."""
+def _next_message(changes: Iterator[StateChange], request: EventStream) -> Incremental[bytes]:
+    """Consume changes until one has requested events, and return its JSON; empty at the end."""
+    for change in changes:
+        if events := (yield from collect(change.records, partial(_event, change, request))):
+            return b'{"Events":[%b],"Index":%d}' % (b",".join(events), change.at)
+    return b""
+
+
+def _event(change: StateChange, request: EventStream, record: Any) -> bytes | None:  # noqa: ANN401
+    """Return the JSON of the event for a record of any kind, or None if it was not requested."""
     topic, key_name, _ = _TOPICS[type(record)]
     key, namespace = getattr(record, key_name), getattr(record, "namespace", "")
     related = [name for name in ("job_id", "deployment_id") if name in record.__struct_fields__]
@@ -89,7 +99,7 @@ def _event(change: StateChange, record: Any, request: EventStream) -> Json | Non
         return None
     if isinstance(record, Node | Token):
         record = msgspec.structs.replace(record, secret_id="")
-    return {
+    event = {
         "Topic": topic,
         "Type": change.type,
         "Key": key,
@@ -98,3 +108,4 @@ def _event(change: StateChange, record: Any, request: EventStream) -> Json | Non
         "Index": change.at,
         "Payload": {topic: to_json(record)},
     }
+    return msgspec.json.encode(event, order="sorted")

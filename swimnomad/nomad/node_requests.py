@@ -35,6 +35,7 @@ from swimnomad.api.nodes import (
 )
 from swimnomad.api.operations import Done
 from swimnomad.api.operators import SystemGarbageCollect
+from swimnomad.incremental import Incremental, collect
 from swimnomad.nomad.copied_nodes import CopiedNodes
 from swimnomad.nomad.duties.garbage import forgetting
 from swimnomad.nomad.failures import RequestFailed
@@ -310,14 +311,13 @@ class NodeRequests:
             ),
         )
 
-    def _list(self, request: NodeList) -> NodesFound:
+    def _list(self, request: NodeList) -> Incremental[NodesFound]:
         if request.prefix and (flaw := prefix_flaw(request.prefix)):
             raise RequestFailed(f"node lookup failed: index error: {flaw}")
+        about = self._replicated.about(self._state.index_of(Table.NODES))
         nodes = self._state.nodes(request.prefix)
-        return NodesFound(
-            nodes=tuple(stub_of(node, resources=request.resources) for node in nodes),
-            **self._replicated.about(self._state.index_of(Table.NODES)),
-        )
+        stubs = yield from collect(nodes, lambda node: stub_of(node, resources=request.resources))
+        return NodesFound(nodes=stubs, **about)
 
     async def client_allocs(
         self, request: NodeGetClientAllocs, link: NodeLink | None = None

@@ -7,11 +7,12 @@ from __future__ import annotations
 
 import dataclasses
 from collections.abc import Callable
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol, TypeAlias, TypeVar
 
 from swimnomad.api.operations import NEVER, Answered, Read
 from swimnomad.api.operators import RegionHealth
 from swimnomad.errors import UsageError
+from swimnomad.incremental import Incremental
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines
 from swimnomad.nomad.failures import RequestFailed, coded
 from swimnomad.nomad.node_links import NodeLinks
@@ -32,6 +33,7 @@ BLOCK_JITTER = 16
 """A waiting read waits up to a sixteenth longer, or all clients would come back together."""
 
 Found = TypeVar("Found", bound=Answered)
+Look: TypeAlias = Callable[[], Found | Incremental[Found]]
 
 
 class Watch(Protocol):
@@ -113,7 +115,7 @@ class Replicated:
         self,
         request: Read[Found],
         tables: tuple[Table, ...],
-        look: Callable[[], Found],
+        look: Look[Found],
         services: Services,
     ) -> Found:
         """Answer a read, after a change if it asks for that.
@@ -121,7 +123,8 @@ class Replicated:
         Args:
             request: If it may not be stale, a quorum confirms the lead before every look.
             tables: Those that `look` looks at.
-            look: Reads the state; its `index` is compared with that of the request.
+            look: Reads the state; its `index` is compared with that of the request. If it is
+                incremental, it must take the index and the records before its first `yield`.
             services: The clock, and what draws.
 
         Raises:
@@ -134,7 +137,8 @@ class Replicated:
                 await self.consensus.read_index(services.now() + READ_TIME)
             self.reads.count += 1
             index = self.state.index_of(*tables)
-            found = look()
+            result = look()
+            found = result if isinstance(result, Answered) else await services.run_sliced(result)
             left = deadline - services.now()
             if not request.min_index or found.index > request.min_index or left <= 0:
                 return found

@@ -197,7 +197,7 @@ class ServerRequests:
                 source = self._forwarding.remote.stream(server.address, server.region, request)
             else:
                 source = aclosing(
-                    state_events(request, self._replicated, self._access, self._services.now)
+                    state_events(request, self._replicated, self._access, self._services)
                 )
         except RequestFailed as error:
             raise RemoteStreamFailed(str(error), code=500) from None

@@ -9,6 +9,7 @@ from typing import Protocol, TypeVar
 
 from swimnomad.api.agents import DiskStats, MemoryStats
 from swimnomad.faults import LinkFault
+from swimnomad.incremental import Incremental
 from swimnomad.names import Operation, Value
 from swimnomad.nomad.host import HostFacts
 from swimnomad.nomad.leaving import LeaveStep
@@ -150,6 +151,10 @@ class Services(Protocol):
 
     async def compute(self, work: Callable[[], T]) -> T:
         """Do work that takes long and touches nothing of the agent, while the agent goes on."""
+        ...
+
+    async def run_sliced(self, work: Incremental[T]) -> T:
+        """Run a computation in time slices; its first step runs before any other task."""
         ...
 
     def now(self) -> float:

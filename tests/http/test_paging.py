@@ -1,6 +1,5 @@
 """Pages of a list."""
 
-from operator import itemgetter
 from urllib.parse import urlencode
 
 import pytest
@@ -9,13 +8,14 @@ from hypothesis import strategies as st
 
 from swimnomad.http.calls import QueryParameters
 from swimnomad.http.paging import select_page
+from swimnomad.incremental import run_now
 from swimnomad.nomad.failures import RequestFailed
 
 
 def page_of(ids, **parameters):
     query = QueryParameters(urlencode(parameters).encode())
-    page, headers = select_page([{"ID": each} for each in ids], query, itemgetter("ID"))
-    return [row["ID"] for row in page], headers.get("x-nomad-nexttoken")
+    page, headers = run_now(select_page(ids, query, str, lambda each: {"ID": each}))
+    return page, headers.get("x-nomad-nexttoken")
 
 
 @pytest.mark.parametrize(

@@ -20,28 +20,36 @@ from swimnomad.nomad.jobs.cron import next_launch, periodic_of
 from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
 from swimnomad.nomad.jobs.registration import register
 from swimnomad.nomad.jobs.specs import child_id
-from swimnomad.nomad.state.work import WorkTables
+from swimnomad.nomad.state.work import WorkView
 
 CHILDREN_KEPT: Final = 20
 """Finished children of a job: frequent launches would soon reach the limit of jobs."""
 
 
-def children_of(work: WorkTables, parent_id: str) -> list[NomadJob]:
+def children_of(work: WorkView, parent_id: str) -> list[NomadJob]:
     """The jobs that a periodic one has launched, the oldest first."""
     prefix = child_id(parent_id, "")
     found = (work.job(one) for one in work.job_ids() if one.startswith(prefix))
     return [job for job in found if job and job.parent_id == parent_id]
 
 
-async def launch_if_due(writer: JobWriter, work: WorkTables, job: NomadJob) -> None:
+def due_time(job: NomadJob | None, now: int) -> int:
+    """Return the time of a launch that is due, in nanoseconds, or 0 if none is."""
+    if job is None or job.stop:
+        return 0
+    due = next_launch(periodic_of(job), max(job.submit_time, job.last_launch))
+    return due if 0 < due <= now else 0
+
+
+async def launch_if_due(writer: JobWriter, work: WorkView, job_id: str) -> None:
     """Launch a job if it is periodic and its time has come; missed launches count as one.
 
     Raises:
         OperationError: The launch could not be written.
     """
-    periodic = None if job.stop else periodic_of(job)
-    due = next_launch(periodic, max(job.submit_time, job.last_launch))
-    if periodic is None or not 0 < due <= writer.now():
+    job = work.job(job_id)
+    periodic, due = job and periodic_of(job), due_time(job, writer.now())
+    if job is None or periodic is None or not due:
         return
 
     def note(draft: JobDraft) -> None:
@@ -59,7 +67,7 @@ async def launch_if_due(writer: JobWriter, work: WorkTables, job: NomadJob) -> N
 
 
 async def launch(
-    writer: JobWriter, work: WorkTables, parent: NomadJob, time: int, *, is_forced: bool
+    writer: JobWriter, work: WorkView, parent: NomadJob, time: int, *, is_forced: bool
 ) -> tuple[str, int]:
     """Register the child for a time in nanoseconds; returns its evaluation and the write's index.
 

@@ -6,7 +6,7 @@ All are in the default namespace. Every read may block until its table changes.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Generator, Iterable
 from functools import partial
 from itertools import pairwise
 from typing import Any, TypeVar
@@ -29,6 +29,7 @@ from swimnomad.api.job_records import (
     JobCounts,
     JobStub,
     NomadJob,
+    ScalingPolicy,
     ScalingPolicyStub,
     WorkRecord,
 )
@@ -69,6 +70,7 @@ from swimnomad.api.jobs import (
     VersionsFound,
 )
 from swimnomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, namespace_of
+from swimnomad.incremental import Incremental, collect
 from swimnomad.nomad.access import Access
 from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.forwarding import Forwarding
@@ -79,7 +81,7 @@ from swimnomad.nomad.jobs.scaling import scale_status
 from swimnomad.nomad.jobs.scaling_policies import all_policies
 from swimnomad.nomad.replicated import Found, Replicated
 from swimnomad.nomad.services import Services
-from swimnomad.nomad.state.work import TABLE_OF, WORK_TABLES, W, Work, WorkTables
+from swimnomad.nomad.state.work import TABLE_OF, WORK_TABLES, W, Work, WorkTables, WorkView
 
 Stub = TypeVar("Stub", bound=ApiRecord)
 
@@ -98,9 +100,9 @@ class JobReads:
     async def jobs(self, request: JobList) -> JobsFound:
         """Jobs by prefix."""
 
-        def look(work: WorkTables) -> tuple[JobStub, ...]:
+        def look(work: WorkView) -> Incremental[tuple[JobStub, ...]]:
             found = (work.job(one) for one in work.job_ids() if one.startswith(request.prefix))
-            return tuple(_job_stub(work, job) for job in found if job)
+            return collect(found, lambda job: job and _job_stub(work, job))
 
         return await self._read(request, None, look)
 
@@ -121,32 +123,37 @@ class JobReads:
     async def policies(self, request: ScalingListPolicies) -> ScalingPoliciesFound:
         """Scaling policies by prefix, job and type."""
 
-        def look(work: WorkTables) -> tuple[ScalingPolicyStub, ...]:
-            return tuple(
-                _stub(ScalingPolicyStub, one)
-                for one in all_policies(work)
-                if one.id.startswith(request.prefix)
+        def stub(one: ScalingPolicy) -> ScalingPolicyStub | None:
+            matches = (
+                one.id.startswith(request.prefix)
                 and request.job in ("", one.target["Job"])
                 and one.type.startswith(request.type)
             )
+            return _stub(ScalingPolicyStub, one) if matches else None
+
+        def look(work: WorkView) -> Incremental[tuple[ScalingPolicyStub, ...]]:
+            return (yield from collect((yield from all_policies(work)), stub))
 
         return _from_index_1(await self._read(request, NomadJob, look))
 
     async def policy(self, request: ScalingGetPolicy) -> ScalingPolicyFound:
         """One scaling policy."""
 
-        def look(work: WorkTables) -> object:
-            return next((one for one in all_policies(work) if one.id == request.id), None)
+        def look(work: WorkView) -> Incremental[ScalingPolicy | None]:
+            policies = yield from all_policies(work)
+            return next((one for one in policies if one.id == request.id), None)
 
         return _from_index_1(await self._read(request, NomadJob, look))
 
     async def versions(self, request: JobGetJobVersions) -> VersionsFound:
         """The versions of a job, and their differences if asked for."""
         found = await self._read(
-            request, NomadJob, lambda work: tuple(work.find(NomadJob, request.job_id)[::-1])
+            request, NomadJob, lambda work: work.find(NomadJob, request.job_id)[::-1]
         )
         pairs = pairwise(found.versions or ()) if request.diffs else ()
-        diffs = found.diffs or tuple(job_diff(old, new) for new, old in pairs)
+        diffs = found.diffs or await self._services.run_sliced(
+            collect(pairs, lambda pair: job_diff(old=pair[1], new=pair[0]))
+        )
         return msgspec.structs.replace(found, diffs=diffs or None)
 
     async def evaluations(self, request: EvalList) -> EvalsFound:
@@ -158,28 +165,29 @@ class JobReads:
     async def evaluation(self, request: EvalGetEval) -> EvalFound:
         """One evaluation."""
         return await self._read(
-            request, Evaluation, lambda work: look_up(work, Evaluation, request.eval_id)
+            request, Evaluation, lambda work: self._look_up(work, Evaluation, request.eval_id)
         )
 
     async def job_evaluations(self, request: JobEvaluations) -> EvalsFound:
         """The evaluations of a job."""
         return await self._read(
-            request, Evaluation, lambda work: tuple(work.find(Evaluation, request.job_id))
+            request, Evaluation, lambda work: work.find(Evaluation, request.job_id)
         )
 
     async def allocations(self, request: AllocList) -> AllocsFound:
         """Allocations by prefix."""
 
-        def look(work: WorkTables) -> tuple[AllocStub, ...]:
-            return _stubs(_by_prefix(work, Allocation, request.prefix), resources=request.resources)
+        def look(work: WorkView) -> Incremental[tuple[AllocStub, ...]]:
+            allocs = yield from _by_prefix(work, Allocation, request.prefix)
+            return (yield from _stubs(allocs, resources=request.resources))
 
         return await self._read(request, Allocation, look)
 
     async def allocation(self, request: AllocGetAlloc) -> AllocFound:
         """One allocation."""
 
-        def look(work: WorkTables) -> Allocation | None:
-            found = look_up(work, Allocation, request.alloc_id)
+        def look(work: WorkView) -> Allocation | None:
+            found = self._look_up(work, Allocation, request.alloc_id)
             return found and _with_job(work, found)
 
         return await self._read(request, Allocation, look)
@@ -203,16 +211,18 @@ class JobReads:
     async def _allocations(
         self, request: Read[AllocsFound], is_meant: Callable[[Allocation], bool]
     ) -> AllocsFound:
-        return await self._read(
-            request, Allocation, lambda work: _stubs(filter(is_meant, work.find(Allocation)))
-        )
+        def look(work: WorkView) -> Incremental[tuple[AllocStub, ...]]:
+            return (yield from _stubs((yield from work.scan(Allocation, is_meant))))
+
+        return await self._read(request, Allocation, look)
 
     async def node_allocations(self, request: NodeGetAllocs) -> NodeAllocsFound:
         """The allocations of a node; none for a caller who may not read jobs."""
 
-        def look(work: WorkTables) -> tuple[Allocation, ...]:
-            allocs, key = work.find(Allocation), key_of(request.node_id)
-            return tuple(_with_job(work, one) for one in allocs if key_of(one.node_id) == key)
+        def look(work: WorkView) -> Incremental[tuple[Allocation, ...]]:
+            key = key_of(request.node_id)
+            allocs = yield from work.scan(Allocation, lambda one: key_of(one.node_id) == key)
+            return (yield from collect(allocs, partial(_with_job, work)))
 
         async def answer() -> NodeAllocsFound:
             may_see = (await self._access.rights_of(request.token)).allow(Right.READ_JOB)
@@ -230,28 +240,36 @@ class JobReads:
     async def deployment(self, request: DeploymentGetDeployment) -> DeploymentFound:
         """One deployment."""
         return await self._read(
-            request, Deployment, lambda work: look_up(work, Deployment, request.deployment_id)
+            request, Deployment, lambda work: self._look_up(work, Deployment, request.deployment_id)
         )
 
     async def job_deployments(self, request: JobDeployments) -> DeploymentsFound:
         """The deployments of a job."""
         return await self._read(
-            request, Deployment, lambda work: tuple(work.find(Deployment, request.job_id))
+            request, Deployment, lambda work: work.find(Deployment, request.job_id)
         )
 
     async def latest_deployment(self, request: JobLatestDeployment) -> DeploymentFound:
         """The latest deployment of a job."""
 
-        def look(work: WorkTables) -> Deployment | None:
+        def look(work: WorkView) -> Deployment | None:
             found = work.find(Deployment, request.job_id)
             return max(found, key=lambda one: one.create_index, default=None)
 
         return await self._read(request, Deployment, look)
 
+    def _look_up(self, work: WorkView, kind: type[W], uuid: str) -> W | None:
+        """Look up a record in the current tables, which have an index by ID, if `work` shows it."""
+        found = look_up(self._replicated.state.work, kind, uuid)
+        return found if found and found.id in work.of_job(found.job_id) else None
+
     async def _read(
-        self, request: Read[Found], kind: type[Work] | None, look: Callable[[WorkTables], object]
+        self, request: Read[Found], kind: type[Work] | None, look: Callable[[WorkView], object]
     ) -> Found:
-        """Answer with what `look` finds in the table of a kind; None for all tables."""
+        """Answer with what `look` finds in a snapshot; it may be incremental.
+
+        `kind` selects the table that a blocking query watches; None selects all.
+        """
         is_visible = namespace_of(request) == DEFAULT_NAMESPACE
         return await self._forwarding.at_leader(
             request, lambda: self._read_here(request, kind, look, is_visible=is_visible)
@@ -261,16 +279,20 @@ class JobReads:
         self,
         request: Read[Found],
         kind: type[Work] | None,
-        look: Callable[[WorkTables], object],
+        look: Callable[[WorkView], object],
         *,
         is_visible: bool,
     ) -> Found:
         state, tables = self._replicated.state, (TABLE_OF[kind],) if kind else WORK_TABLES
         reply: type[Found] = OPERATIONS[type(request)].reply_type
 
-        def answer() -> Found:
-            found = look(state.work if is_visible else WorkTables())
-            index = found.modify_index if isinstance(found, WorkRecord) else state.index_of(*tables)
+        def answer() -> Incremental[Found]:
+            index = state.index_of(*tables)
+            found = look(state.work.snapshot() if is_visible else WorkView())
+            if isinstance(found, Generator):
+                found = yield from found
+            if isinstance(found, WorkRecord):
+                index = found.modify_index
             return reply(**self._replicated.about(index) | {first_field(reply)[0]: found or None})
 
         return await self._replicated.read(request, tables, answer, self._services)
@@ -297,9 +319,10 @@ def _from_index_1(found: Found) -> Found:
     return msgspec.structs.replace(found, index=found.index or 1)
 
 
-def _by_prefix(work: WorkTables, kind: type[W], prefix: str) -> tuple[W, ...]:
+def _by_prefix(work: WorkView, kind: type[W], prefix: str) -> Incremental[tuple[W, ...]]:
     _check_key(kind, prefix_flaw(prefix))
-    return tuple(one for one in work.find(kind) if key_of(one.id).startswith(key_of(prefix)))
+    key = key_of(prefix)
+    return tuple((yield from work.scan(kind, lambda one: key_of(one.id).startswith(key))))
 
 
 def _stub(kind: type[Stub], record: ApiRecord, **given: Any) -> Stub:  # noqa: ANN401 - any fields
@@ -307,26 +330,28 @@ def _stub(kind: type[Stub], record: ApiRecord, **given: Any) -> Stub:  # noqa: A
     return kind(**copied, **given)
 
 
-def _job_stub(work: WorkTables, job: NomadJob) -> JobStub:
+def _job_stub(work: WorkView, job: NomadJob) -> JobStub:
     flags = {"periodic": job.periodic is not None, "parameterized_job": False}
     return _stub(JobStub, job, job_summary=_summary(work, job), **flags)
 
 
-def _stubs(allocs: Iterable[Allocation], *, resources: bool = False) -> tuple[AllocStub, ...]:
+def _stubs(
+    allocs: Iterable[Allocation], *, resources: bool = False
+) -> Incremental[tuple[AllocStub, ...]]:
     hidden = {} if resources else {"allocated_resources": None}
-    return tuple(_stub(AllocStub, one, **hidden) for one in allocs)
+    return collect(allocs, lambda one: _stub(AllocStub, one, **hidden))
 
 
-def _with_job(work: WorkTables, alloc: Allocation) -> Allocation:
+def _with_job(work: WorkView, alloc: Allocation) -> Allocation:
     """With the version of its job; clients expect one even if that is no longer kept."""
-    versions = {one.version: one for one in work.find(NomadJob, alloc.job_id)}
-    gone = NomadJob(
+    versions = work.find(NomadJob, alloc.job_id)
+    job = next((one for one in versions if one.version == alloc.job_version), None) or NomadJob(
         id=alloc.job_id, name=alloc.job_id, type=alloc.job_type, version=alloc.job_version
     )
-    return msgspec.structs.replace(alloc, job=versions.get(alloc.job_version, gone))
+    return msgspec.structs.replace(alloc, job=job)
 
 
-def _summary(work: WorkTables, job: NomadJob | None) -> JobCounts | None:
+def _summary(work: WorkView, job: NomadJob | None) -> JobCounts | None:
     if job is None:
         return None
     allocs = [one for one in work.find(Allocation, job.id) if one.create_index > job.create_index]

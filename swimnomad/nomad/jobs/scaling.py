@@ -16,7 +16,7 @@ from swimnomad.nomad.failures import coded
 from swimnomad.nomad.jobs.draft import JobDraft
 from swimnomad.nomad.jobs.scaling_policies import policy_of
 from swimnomad.nomad.jobs.specs import job_flaws
-from swimnomad.nomad.state.work import WorkTables
+from swimnomad.nomad.state.work import WorkView
 
 EVENTS_KEPT: Final = 20
 """Of a job. They are stored with its latest version."""
@@ -75,7 +75,7 @@ def _set_count(draft: JobDraft, job: NomadJob, group: TaskGroup, count: int) -> 
     return draft.evaluate_job("job-scaling")
 
 
-def scale_status(job_id: str, work: WorkTables) -> ScaleStatus | None:
+def scale_status(job_id: str, work: WorkView) -> ScaleStatus | None:
     """Wanted and actual counts of a job's groups; None if there is no such job."""
     job = work.job(job_id)
     if job is None:

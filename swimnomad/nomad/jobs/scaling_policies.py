@@ -17,8 +17,9 @@ from msgspec.structs import replace
 
 from swimnomad.api.fields import to_json
 from swimnomad.api.job_records import NomadJob, ScalingPolicy, TaskGroup
+from swimnomad.incremental import Incremental
 from swimnomad.names import Value
-from swimnomad.nomad.state.work import WorkTables
+from swimnomad.nomad.state.work import WorkView
 
 _Count = Annotated[int, msgspec.Meta(le=2**63 - 1)]
 
@@ -84,11 +85,14 @@ def policy_flaws(job: NomadJob, group: TaskGroup) -> Iterator[str]:
         yield "task group count must not be less than minimum count in scaling policy"
 
 
-def all_policies(work: WorkTables) -> Iterator[ScalingPolicy]:
-    """Those of all jobs that are not stopped."""
+def all_policies(work: WorkView) -> Incremental[list[ScalingPolicy]]:
+    """Return the policies of all jobs that are not stopped."""
+    found: list[ScalingPolicy] = []
     for job in filter(None, map(work.job, work.job_ids())):
-        for group in () if job.stop else job.task_groups:
-            if policy := policy_of(job, group):
-                yield replace(
-                    policy, create_index=job.create_index, modify_index=job.job_modify_index
-                )
+        policies = () if job.stop else (policy_of(job, group) for group in job.task_groups)
+        found += (
+            replace(one, create_index=job.create_index, modify_index=job.job_modify_index)
+            for one in filter(None, policies)
+        )
+        yield
+    return found

@@ -15,11 +15,12 @@ from swimnomad.api.fields import NANOSECONDS
 from swimnomad.api.job_records import Allocation, Deployment
 from swimnomad.api.nodes import Node, NodeEvent
 from swimnomad.errors import OperationError
+from swimnomad.incremental import collect
 from swimnomad.nomad.jobs import deployments
 from swimnomad.nomad.jobs.draft import JobWriter
 from swimnomad.nomad.jobs.evaluations import notice_nodes, process_oldest
 from swimnomad.nomad.jobs.lifecycle import advance_allocations
-from swimnomad.nomad.jobs.periodic import launch_if_due
+from swimnomad.nomad.jobs.periodic import due_time, launch_if_due
 from swimnomad.nomad.jobs.placement import is_drained
 from swimnomad.nomad.replicated import Replicated
 from swimnomad.nomad.services import Services
@@ -48,7 +49,7 @@ class JobScheduler:
         state = self._state
         while True:
             index, wait = state.index_of(*_WATCHED), LEADER_CHECK_INTERVAL
-            if not (state.work.job_ids() or self._draining()):
+            if not (state.work.job_ids() or any(node.drain for node in state.nodes())):
                 wait = math.inf
             elif self._replicated.consensus.leads and not await self.run_round():
                 wait = 0.0
@@ -58,19 +59,22 @@ class JobScheduler:
     async def run_round(self) -> bool:
         """Do what is due; returns whether nothing is left until the state changes."""
         work, settled = self._state.work, {}
-        for job in filter(None, map(work.job, work.job_ids())):
+        due = collect(work.job_ids(), self._if_due)
+        for job_id in await self._services.run_sliced(due):
             try:
-                await launch_if_due(self._writer, work, job)
+                await launch_if_due(self._writer, work, job_id)
             except OperationError as error:
-                await self._back_off(f"periodic job {job.id!r}", error)
+                await self._back_off(f"periodic job {job_id!r}", error)
         for job_id in work.job_ids():
             before = self._state.index_of(Table.NODES), work.revision(job_id)
             if self._settled.get(job_id) == before or await self._advance(job_id):
                 settled[job_id] = before
         self._settled = settled
-        for node_id in self._draining():
-            await self._finish_drain(node_id)
+        await self._finish_drains()
         return len(settled) == len(work.job_ids())
+
+    def _if_due(self, job_id: str) -> str | None:
+        return job_id if due_time(self._state.work.job(job_id), self._writer.now()) else None
 
     async def _advance(self, job_id: str) -> bool:
         """Take one job forward; returns whether it had nothing to do and waits for no time."""
@@ -85,23 +89,32 @@ class JobScheduler:
         await self._services.sleep(0)  # many jobs must not hold up heartbeats
         return not (has_changed or any(map(_waits, self._state.work.of_job(job_id).values())))
 
-    def _draining(self) -> list[str]:
-        return [node.id for node in self._state.nodes() if node.drain]
-
-    async def _finish_drain(self, node_id: str) -> None:
-        node = self._state.node(node_id)
-        if node is None or not node.drain or self._has_allocations(node):
+    async def _finish_drains(self) -> None:
+        """End the drain of each node that has no allocations left to move."""
+        draining = {node.id: node for node in self._state.nodes() if node.drain}
+        if not draining:
             return
+
+        def must_move(alloc: Allocation) -> bool:
+            node = draining.get(alloc.node_id)
+            return node is not None and alloc.is_active and is_drained(alloc, node)
+
+        # Only this task places allocations, so the result cannot miss new ones.
+        left = await self._services.run_sliced(self._state.work.scan(Allocation, must_move))
+        occupied = {alloc.node_id for alloc in left}
+        for node in draining.values():
+            if node.id not in occupied:
+                await self._finish_drain(node)
+
+    async def _finish_drain(self, node: Node) -> None:
+        if self._state.node(node.id) is not node:
+            return  # Its drain may have changed; the write that did so causes another round.
         time = int(self._services.wall_time())
         event = NodeEvent("Node drain complete", time * NANOSECONDS, "Drain")
         try:
             await self._replicated.write(SetNodeDrain(node.id, time, event), self._services.now())
         except OperationError as error:
             await self._back_off(f"the drain of node {node.id}", error)
-
-    def _has_allocations(self, node: Node) -> bool:
-        allocs = self._state.work.find(Allocation)
-        return any(a.node_id == node.id and a.is_active and is_drained(a, node) for a in allocs)
 
     async def _back_off(self, what: str, error: OperationError) -> None:
         if self._replicated.consensus.leads:  # else the next leader goes on

@@ -43,6 +43,7 @@ from swimnomad.api.jobs import (
 )
 from swimnomad.api.nodes import Node
 from swimnomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_of
+from swimnomad.incremental import collect
 from swimnomad.nomad.failures import RequestFailed, coded, no_jobs
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.jobs import deployments, scaling
@@ -71,6 +72,7 @@ class JobWrites:
         *,
         fakes_jobs: bool,
     ) -> None:
+        self._services = services
         self._forwarding = forwarding
         self._state = replicated.state
         self._writer = JobWriter(replicated, services)
@@ -304,24 +306,28 @@ class JobWrites:
 
     async def evaluate_node(self, node: Node) -> tuple[tuple[str, ...] | None, int]:
         """Evaluate system jobs and those on a node; returns the evaluations and the last index."""
-        work = self._state.work
-        job_ids = {one.job_id for one in work.find(Allocation) if one.node_id == node.id}
-        job_ids |= {one.id for one in work.find(NomadJob) if one.type == "system"}
+        work = self._state.work.snapshot()
+
+        def if_affected(job_id: str) -> str | None:
+            is_system = any(one.type == "system" for one in work.find(NomadJob, job_id))
+            is_on_node = any(one.node_id == node.id for one in work.find(Allocation, job_id))
+            return job_id if is_system or is_on_node else None
+
+        job_ids = await self._services.run_sliced(collect(work.job_ids(), if_affected))
 
         def edit(draft: JobDraft) -> str:
             return draft.evaluate(
                 "node-update", node_id=node.id, node_modify_index=node.modify_index
             ).id
 
-        made = [
-            await self._writer.change(one, "EvaluationUpdated", edit) for one in sorted(job_ids)
-        ]
+        made = [await self._writer.change(one, "EvaluationUpdated", edit) for one in job_ids]
         return (tuple(eval_id for eval_id, _ in made), made[-1][1]) if made else (None, 0)
 
     async def collect_garbage(self) -> None:
         """Forget what has finished, with the jobs that will not run again."""
         for job_id in self._state.work.job_ids():
             await self._writer.change(job_id, "", JobDraft.collect_garbage)
+            await self._services.sleep(0)  # A job without garbage awaits no write.
 
 
 def _version(draft: JobDraft, number: int) -> NomadJob:

@@ -55,7 +55,7 @@ from swimnomad.nomad.state.records import (
 )
 from swimnomad.nomad.state.snapshot import Image, LaterTables, read_image, write_image
 from swimnomad.nomad.state.tables import Listener, Records, Table
-from swimnomad.nomad.state.work import TABLE_OF, WorkTables, stamped
+from swimnomad.nomad.state.work import TABLE_OF, Deduplicator, WorkTables, stamped
 
 WRONG_SECRET = "node secret ID does not match. Not registering node."
 NODE_NOT_FOUND = "node not found"
@@ -477,10 +477,9 @@ class StateStore:
     def _change_work(self, command: ChangeWork, index: int) -> Outcome:
         if command.revision != self.work.revision(command.job_id):
             return Unchanged()
-        written = [stamped(record, index) for record in command.written]
-        for record in written:
-            self.work.put(record)
-        removed = filter(None, map(self.work.remove, command.removed))
+        share = Deduplicator().share
+        written = [share(stamped(record, index)) for record in command.written]
+        removed = self.work.change(written, command.removed)
         tables = {TABLE_OF[type(record)] for record in (*written, *removed)}
         self.changes.add(index, command.event_type, *written)
         return self._write(index, *sorted(tables))

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import enum
+from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Mapping
 from typing import Generic, TypeVar
 
@@ -35,46 +36,49 @@ Listener = Callable[[tuple[Table, ...]], None]
 
 
 class Records(Generic[R]):
-    """Records by key; iteration is in the order of the keys, whatever the order of writing."""
+    """Records in key order. An iterator is a snapshot: later writes do not affect it."""
 
     def __init__(self, records: Mapping[str, R] | None = None) -> None:
         self._records: dict[str, R] = dict(records or {})
-        self._sorted: tuple[str, ...] | None = None
+        # Kept in order on every write: sorting 100,000 keys for a read would stall the agent.
+        self._keys = sorted(self._records)
+        self._values = [self._records[key] for key in self._keys]
 
     def __len__(self) -> int:
-        """How many there are."""
+        """Return the number of records."""
         return len(self._records)
 
     def __iter__(self) -> Iterator[R]:
-        """All of them."""
-        return (self._records[key] for key in self._keys())
+        """Iterate over all records."""
+        return iter(self._values.copy())
 
     def __contains__(self, key: str) -> bool:
-        """Whether there is a record of this key."""
+        """Return whether a record has this key."""
         return key in self._records
 
     def get(self, key: str) -> R | None:
-        """The record of a key."""
+        """Return the record with this key."""
         return self._records.get(key)
 
     def put(self, key: str, record: R) -> None:
-        """Write a record, in place of another of that key."""
-        if key not in self._records:
-            self._sorted = None
+        """Insert or replace a record."""
+        position = bisect_left(self._keys, key)
+        if key in self._records:
+            self._values[position] = record
+        else:
+            self._keys.insert(position, key)
+            self._values.insert(position, record)
         self._records[key] = record
 
     def remove(self, key: str) -> R | None:
-        """Forget a record; what it was."""
-        found = self._records.pop(key, None)
-        if found is not None:
-            self._sorted = None
-        return found
+        """Delete a record and return it."""
+        if key in self._records:
+            position = bisect_left(self._keys, key)
+            del self._keys[position], self._values[position]
+        return self._records.pop(key, None)
 
     def beginning_with(self, prefix: str) -> Iterator[R]:
-        """The records whose keys begin so."""
-        return (self._records[key] for key in self._keys() if key.startswith(prefix))
-
-    def _keys(self) -> tuple[str, ...]:
-        if self._sorted is None:
-            self._sorted = tuple(sorted(self._records))
-        return self._sorted
+        """Iterate over the records whose keys have this prefix."""
+        start = bisect_left(self._keys, prefix)
+        end = bisect_right(self._keys, prefix, start, key=lambda key: key[: len(prefix)])
+        return iter(self._values[start:end])

@@ -6,14 +6,15 @@ rule of scheduling, and those rules can change without a new format.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import Any, Final, TypeVar
 
-import msgspec
+from msgspec.structs import astuple, force_setattr, replace
 
 from swimnomad.api.job_records import Allocation, Deployment, Evaluation, NomadJob
+from swimnomad.incremental import Incremental, run_now, sort
 from swimnomad.names import Value
-from swimnomad.nomad.state.tables import Records, Table
+from swimnomad.nomad.state.tables import Table
 
 Work = NomadJob | Evaluation | Allocation | Deployment
 W = TypeVar("W", bound=Work)
@@ -53,69 +54,136 @@ def key_of_work(record: Work) -> str:
     return f"{record.id} {record.version:020}" if isinstance(record, NomadJob) else record.id
 
 
+_INDEX_FIELDS: Final = {
+    kind: [name for name in kind.__struct_fields__ if name.endswith("_index")] for kind in TABLE_OF
+}
+
+
 def stamped(record: W, index: int) -> W:
-    """A proposed record with the index of its log entry."""
-    fields = msgspec.structs.asdict(record).items()
-    names = [name for name, value in fields if name.endswith("_index") and value == THIS_ENTRY]
-    return msgspec.structs.replace(record, **dict.fromkeys(names, index))
+    """Return a copy of a proposed record with the index of its log entry."""
+    names = [name for name in _INDEX_FIELDS[type(record)] if getattr(record, name) == THIS_ENTRY]
+    return replace(record, **dict.fromkeys(names, index))
 
 
-class WorkTables:
-    """All records by key, and by the job that they belong to."""
+class Deduplicator:
+    """Makes the allocations of a task group share the field values that are equal.
 
-    def __init__(self, records: WorkRecords | None = None) -> None:
-        self._all: Records[Work] = Records()
-        self._by_job: dict[str, dict[str, Work]] = {}
-        for record in records or ():
-            self.put(record)
+    Decoding gives each allocation its own resources and task states. At the limit of jobs those are
+    two million containers, which Python's garbage collector would traverse in a single pause.
+    """
 
-    def put(self, record: Work) -> None:
-        """Write a record."""
-        key = key_of_work(record)
-        known = self._all.get(key)
-        if known is not None and known.job_id != record.job_id:
-            self.remove(key)
-        self._all.put(key, record)
-        self._by_job.setdefault(record.job_id, {})[key] = record
+    def __init__(self) -> None:
+        self._previous: dict[tuple[str, str], Allocation] = {}
 
-    def remove(self, key: str) -> Work | None:
-        """Forget a record; returns what it was."""
-        record = self._all.remove(key)
-        if record is not None:
-            del self._by_job[record.job_id][key]
-            if not self._by_job[record.job_id]:
-                del self._by_job[record.job_id]
+    def share(self, record: W) -> W:
+        """Deduplicate a record in place; nothing else may refer to it yet."""
+        if isinstance(record, Allocation):
+            group = record.job_id, record.task_group
+            previous = self._previous.get(group, record)
+            values = zip(record.__struct_fields__, astuple(previous), astuple(record), strict=True)
+            for name, shared, own in values:
+                if shared is not own and shared == own:
+                    force_setattr(record, name, shared)
+            self._previous[group] = record
         return record
 
-    def records(self) -> WorkRecords:
-        """All of them."""
-        return WorkRecords.of(list(self._all))
+
+class _JobRecords:
+    """The records of one job by key. A write replaces the object, so its caches stay valid."""
+
+    def __init__(self, by_key: Mapping[str, Work]) -> None:
+        self.by_key = by_key
+        self.revision = max((one.modify_index for one in by_key.values()), default=0), len(by_key)
+        self._by_kind: dict[type[Work], tuple[Any, ...]] = {}
+
+    def of_kind(self, kind: type[W]) -> tuple[W, ...]:
+        if kind not in self._by_kind:
+            keys = sorted(key for key, one in self.by_key.items() if type(one) is kind)
+            self._by_kind[kind] = tuple(self.by_key[key] for key in keys)
+        return self._by_kind[kind]
+
+
+_NO_RECORDS: Final = _JobRecords({})
+
+
+class WorkView:
+    """Read access to the records, by job."""
+
+    def __init__(self, by_job: Mapping[str, _JobRecords] | None = None) -> None:
+        self._by_job = dict(by_job or {})
+
+    def snapshot(self) -> WorkView:
+        """Return a view that later writes do not affect. This copies one reference per job."""
+        return WorkView(self._by_job)
 
     def job_ids(self) -> list[str]:
-        """Of all jobs that have records, purged ones included."""
+        """Return the sorted IDs of all jobs that have records, including purged jobs."""
         return sorted(self._by_job)
 
     def of_job(self, job_id: str) -> Mapping[str, Work]:
-        """The records of a job by key."""
-        return self._by_job.get(job_id, {})
+        """Return the records of a job by key."""
+        return self._by_job.get(job_id, _NO_RECORDS).by_key
 
     def revision(self, job_id: str) -> tuple[int, int]:
-        """Changes with every change of a job's records: their latest write, and their number."""
-        records = self.of_job(job_id).values()
-        return max((one.modify_index for one in records), default=0), len(records)
+        """Return a job's last index and record count, which change with every write to it."""
+        return self._by_job.get(job_id, _NO_RECORDS).revision
+
+    def find(self, kind: type[W], job_id: str) -> tuple[W, ...]:
+        """Return a job's records of one kind, in key order."""
+        return self._by_job.get(job_id, _NO_RECORDS).of_kind(kind)
+
+    def job(self, job_id: str) -> NomadJob | None:
+        """Return the latest version of a job."""
+        return next(reversed(self.find(NomadJob, job_id)), None)
+
+    def scan(
+        self, kind: type[W], matches: Callable[[W], object] | None = None
+    ) -> Incremental[list[W]]:
+        """Return the matching records of all jobs, in key order, as of the first step."""
+        found: list[W] = []
+        for records in list(self._by_job.values()):
+            found += filter(matches, records.of_kind(kind))
+            yield
+        return (yield from sort(found, key_of_work))
+
+    def records(self) -> WorkRecords:
+        """Return all records. This can take a second, so call it on a snapshot in a thread."""
+        kinds: list[Any] = [tuple(run_now(self.scan(kind))) for kind in TABLE_OF]
+        return WorkRecords(*kinds)
+
+
+class WorkTables(WorkView):
+    """The current records, which can also be looked up by key."""
+
+    def __init__(self, records: Iterable[Work] = ()) -> None:
+        super().__init__()
+        self._all: dict[str, Work] = {}
+        self.change(records)
 
     def get(self, kind: type[W], key: str) -> W | None:
-        """One record of a kind."""
+        """Return the record of this kind with this key."""
         found = self._all.get(key)
         return found if isinstance(found, kind) else None
 
-    def find(self, kind: type[W], job_id: str | None = None) -> list[W]:
-        """The records of a kind in the order of their keys: all, or those of a job."""
-        if job_id is None:
-            return [one for one in self._all if isinstance(one, kind)]
-        found = self.of_job(job_id).values()
-        return sorted([one for one in found if isinstance(one, kind)], key=key_of_work)
+    def change(self, written: Iterable[Work], removed: Iterable[str] = ()) -> list[Work]:
+        """Write records, then delete keys; return the deleted records."""
+        copies: dict[str, dict[str, Work]] = {}
 
-    def job(self, job_id: str) -> NomadJob | None:
-        """The latest version of a job."""
-        return next(reversed(self.find(NomadJob, job_id)), None)
+        def writable(job_id: str) -> dict[str, Work]:
+            if job_id not in copies:
+                copies[job_id] = dict(self.of_job(job_id))
+            return copies[job_id]
+
+        for record in written:
+            key = key_of_work(record)
+            if (known := self._all.get(key)) and known.job_id != record.job_id:
+                del writable(known.job_id)[key]
+            self._all[key] = writable(record.job_id)[key] = record
+        deleted = [self._all.pop(key) for key in removed if key in self._all]
+        for record in deleted:
+            del writable(record.job_id)[key_of_work(record)]
+        for job_id, records in copies.items():
+            self._by_job[job_id] = _JobRecords(records)
+            if not records:
+                del self._by_job[job_id]
+        return deleted

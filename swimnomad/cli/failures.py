@@ -89,6 +89,8 @@ def describe(error: Exception, words: Sequence[str] = ()) -> str:
             return "swimnomad: interrupted; what was under way may or may not have happened"
         case OperationError(may_have_happened=True):
             return f"swimnomad: {error} (outcome unknown: it may have happened)"
+        case UsageError() if "\n" in str(error):  # one line per error of a file
+            return "\n".join(f"swimnomad: {line}" for line in str(error).split("\n"))
         case _:  # what is refused has not happened, and needs no remark
             return f"swimnomad: {error}"
 

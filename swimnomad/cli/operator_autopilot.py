@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from swimnomad.cli.options import Decorator, agent_options, option
+from swimnomad.cli.options import Decorator, agent_options, go_duration, option
 
 if TYPE_CHECKING:
     from rich.text import Text
@@ -51,7 +51,7 @@ def _switch(name: str, about: str) -> Decorator:
 
 
 def _text(name: str, about: str) -> Decorator:
-    return option(name, metavar="DURATION", help=about)
+    return option(name, metavar="DURATION", callback=go_duration, help=about)
 
 
 def _count(name: str, about: str) -> Decorator:

@@ -60,12 +60,30 @@ def option_reader(read: Callable[[Given], Read]) -> Callable[..., Read | None]:
     return callback
 
 
+def option_seconds(text: str) -> float:
+    """Return the seconds in a duration written as in Go (`-1.5h`) or in a scenario (`5min`)."""
+    from swimnomad.durations import parse_duration
+    from swimnomad.scenario.units import comma_advice, duration_seconds
+
+    if advice := comma_advice(text):
+        raise UsageError(f"a number cannot contain a comma, got {text!r}; {advice}")
+    seconds = duration_seconds(text)
+    # Go's parser applies its upper limit and words the error.
+    return parse_duration(text if seconds is None else f"{seconds:.9f}s")
+
+
+@option_reader
+def go_duration(text: str) -> str:
+    """Return a duration in the Go syntax that agents accept."""
+    from swimnomad.durations import duration_text
+
+    return text and duration_text(option_seconds(text))
+
+
 @option_reader
 def positive_seconds(text: str) -> float:
     """A duration above 0."""
-    from swimnomad.durations import parse_duration
-
-    if (seconds := parse_duration(text)) <= 0:
+    if (seconds := option_seconds(text)) <= 0:
         raise UsageError(f"{text!r} must be above 0, as 30s")
     return seconds
 

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.cli.options import agent_options, option, option_reader
+from swimnomad.cli.options import agent_options, option, option_reader, option_seconds
 
 if TYPE_CHECKING:
     from swimnomad.cli.client import AgentClient, Answers
@@ -18,11 +18,11 @@ TIMEOUT_MAX = 50.0
 
 @option_reader
 def _check_timeout(value: str) -> str:
-    from swimnomad.durations import parse_duration
+    from swimnomad.durations import duration_text
 
-    if value and not 0 <= parse_duration(value) <= TIMEOUT_MAX:
+    if value and not 0 <= option_seconds(value) <= TIMEOUT_MAX:
         raise click.BadParameter(f"{value} is not between 0s and {TIMEOUT_MAX:g}s")
-    return value
+    return value and duration_text(option_seconds(value))
 
 
 @click.command("query")

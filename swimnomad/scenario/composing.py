@@ -7,6 +7,8 @@ counted when it is composed, and an alias counts for as much as what it stands f
 
 from __future__ import annotations
 
+import re
+
 import yaml
 
 from swimnomad.errors import ConfigError, UsageError
@@ -16,6 +18,8 @@ TEXT_BYTES_MAX = 1024 * 1024
 VALUES_MAX = 100_000
 """Nodes of one document, those that aliases stand for included."""
 DEPTH_MAX = 64
+_INDENT_OR_TAB = re.compile(r"^([ \t]++)(?![#\r\n\0])|\t", re.MULTILINE)
+"""The indentation of a line that has content, or a tab outside it."""
 
 
 class _LimitReached(Exception):
@@ -27,10 +31,20 @@ class _LimitedLoader(yaml.SafeLoader):
 
     def __init__(self, text: str) -> None:
         super().__init__(text)
+        self._blanked = _tabs_to_spaces(self.buffer) if "\t" in text else self.buffer
         self._count = 0
         self._depth = 0
         self._sizes: dict[str, int] = {}
         """Anchor to the number of nodes it stands for; 0 while it is being composed."""
+
+    def peek(self, index: int = 0) -> str:
+        """Return an upcoming character, with a space in place of a tab that separates tokens.
+
+        YAML allows tabs everywhere except in indentation, but PyYAML's scanner rejects them.
+        It takes values from `prefix`, so tabs inside values are preserved.
+        """
+        character: str = self._blanked[self.pointer + index]
+        return " " if character == "\t" and self.flow_level else character
 
     def compose_node(self, parent: yaml.Node | None, index: int) -> yaml.Node | None:
         event = self.peek_event()  # type: ignore[no-untyped-call]  # types-PyYAML has no types here
@@ -60,6 +74,24 @@ class _LimitedLoader(yaml.SafeLoader):
             raise _LimitReached(line, f"more than {VALUES_MAX} values, aliases counted in full")
 
 
+def _tabs_to_spaces(text: str) -> str:
+    """Replace each tab outside indentation with one space."""
+    return _INDENT_OR_TAB.sub(lambda match: match[1] or " ", text)
+
+
+def _explain(problem: str, document: str, line: int) -> str:
+    """Return the likely cause of a syntax error if it is hard to see, or else PyYAML's message."""
+    if "character '\\t'" in problem:
+        return "indent with spaces, not tabs"
+    lines = document.split("\n")[:line]
+    if lines[-1].startswith("```"):
+        return "remove the Markdown code fence"
+    for number, text in enumerate(lines, 1):
+        if re.match(r"[\s-]*([\w-]+:)?\u00a0", text):
+            return f"line {number} has a no-break space (U+00A0); replace it with a space"
+    return problem
+
+
 def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingNode:
     """The outermost mapping of a document.
 
@@ -74,7 +106,8 @@ def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingN
     if len(data) > TEXT_BYTES_MAX:
         raise ConfigError(f"{source}: found {len(data)} bytes; allowed are {TEXT_BYTES_MAX}")
     try:
-        root = _LimitedLoader(decode_text(data, source)).get_single_node()
+        document = decode_text(data, source)
+        root = _LimitedLoader(document).get_single_node()
     except UsageError as error:
         raise ConfigError(str(error)) from None
     except _LimitReached as error:
@@ -82,7 +115,8 @@ def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingN
         raise ConfigError(f"{source}:{line + 1}: {text}") from None
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
-        raise ConfigError(f"{source}:{line}: not YAML: {error.problem}") from None
+        problem = _explain(str(error.problem), document, line)
+        raise ConfigError(f"{source}:{line}: not YAML: {problem}") from None
     except yaml.YAMLError as error:
         raise ConfigError(f"{source}: not YAML: {error}") from None
     if not isinstance(root, yaml.MappingNode):

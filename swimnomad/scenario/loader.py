@@ -7,8 +7,10 @@ here.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping
+import re
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, Literal, TypeVar
 
@@ -19,6 +21,7 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.composing import TEXT_BYTES_MAX, compose
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.file_errors import Errors, read_each
 from swimnomad.scenario.model import (
     STEP_TIMEOUT,
     CheckKind,
@@ -29,6 +32,7 @@ from swimnomad.scenario.model import (
     TimedStep,
 )
 from swimnomad.scenario.network_file import read_named
+from swimnomad.scenario.problem import Problem, Problems
 from swimnomad.scenario.quantities import Duration, Settings
 from swimnomad.scenario.reading import Reader, is_empty, parse_or
 from swimnomad.scenario.steps import STEPS
@@ -39,6 +43,7 @@ from swimnomad.scenario.validate_form import (
     EXPECT_KEYS,
     STEP_KEYS,
     TOP_KEYS,
+    flow,
     why_misplaced,
     why_not_on_top,
     why_not_one,
@@ -50,6 +55,8 @@ BACKENDS = ("sim", "live", "hosts", "compose")
 """Where a scenario runs on the real protocol."""
 ALL_BACKENDS = (*BACKENDS, "model")
 Word = TypeVar("Word", StepKind, CheckKind)
+_Entry = TypeVar("_Entry", TimedStep, Expectation)
+_ENTRY_KEY = re.compile(r"(steps|expect)\[(\d+)\]")
 
 
 def load_scenario(path: Path, on: str = "sim") -> Scenario:
@@ -142,8 +149,8 @@ def _in_one_line() -> Iterator[None]:
     try:
         yield
     except ConfigError as error:
-        _, _, text = str(error).partition(": ")
-        raise ConfigError(text.lstrip(".: ")) from None
+        texts = (line.partition(": ")[2].lstrip(".: ") for line in str(error).split("\n"))
+        raise ConfigError("; ".join(texts)) from None
 
 
 def check_scenario(scenario: Scenario, on: str = "sim") -> None:
@@ -171,39 +178,89 @@ def _load(
     root: yaml.MappingNode, source: str, name: str, on: str | None, folder: Path | None
 ) -> Scenario:
     reader = Reader(source, folder)
-    scenario = _Parser(reader, folder).scenario(root, name)
-    if scenario.cluster.regions and "cluster.nodes" in reader.lines:
-        reader.fail_at("cluster.nodes", "found beside regions; allowed is one of them")
-    for problem in problems(scenario, on) if on else ():
-        reader.fail_at(problem.key, problem.text)
+    parser = _Parser(reader, folder)
+    scenario = parser.scenario(root, name)
+    with parser.errors.collect():
+        if scenario.cluster.regions and "cluster.nodes" in reader.lines:
+            reader.fail_at("cluster.nodes", "found beside regions; allowed is one of them")
+        if on:
+            reader.report(parser.certain(problems(scenario, on)))
+    parser.errors.raise_any()
     return scenario
 
 
+def _read_parts(**readers: Callable[[], object]) -> dict[str, Any]:
+    """Call every reader and return the values by name, or raise the errors of all of them."""
+    return dict(zip(readers, read_each(readers.values(), lambda read: read()), strict=True))
+
+
 class _Parser:
-    """Makes the values of the model from nodes."""
+    """Builds the model from YAML nodes.
+
+    Attributes:
+        errors: The errors in the parts that `scenario` had to leave out.
+    """
 
     def __init__(self, reader: Reader, folder: Path | None = None) -> None:
         self._reader = reader
         self._folder = folder
+        self.errors = Errors()
+        self._is_complete = True
+        self._knows_nodes = True
+        """False if a part that was left out may define nodes."""
+        self._keys: dict[str, list[str]] = {"steps": [], "expect": []}
+        """Dotted names of the steps and checks that were read."""
 
     def scenario(self, root: yaml.MappingNode, name: str) -> Scenario:
-        reader = self._reader
-        found = reader.pairs(root, "")
+        """Return the parts of a scenario that can be read, and record errors for the others."""
+        found = self._reader.pairs(root, "")
+        parts: dict[str, Any] = {"name": name}
         for key, node in found.items():
-            if key not in TOP_KEYS:
-                reader.fail(node, key, f"unknown key; allowed are {why_not_on_top(key, node)}")
-        expected = reader.items(found["expect"], "expect") if "expect" in found else []
-        return Scenario(
-            name=self._read(found, "", "name", str, name),
-            description=self._read(found, "", "description", str, ""),
-            cluster=self._read(found, "", "cluster", ScenarioCluster, ScenarioCluster()),
-            network=self._network(found),
-            duration=self._read(found, "", "duration", Duration, 0.0),
-            steps=self._steps(found["steps"], "steps") if "steps" in found else (),
-            expect=tuple(
-                self._expectation(node, f"expect[{place}]") for place, node in enumerate(expected)
-            ),
-        )
+            with self.errors.collect():
+                parts[key] = self._section(found, key, node)
+            if key not in parts:
+                self._is_complete = False
+                self._knows_nodes &= key in TOP_KEYS and key != "cluster"
+        defaults = {"description": "", "cluster": ScenarioCluster(), "network": NetworkSpec()}
+        return Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
+
+    def certain(self, found: Problems) -> Problems:
+        """Yield the problems that cannot be caused by a part that was left out."""
+        for problem in found if self._knows_nodes else ():
+            if self._is_complete:
+                yield problem
+            elif problem.is_local:
+                key = problem.key
+                if entry := _ENTRY_KEY.match(key):
+                    key = self._keys[entry[1]][int(entry[2])] + key[entry.end() :]
+                yield Problem(key, problem.text)
+
+    def _section(self, found: Mapping[str, yaml.Node], key: str, node: yaml.Node) -> object:
+        if key not in TOP_KEYS:
+            self._reader.fail(node, key, f"unknown key; allowed are {why_not_on_top(key, node)}")
+        if key == "network":
+            return self._network(found)
+        if key == "steps":
+            return self._readable(node, key, self.step)
+        if key == "expect":
+            return self._readable(node, key, self._expectation)
+        kinds = {"name": str, "description": str, "cluster": ScenarioCluster, "duration": Duration}
+        return self._reader.read(node, kinds[key], key)
+
+    def _readable(
+        self, node: yaml.Node, section: str, read: Callable[[yaml.Node, str], _Entry]
+    ) -> tuple[_Entry, ...]:
+        """Return the steps or checks that can be read, and record errors for the others."""
+        entries = []
+        for place, item in enumerate(self._reader.items(node, section)):
+            key = f"{section}[{place}]"
+            with self.errors.collect():
+                entries.append(read(item, key))
+                self._keys[section].append(key)
+                continue
+            self._is_complete = False
+            self._knows_nodes &= re.search(r"\bstart\b", flow(item)) is None
+        return tuple(entries)
 
     def _network(self, found: Mapping[str, yaml.Node]) -> NetworkSpec:
         """What stands there, or in the file that is named there."""
@@ -239,12 +296,16 @@ class _Parser:
         """One step; `key` is its dotted name."""
         found = self._entry(node, key)
         return TimedStep(
-            args=self._word("step", found, STEPS, STEP_KEYS, node, key),
-            at=self._read(found, key, "at", Duration, None),
-            after=self._after(found["after"], f"{key}.after") if "after" in found else None,
-            timeout=self._read(found, key, "timeout", Duration, STEP_TIMEOUT),
-            id=self._read(found, key, "id", str, ""),
-            background=self._read(found, key, "background", bool, False),
+            **_read_parts(
+                args=partial(self._word, "step", found, STEPS, STEP_KEYS, node, key),
+                at=partial(self._read, found, key, "at", Duration, None),
+                after=lambda: (
+                    self._after(found["after"], f"{key}.after") if "after" in found else None
+                ),
+                timeout=partial(self._read, found, key, "timeout", Duration, STEP_TIMEOUT),
+                id=partial(self._read, found, key, "id", str, ""),
+                background=partial(self._read, found, key, "background", bool, False),
+            )
         )
 
     def _after(self, node: yaml.Node, key: str) -> float | Condition:
@@ -287,16 +348,18 @@ class _Parser:
     def _steps(self, node: yaml.Node, key: str) -> tuple[TimedStep, ...]:
         """A list of steps, or one without its brackets."""
         nodes = enumerate(self._reader.items(node, key))
-        return tuple(self.step(one, f"{key}[{place}]") for place, one in nodes)
+        return tuple(read_each(nodes, lambda one: self.step(one[1], f"{key}[{one[0]}]")))
 
     def _expectation(self, node: yaml.Node, key: str) -> Expectation:
         found = self._entry(node, key)
         return Expectation(
-            args=self._word("check", found, CHECKS, EXPECT_KEYS, node, key),
-            at=self._at(found["at"], f"{key}.at") if "at" in found else None,
-            within=self._within(found["within"], key) if "within" in found else None,
-            of=self._read(found, key, "of", str, ""),
-            always=self._read(found, key, "always", bool, False),
+            **_read_parts(
+                args=partial(self._word, "check", found, CHECKS, EXPECT_KEYS, node, key),
+                at=lambda: self._at(found["at"], f"{key}.at") if "at" in found else None,
+                within=lambda: self._within(found["within"], key) if "within" in found else None,
+                of=partial(self._read, found, key, "of", str, ""),
+                always=partial(self._read, found, key, "always", bool, False),
+            )
         )
 
     def _at(self, node: yaml.Node, key: str) -> float | None:

@@ -30,8 +30,7 @@ def read_network(path: Path) -> NetworkSpec:
     path, root = network_tree(path)
     reader = Reader(str(path), path.parent)
     network: NetworkSpec = reader.read(root, NetworkSpec, "network")
-    for problem in network_problems(network, None, "sim"):
-        reader.fail_at(problem.key, problem.text)
+    reader.report(network_problems(network, None, "sim"))
     return network
 
 

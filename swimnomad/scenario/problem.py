@@ -10,12 +10,22 @@ from msgspec.structs import FieldInfo
 
 from swimnomad.names import Value
 
+STANDARD_KEYS = {"share": "rate"}
+"""Released name of a field to its standard name in files. Files may use either."""
+
 
 class Problem(Value, frozen=True):
-    """The dotted name of a value (`steps[2].kill.target`), what was found and what is allowed."""
+    """A validation error.
+
+    Attributes:
+        key: Dotted name of the value, such as `steps[2].kill.target`.
+        text: What is wrong, and how to fix it.
+        is_local: Whether the error is certain even if another step could not be read.
+    """
 
     key: str
     text: str
+    is_local: bool = False
 
 
 Problems = Iterator[Problem]
@@ -23,7 +33,13 @@ Problems = Iterator[Problem]
 
 def key_of(args: msgspec.Struct, field: str) -> str:
     """What files call a field of the model: `seen-by` for `by`."""
-    return next(one.encode_name for one in fields_of(type(args)).values() if one.name == field)
+    return next(key for key, one in fields_of(type(args)).items() if one.name == field)
+
+
+def standard_key(kind: type[msgspec.Struct], key: str) -> str:
+    """Return the standard name of a key that may be an alias in this class."""
+    field = fields_of(kind).get(STANDARD_KEYS.get(key, ""))
+    return STANDARD_KEYS[key] if field and field.encode_name == key else key
 
 
 @cache
@@ -32,4 +48,5 @@ def fields_of(kind: type[msgspec.Struct]) -> dict[str, FieldInfo]:
 
     Kept, since msgspec takes longer to find out than a scenario takes to be read.
     """
-    return {one.encode_name: one for one in msgspec.structs.fields(kind)}
+    fields = msgspec.structs.fields(kind)
+    return {STANDARD_KEYS.get(one.encode_name, one.encode_name): one for one in fields}

@@ -16,7 +16,7 @@ from __future__ import annotations
 import re
 import types
 import typing
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import cache, partial
 from itertools import pairwise
 from pathlib import Path
@@ -26,14 +26,22 @@ import msgspec
 import yaml
 
 from swimnomad.config.gossip_settings import SET_ELSEWHERE
-from swimnomad.errors import ConfigError, UsageError
+from swimnomad.errors import UsageError
 from swimnomad.faults import QUANTILES_MAX, Bandwidth, Latency
 from swimnomad.names import Value
-from swimnomad.scenario.problem import fields_of
+from swimnomad.scenario.file_errors import Errors, InvalidFile, read_each
+from swimnomad.scenario.problem import Problem, fields_of, standard_key
 from swimnomad.scenario.quantities import NODES_MAX
 from swimnomad.scenario.settings import SETTING_KINDS
 from swimnomad.scenario.traces import Traces
-from swimnomad.scenario.units import parse_bytes, parse_duration, parse_share, parse_signed
+from swimnomad.scenario.units import (
+    comma_advice,
+    invalid,
+    parse_bytes,
+    parse_duration,
+    parse_share,
+    parse_signed,
+)
 from swimnomad.suggestions import choices
 from swimnomad.texts import printable
 
@@ -69,21 +77,35 @@ class Reader:
 
     def __init__(self, source: str, folder: Path | None = None) -> None:
         self.lines: dict[str, int] = {}
+        self._aliases: dict[str, str] = {}
+        """Dotted name of each field, in any spelling, to its spelling in the file."""
         self._source = source
         self.traces = Traces(folder)
 
     def fail(self, node: _Node, key: str, text: str) -> NoReturn:
         """Raise the error for a node of the document."""
-        place = f"{self._source}:{node.start_mark.line + 1}"
-        raise ConfigError(f"{place}: {printable(key)}: {printable(text)}")
+        raise self._error(node.start_mark.line + 1, key, text)
 
     def fail_at(self, key: str, text: str) -> NoReturn:
         """Raise the error for a value by its name: the line is its own or that of what holds it."""
-        place = key
+        place = key = self._aliases.get(key, key)
         while place not in self.lines and place:
             place = place[: max(place.rfind("."), place.rfind("["), 0)]
-        line = self.lines.get(place, 1)
-        raise ConfigError(f"{self._source}:{line}: {printable(key)}: {printable(text)}")
+        raise self._error(self.lines.get(place, 1), key, text)
+
+    def report(self, problems: Iterable[Problem]) -> None:
+        """Raise `InvalidFile` with the first problem of each value, if there are any."""
+        errors, seen = Errors(), set()
+        for problem in problems:
+            key = self._aliases.get(problem.key, problem.key)
+            if key not in seen:
+                seen.add(key)
+                with errors.collect():
+                    self.fail_at(problem.key, problem.text)
+        errors.raise_any()
+
+    def _error(self, line: int, key: str, text: str) -> InvalidFile:
+        return InvalidFile([(line, f"{self._source}:{line}: {printable(key)}: {printable(text)}")])
 
     def pairs(self, node: _Node, key: str) -> dict[str, _Node]:
         """A mapping's values by key; an empty value counts as a mapping without keys."""
@@ -92,6 +114,7 @@ class Reader:
             return {}
         if not isinstance(node, yaml.MappingNode):
             self.fail(node, key, f"found {show(node)}; allowed is a mapping of keys to values")
+        self._check_commas(node, key)
         pairs: dict[str, _Node] = {}
         for name, value in node.value:
             if not isinstance(name, yaml.ScalarNode):
@@ -107,6 +130,16 @@ class Reader:
             pairs[name.value] = value
             self._note(name, full)
         return pairs
+
+    def _check_commas(self, node: yaml.MappingNode, key: str) -> None:
+        """Reject `{after: 1,5s}`, which YAML reads as `after: 1` and a key `5s` with no value."""
+        for (name, value), (rest, nothing) in pairwise(node.value):
+            are_scalars = all(isinstance(one, yaml.ScalarNode) for one in (name, value, rest))
+            if node.flow_style and are_scalars and is_empty(nothing):
+                text = f"{value.value},{rest.value}"
+                if comma_advice(text):
+                    full = f"{key}.{name.value}" if key else name.value
+                    self.fail(value, full, str(invalid(text, "a number")))
 
     def items(self, node: _Node, key: str) -> list[_Node]:
         """The elements of a list; one may stand without its brackets."""
@@ -131,10 +164,7 @@ class Reader:
             return self._tuple(node, key, typing.get_args(kind)[0])
         if origin is dict:
             of = typing.get_args(kind)[1]
-            return {
-                name: self.read(value, of, f"{key}.{name}")
-                for name, value in self.pairs(node, key).items()
-            }
+            return self._mapping(node, key, lambda value, _, full: self.read(value, of, full))
         if kind is Latency:
             return self._latency(node, key)
         if kind is Bandwidth:
@@ -149,11 +179,16 @@ class Reader:
                 return self.quantity(node, key, _parse_count)
             return self.read(node, tuple[str, ...], key)
         if marker == "settings":
-            return {
-                name: self._setting(value, name, f"{key}.{name}")
-                for name, value in self.pairs(node, key).items()
-            }
+            return self._mapping(node, key, self._setting)
         return self.quantity(node, key, _QUANTITIES[marker])
+
+    def _mapping(
+        self, node: _Node, key: str, read: Callable[[_Node, str, str], object]
+    ) -> dict[str, object]:
+        """Read every value of a mapping with `read(node, name, dotted name)`."""
+        found = self.pairs(node, key)
+        values = read_each(found, lambda name: read(found[name], name, f"{key}.{name}"))
+        return dict(zip(found, values, strict=True))
 
     def _setting(self, node: _Node, name: str, key: str) -> object:
         if name in SET_ELSEWHERE:
@@ -179,24 +214,34 @@ class Reader:
         if isinstance(node, yaml.MappingNode) or is_empty(node):
             found = self.pairs(node, key)
         elif short:
-            found = {short: node}
+            found = {standard_key(kind, short): node}
         else:
             nothing = "nothing, so leave this empty"
             allowed = f"a mapping of keys to values: {', '.join(fields)}" if fields else nothing
             self.fail(node, key, f"found {show(node)}; allowed is {allowed}")
-        for name, value in found.items():
-            if name not in fields:
-                allowed = f"allowed are {choices(name, fields)}" if fields else "none is allowed"
-                self.fail(value, f"{key}.{name}", f"unknown key; {allowed}")
+        errors = Errors()
         values: dict[str, Any] = {}
-        for name, field in fields.items():
-            if name in found:
+        given = [standard_key(kind, written) for written in found]
+        for name, (written, value) in zip(given, found.items(), strict=True):
+            full = f"{key}.{written}"
+            with errors.collect():
+                if name not in fields:
+                    known = f"allowed are {choices(name, fields)}" if fields else "none is allowed"
+                    self.fail(value, full, f"unknown key; {known}")
+                if name != written and name in found:
+                    self.fail(value, full, f"{written} is an alias of {name}; remove one of them")
+                field = fields[name]
+                self._aliases[f"{key}.{name}"] = self._aliases[f"{key}.{field.encode_name}"] = full
                 if steps is not None and name == "steps":
-                    values[name] = steps(found[name], f"{key}.{name}")
+                    values[name] = steps(value, full)
                 else:
-                    values[field.name] = self.read(found[name], hints[field.name], f"{key}.{name}")
-            elif field.required:
-                self.fail(node, key, f"{name} is missing; allowed are {', '.join(fields)}")
+                    values[field.name] = self.read(value, hints[field.name], full)
+        # An unknown key is often the missing one, misspelled.
+        for name, field in fields.items() if fields.keys() >= set(given) else ():
+            if field.required and name not in given:
+                with errors.collect():
+                    self.fail(node, key, f"{name} is missing; allowed are {', '.join(fields)}")
+        errors.raise_any()
         return kind(**values)
 
     def _note(self, node: _Node, key: str) -> None:
@@ -206,9 +251,8 @@ class Reader:
 
     def _tuple(self, node: _Node, key: str, of: Any) -> tuple[Any, ...]:  # noqa: ANN401 - a type
         if isinstance(node, yaml.SequenceNode):
-            return tuple(
-                self.read(item, of, f"{key}[{place}]") for place, item in enumerate(node.value)
-            )
+            items = {f"{key}[{place}]": item for place, item in enumerate(node.value)}
+            return tuple(read_each(items, lambda full: self.read(items[full], of, full)))
         return () if is_empty(node) else (self.read(node, of, key),)
 
     def _choice(self, node: _Node, key: str, allowed: tuple[str, ...]) -> str:
@@ -223,6 +267,10 @@ class Reader:
             self.fail(node, key, f"found {show(node)}; allowed is one value")
         try:
             return parse(node.value)
+        except InvalidFile as error:  # from a file that this value names
+            line = node.start_mark.line + 1
+            nested = (self._error(line, key, message).errors[0] for _, message in error.errors)
+            raise InvalidFile(nested) from None
         except UsageError as error:
             self.fail(node, key, str(error))
 
@@ -375,6 +423,8 @@ def parse_or(parse: Callable[[str], float], others: str) -> Callable[[str], floa
         try:
             return parse(text)
         except UsageError as error:
+            if comma_advice(text):
+                raise
             raise UsageError(f"{error}; {others}") from None
 
     return read
@@ -405,7 +455,7 @@ def _parse_number(text: str) -> float:
     except ValueError:
         number = -1.0
     if not 0 <= number <= 1e12:
-        raise UsageError(f"found {text!r}; allowed is a number, 0 to 1e12")
+        raise invalid(text, "a number, 0 to 1e12")
     return number
 
 

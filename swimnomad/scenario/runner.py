@@ -158,6 +158,10 @@ class Runner:
                 while self._agenda.next_time < math.inf:
                     await self.wait_until(self._agenda.next_time)
                     await self._do_agenda()  # for what was due already: then no time passes
+                if not scenario.expect and not scenario.duration:
+                    # No check keeps the run going, so give the last step time to take effect.
+                    bound = scenario.cluster.bound(len(self._facts.lives)).total
+                    await self.wait_until(self._calm_since + bound)
             except StepFailed:
                 pass  # noted among the failures; what was expected is still judged
             await self._finish()

@@ -21,19 +21,20 @@ from swimnomad.names import Value
 from swimnomad.scenario.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.model import CheckKind, StepKind, TimedStep
+from swimnomad.scenario.problem import fields_of
 from swimnomad.scenario.reading import LATENCIES, QUANTILES, TRACES
 from swimnomad.scenario.settings import SETTING_KINDS
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.units import BYTES_PATTERN, DURATION_PATTERN, NUMBER_PATTERN
 
 DIALECT = "https://json-schema.org/draft/2020-12/schema"
 Json = dict[str, Any]
 Word = type[StepKind] | type[CheckKind]
 
-_NUMBER = r"(\d+(\.\d+)?|\.\d+)"
-_DURATION = rf"^\s*({_NUMBER}\s*(ms|s|m|h)|0)\s*$"
+_DURATION = rf"^\s*({DURATION_PATTERN}|0)\s*$"
 DEFINITIONS: Mapping[str, Json] = {
     "duration": {
-        "description": "a duration: 200ms, 5s, 2m, 1h",
+        "description": "a duration: 200ms, 5s, 5min, 1m30s",
         "oneOf": [{"type": "string", "pattern": _DURATION}, {"const": 0}],
     },
     "signed": {
@@ -41,17 +42,17 @@ DEFINITIONS: Mapping[str, Json] = {
         "oneOf": [{"type": "string", "pattern": rf"^\s*-?{_DURATION[1:]}"}, {"const": 0}],
     },
     "share": {
-        "description": "a share: 5% or 0.05",
+        "description": "a percentage or fraction: 5% or 0.05",
         "oneOf": [
-            {"type": "string", "pattern": rf"^\s*{_NUMBER}\s*%?\s*$"},
+            {"type": "string", "pattern": rf"^\s*{NUMBER_PATTERN}\s*%?\s*$"},
             {"type": "number", "minimum": 0, "maximum": 1},
         ],
     },
     "number": {"type": "number", "minimum": 0},
     "bytes": {
-        "description": "bytes, of a rate a second: 1500B, 64kB, 10Mbit",
+        "description": "bytes, or bytes per second: 1500B, 64kB, 1MiB, 10Mbit",
         "type": "string",
-        "pattern": rf"^\s*{_NUMBER}\s*([kMG]?B|[kMG]bit)\s*$",
+        "pattern": rf"^\s*{BYTES_PATTERN}\s*$",
     },
 }
 _NOTHING: Json = {"type": "null"}
@@ -80,9 +81,14 @@ def scenario_schema() -> Json:
                 "steps": {
                     "anyOf": [{"type": "array", "items": _ref("step")}, _ref("step"), _NOTHING]
                 },
-                "expect": _one_or_more("expectation"),
+                "expect": {
+                    "anyOf": [
+                        {"type": "array", "items": _ref("expectation")},
+                        _ref("expectation"),
+                        _NOTHING,
+                    ]
+                },
             },
-            ["expect"],
         ),
         "$defs": definitions,
     }
@@ -152,9 +158,12 @@ def _arguments(word: Word) -> Json:
 
 def _struct(kind: type[msgspec.Struct]) -> Json:
     hints = typing.get_type_hints(kind, include_extras=True)
-    fields = msgspec.structs.fields(kind)
-    properties = {field.encode_name: _kind(hints[field.name]) for field in fields}
-    return _mapping(properties, [field.encode_name for field in fields if field.required])
+    fields = fields_of(kind)
+    properties = {key: _kind(hints[field.name]) for key, field in fields.items()}
+    for key, field in fields.items():
+        if key != field.encode_name:
+            properties[field.encode_name] = {**properties[key], "description": f"alias of {key}"}
+    return _mapping(properties, [key for key, field in fields.items() if field.required])
 
 
 def _kind(kind: Any) -> Json:  # noqa: ANN401 - any type of the model

@@ -8,47 +8,87 @@ from decimal import Decimal
 from swimnomad.errors import UsageError
 from swimnomad.faults import Latency
 
-UNITS = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0}
+_UNIT_NAMES = {
+    86400.0: ("d", "day", "days"),
+    3600.0: ("h", "hr", "hour", "hours"),
+    60.0: ("m", "min", "mins", "minute", "minutes"),
+    1.0: ("s", "sec", "secs", "second", "seconds"),
+    1e-3: ("ms",),
+    1e-6: ("us", "\u00b5s", "\u03bcs"),  # the micro sign and the Greek letter
+    1e-9: ("ns",),
+}
+UNITS = {name: seconds for seconds, names in _UNIT_NAMES.items() for name in names}
 DURATION_MAX = 7 * 24 * 3600.0
-_DURATION = re.compile(r"(\d+(?:\.\d+)?|\.\d+)\s*(ms|s|m|h)")
-_SHARE = re.compile(r"(\d+(?:\.\d+)?|\.\d+)\s*(%?)")
+NUMBER_PATTERN = r"(\d+(?:\.\d+)?|\.\d+)"
+_DURATION_PART = rf"{NUMBER_PATTERN}\s*({'|'.join(sorted(UNITS, key=len, reverse=True))})\s*"
+DURATION_PATTERN = rf"(?:{_DURATION_PART})+"
+_DURATION = re.compile(DURATION_PATTERN)
+_SHARE = re.compile(rf"{NUMBER_PATTERN}\s*(%?)")
 
+_DECIMAL = {"k": 1e3, "K": 1e3, "M": 1e6, "G": 1e9}
 BYTE_UNITS = {
     "B": 1.0,
-    "kB": 1e3,
-    "MB": 1e6,
-    "GB": 1e9,
-    "kbit": 125.0,
-    "Mbit": 125e3,
-    "Gbit": 125e6,
+    **{f"{prefix}B": size for prefix, size in _DECIMAL.items()},
+    **{"KiB": 2.0**10, "MiB": 2.0**20, "GiB": 2.0**30},
+    **{prefix + bits: size / 8 for prefix, size in _DECIMAL.items() for bits in ("bit", "bps")},
 }
-_BYTES = re.compile(r"(\d+(?:\.\d+)?|\.\d+)\s*([kMG]?B|[kMG]bit)")
+"""Bytes per unit. `kb` and `Mb` are missing because they are used for both bits and bytes."""
+BYTES_PATTERN = rf"{NUMBER_PATTERN}\s*({'|'.join(BYTE_UNITS)})(?:/s)?"
+_BYTES = re.compile(BYTES_PATTERN)
+_COMMA = re.compile(r"(-?\d{1,12}),(\d{1,12})(\s*[^\d\s,.]{0,8})")
 BYTES_ALLOWED = "a number of bytes (a rate: a second) such as 1500B, 64kB, 1MB, 10Mbit"
 DURATION_ALLOWED = "a duration such as 200ms, 5s, 2m or 1h"
-SHARE_ALLOWED = "a share such as 5% or 0.05"
+SHARE_ALLOWED = "a percentage or fraction such as 5% or 0.05"
+
+
+def comma_advice(text: str) -> str:
+    """Return how to write a number such as `1,5s` without its comma; empty for other text."""
+    match = _COMMA.fullmatch(text.strip())
+    if match is None:
+        return ""
+    whole, digits, unit = match.groups()
+    decimal = f"write `{whole}.{digits}{unit}`"
+    may_be_thousands = len(digits) == 3 and int(whole) != 0
+    return f"{decimal} or `{whole}{digits}{unit}`" if may_be_thousands else decimal
+
+
+def invalid(text: str, allowed: str) -> UsageError:
+    """Return the error for text that is not the expected kind of number."""
+    if advice := comma_advice(text):
+        return UsageError(f"a number cannot contain a comma, got {text!r}; {advice}")
+    return UsageError(f"found {text[:80]!r}; allowed is {allowed}")
 
 
 def parse_duration(text: str) -> float:
-    """Seconds of a text such as `200ms`, `5s`, `2m`, `1h`; `0` needs no unit.
+    """Return the seconds in text such as `200ms`, `5min` or `1m30s`; `0` needs no unit.
 
     Raises:
-        UsageError: If it is none of these, or longer than a week.
+        UsageError: If the text is not a duration, or is longer than a week.
     """
-    match = _DURATION.fullmatch(text.strip())
-    if match:
-        # Rounded so that 200ms is 0.2 and not the product of two rounding errors; plain seconds
-        # are exact, so that any duration can be written down.
-        number = float(match[1])
-        seconds = number if match[2] == "s" else round(number * UNITS[match[2]], 9)
-        if seconds <= DURATION_MAX:
-            return seconds
-    elif text.strip() == "0":
+    if text.strip() == "0":
         return 0.0
-    raise UsageError(f"found {text!r}; allowed is {DURATION_ALLOWED}, at most a week")
+    seconds = duration_seconds(text)
+    if seconds is None or seconds > DURATION_MAX:
+        raise invalid(text, f"{DURATION_ALLOWED}, at most a week")
+    return seconds
+
+
+def duration_seconds(text: str) -> float | None:
+    """Return the seconds in a duration of any length, or None if the text is not a duration."""
+    if not is_duration(text):
+        return None
+    parts = [(float(number), UNITS[unit]) for number, unit in re.findall(_DURATION_PART, text)]
+    units = [unit for _, unit in parts]
+    if units != sorted(set(units), reverse=True):  # `5s5s` and `30s1m` are probably typos.
+        return None
+    seconds = sum(number * unit for number, unit in parts)
+    # Round so that 200ms is exactly 0.2. Plain seconds are not rounded, so that every float
+    # survives `write_duration`.
+    return seconds if units == [1.0] else round(seconds, 9)
 
 
 def is_duration(text: str) -> bool:
-    """Whether a text is a duration with its unit."""
+    """Return whether the text has the form of a duration with a unit."""
     return _DURATION.fullmatch(text.strip()) is not None
 
 
@@ -78,7 +118,7 @@ def parse_share(text: str) -> float:
         share = float(match[1]) / 100 if match[2] else float(match[1])
         if share <= 1:
             return share
-    raise UsageError(f"found {text!r}; allowed is {SHARE_ALLOWED}, at most 100%")
+    raise invalid(text, f"{SHARE_ALLOWED}, at most 100%")
 
 
 def parse_bytes(text: str) -> float:
@@ -90,7 +130,7 @@ def parse_bytes(text: str) -> float:
     match = _BYTES.fullmatch(text.strip())
     if match:
         return float(match[1]) * BYTE_UNITS[match[2]]
-    raise UsageError(f"found {text!r}; allowed is {BYTES_ALLOWED}")
+    raise invalid(text, BYTES_ALLOWED)
 
 
 def write_bytes(count: float) -> str:

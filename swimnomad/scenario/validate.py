@@ -57,7 +57,7 @@ IN_A_CHECK = "allowed in a check are names of nodes, globs, and `of ID`: the nod
 def problems(scenario: Scenario, on: str) -> Problems:
     """Everything that is wrong with a scenario on a backend, in the order of a file."""
     if wrong_size := list(size_problems(scenario.cluster, on)):
-        yield from wrong_size
+        yield from _local(wrong_size)
         return  # The other rules list all nodes.
     if on == "model":
         yield from model_problems(scenario)
@@ -82,15 +82,13 @@ class _Validator(Survey):
             step.args for step in all_steps(scenario.steps) if isinstance(step.args, StartStep)
         ]
         later = [name for args in started for name in args.target]
-        yield from cluster_problems(scenario.cluster, self.on, later)
-        yield from network_problems(scenario.network, self.names, self.on)
+        yield from _local(cluster_problems(scenario.cluster, self.on, later))
+        yield from _local(network_problems(scenario.network, self.names, self.on))
         for place, step in enumerate(scenario.steps):
             yield from self._step(step, f"steps[{place}]", is_repeated=False)
         if (count := _count(scenario.steps)) > STEPS_MAX:
             text = f"found {count} steps, repeats in full; allowed are up to {STEPS_MAX}"
             yield Problem("steps", text)
-        if not scenario.expect:
-            yield Problem("expect", "missing or empty; a scenario expects at least one thing")
         for place, expectation in enumerate(scenario.expect):
             yield from self._expectation(expectation, f"expect[{place}]")
 
@@ -125,6 +123,14 @@ class _Validator(Survey):
 
     def _action(self, args: StepKind, word: str, key: str) -> Problems:
         """What is wrong with what a step does."""
+        yield from _local(self._arguments(args, word, key))
+        yield from args.problems(self, key)
+        if isinstance(args, RepeatStep):
+            yield from self._repeated(args, key)
+        yield from self._targets(args, key)
+
+    def _arguments(self, args: StepKind, word: str, key: str) -> Problems:
+        """Yield the problems of a step that do not depend on other steps."""
         if self.on != "sim" and not args.LIVE:
             yield Problem(key, f"not possible on {self.on}")
         if args.NEEDS_RAFT:
@@ -134,17 +140,13 @@ class _Validator(Survey):
             if not least <= found <= most:
                 yield Problem(f"{key}.{field}", f"found {found}; allowed are {least} to {most}")
         if getattr(args, "share", None) == 0:
-            yield Problem(f"{key}.share", "found 0%; allowed is above 0%, up to 100%")
+            yield Problem(f"{key}.rate", "found 0%; allowed is above 0%, up to 100%")
         delay = getattr(args, "delay", None)
         if delay.is_zero if isinstance(delay, Latency) else delay == 0:
             found = "0 s at all times" if isinstance(delay, Latency) else "0 s"
             yield Problem(f"{key}.delay", f"found {found}; allowed is above 0 s")
         if getattr(args, "lasting", None) == 0:
             yield Problem(f"{key}.for", "found 0 s; allowed is above 0 s")
-        yield from args.problems(self, key)
-        if isinstance(args, RepeatStep):
-            yield from self._repeated(args, key)
-        yield from self._targets(args, key)
 
     def _raft(self, word: str, key: str) -> Problems:
         """Whether a step, a check or a target is possible with these servers."""
@@ -250,7 +252,7 @@ class _Validator(Survey):
                         text = f"found {target!r}; allowed are 1 to {len(self.names)} nodes"
                         yield Problem(where, text)
                 elif target and not matching(target, self.names):
-                    yield Problem(where, self._unknown_target(target, key))
+                    yield Problem(where, self._unknown_target(target, key), is_local=True)
 
     def _unknown_target(self, target: str, key: str) -> str:
         """What is allowed in place of a target, and what was probably meant."""
@@ -279,6 +281,10 @@ class _Validator(Survey):
         if region and region not in regions:
             allowed = choices(region, regions)
             yield Problem(key, f"found {target!r}; allowed are leader, and leader of {allowed}")
+
+
+def _local(found: Iterable[Problem]) -> Problems:
+    return (Problem(one.key, one.text, is_local=True) for one in found)
 
 
 def _begin(step: TimedStep, earliest: float) -> float:

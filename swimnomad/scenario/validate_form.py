@@ -1,6 +1,6 @@
 """Words and keys of a step or a check in the wrong place, and how to write what was meant.
 
-A step is a word with its arguments (`loss: {share: 20%, target: node-3}`); beside the word stand
+A step is a word with its arguments (`loss: {rate: 20%, target: node-3}`); beside the word stand
 keys that every step may have (`after`, `id`). The same goes for checks. An argument beside the
 word, or a key among the arguments, is refused with the right form, made of the file's own values.
 """
@@ -14,7 +14,7 @@ import yaml
 from swimnomad.scenario.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.model import CheckKind, StepKind
-from swimnomad.scenario.problem import fields_of
+from swimnomad.scenario.problem import fields_of, standard_key
 from swimnomad.scenario.reading import DISTRIBUTIONS, is_empty
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.units import is_duration
@@ -98,7 +98,7 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
             f"several values need brackets; write `{word}: [{', '.join([flow(first), *strays])}]`"
         )
     for name in strays:
-        if name not in fields:
+        if standard_key(known[word], name) not in fields:
             if kind == "condition":
                 return _wait(name, found[name])
             return f"found {name}; {_beside(word, name, beside)}"
@@ -106,7 +106,7 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
     given = _arguments(known[word], first)
     if not given and not is_empty(first) and "of" in fields:
         given = {"of": first}  # {status: node-3, as: failed}
-    moved = {name: found[name] for name in strays}
+    moved = {standard_key(known[word], name): found[name] for name in strays}
     text = f"{', '.join(strays)} {belongs} to the arguments of {word}"
     return _with_form(text, _form(word, given | moved))
 
@@ -197,9 +197,10 @@ def _pairs(arguments: Nodes) -> str:
 
 def _arguments(word: Word, node: yaml.Node) -> dict[str, yaml.Node]:
     """The arguments of a word by name; a short form is spelt out."""
+    given = {word.SHORT: node} if word.SHORT and not is_empty(node) else {}
     if isinstance(node, yaml.MappingNode):
-        return {key.value: value for key, value in node.value if isinstance(key, yaml.ScalarNode)}
-    return {word.SHORT: node} if word.SHORT and not is_empty(node) else {}
+        given = {key.value: value for key, value in node.value if isinstance(key, yaml.ScalarNode)}
+    return {standard_key(word, name): value for name, value in given.items()}
 
 
 def _fields(word: Word) -> dict[str, bool]:

@@ -27,6 +27,7 @@ from swimnomad.scenario.model import (
     StepKind,
     TimedStep,
 )
+from swimnomad.scenario.problem import fields_of, standard_key
 from swimnomad.scenario.reading import LATENCIES, QUANTILES
 from swimnomad.scenario.settings import SETTING_KINDS
 from swimnomad.scenario.steps.requests import RepeatStep
@@ -55,7 +56,8 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
         document["duration"] = write_duration(scenario.duration)
     if scenario.steps:
         document["steps"] = [_step(step) for step in scenario.steps]
-    document["expect"] = [_expectation(one) for one in scenario.expect]
+    if scenario.expect:
+        document["expect"] = [_expectation(one) for one in scenario.expect]
     return _text(document, comment)
 
 
@@ -151,7 +153,7 @@ def _arguments(args: StepKind | CheckKind) -> object:
             written["every"] = write_duration(args.every)
         return {**written, "steps": [_step(step) for step in args.steps]}
     fields = _fields(args)
-    short = args.SHORT
+    short = standard_key(type(args), args.SHORT)
     if list(fields) == [short] and not isinstance(fields[short], dict):
         return fields[short]
     return fields
@@ -162,13 +164,13 @@ def _fields(value: msgspec.Struct) -> dict[str, object]:
     kind = type(value)
     hints = typing.get_type_hints(kind, include_extras=True)
     written: dict[str, object] = {}
-    for field in msgspec.structs.fields(kind):
+    for key, field in fields_of(kind).items():
         found = getattr(value, field.name)
         default = field.default
         if field.default_factory is not msgspec.NODEFAULT:
             default = field.default_factory()
         if field.required or found != default:
-            written[field.encode_name] = _written(found, hints[field.name])
+            written[key] = _written(found, hints[field.name])
     return written
 
 

@@ -22,7 +22,7 @@ from swimnomad.scenario.expect import CHECKS
 from swimnomad.scenario.loader import load_tree, read_tree
 from swimnomad.scenario.model import Scenario
 from swimnomad.scenario.network_file import network_tree
-from swimnomad.scenario.problem import fields_of
+from swimnomad.scenario.problem import STANDARD_KEYS, fields_of
 from swimnomad.scenario.reading import TRACES, is_empty, show
 from swimnomad.scenario.settings import SETTING_KINDS
 from swimnomad.scenario.steps import STEPS
@@ -101,9 +101,11 @@ class Grid:
             return load_tree(root, self.path, self._checked_for)
         except ConfigError as error:
             own = f"{self.path}:{_MARK.line + 1}: "
-            if str(error).startswith(own):
-                raise UsageError(f"--set {str(error).removeprefix(own)}") from None
-            raise UsageError(f"with {self.describe(values)}: {error}") from None
+            # Errors are sorted by line, and the others usually follow from an invalid value.
+            first = str(error).partition("\n")[0]
+            if first.startswith(own):
+                raise UsageError(f"--set {first.removeprefix(own)}") from None
+            raise UsageError(f"with {self.describe(values)}: {first}") from None
 
     def describe(self, values: Sequence[str]) -> str:
         """A combination as people may type it."""
@@ -145,7 +147,7 @@ def parse_setting(text: str) -> Setting:
     if not equals or _KEY.fullmatch(key) is None:
         raise UsageError(
             f"found {text[:80]!r}; allowed is KEY=VALUE,VALUE,…, as cluster.nodes=5,50 or"
-            " steps[0].loss.share=1%,5%"
+            " steps[0].loss.rate=1%,5%"
         )
     values = [value.strip() for value in _split(key, rest)]
     if not all(values):
@@ -228,12 +230,17 @@ def _replaced(
     below = f"{at}.{part}" if at else part
     pairs = _pairs(node, part, at)
     for place, (name, old) in enumerate(pairs):
-        if isinstance(name, yaml.ScalarNode) and name.value == part:
-            pairs[place] = name, _replaced(old, rest, value, below)
+        if isinstance(name, yaml.ScalarNode) and _standard(name.value) == _standard(part):
+            key = name if name.value == part else _key_node(part)
+            pairs[place] = key, _replaced(old, rest, value, below)
             break
     else:
         pairs.append((_key_node(part), _replaced(None, rest, value, below)))
     return yaml.MappingNode("tag:yaml.org,2002:map", pairs, _mark_of(node), None)
+
+
+def _standard(key: str) -> str:
+    return STANDARD_KEYS.get(key, key)
 
 
 def _with_network(root: yaml.Node, folder: Path) -> yaml.Node:

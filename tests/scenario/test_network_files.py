@@ -68,7 +68,7 @@ def test_shipped_descriptions_fit_any_cluster_on_any_backend(name: str, tmp_path
         ("latency: {quantiles: {50%: 2ms, 90%: 1ms}}\n", "allowed are delays that do not fall"),
         ("latency: {quantiles: {50%: 2ms}}\n", "found 1 shares with their delays; allowed are 2"),
         ("latency: {quantiles: {50%: 2ms, 0.5: 3ms}}\n", "a share is allowed once"),
-        ("latency: {quantiles: {half: 2ms, 99%: 3ms}}\n", "found 'half'; allowed is a share"),
+        ("latency: {quantiles: {half: 2ms, 99%: 3ms}}\n", "found 'half'; allowed is a percentage"),
         ("latency: {quantiles: {50%: 2ms, 99%: 2h}}\n", "found 7200 s; allowed is 0 to 3600 s"),
     ],
 )

@@ -159,7 +159,7 @@ def test_what_is_no_duration_is_refused(text: str) -> None:
 def test_shares_are_read_with_and_without_a_per_cent_sign() -> None:
     assert (parse_share("5%"), parse_share("0.05"), parse_share("100%")) == (0.05, 0.05, 1.0)
     for text in ("101%", "1.1", "-1", "half"):
-        with pytest.raises(UsageError, match="allowed is a share"):
+        with pytest.raises(UsageError, match="allowed is a percentage"):
             parse_share(text)
 
 

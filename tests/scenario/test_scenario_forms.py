@@ -58,8 +58,8 @@ def test_no_refusal_ends_in_an_empty_list(word: str) -> None:
         ("expect: [{converged: {within: 5s}}]", "{converged: , within: 5s}"),
         ("expect: [{agree: {at: 5s, always: true}}]", "{agree: , at: 5s, always: true}"),
         ("expect: [{health-score: {max: 1, at: 5s}}]", "{health-score: {max: 1}, at: 5s}"),
-        ("steps: [{loss: 20%, target: node-3}]", "loss: {share: 20%, target: node-3}"),
-        ("steps: [{loss: 20%, for: 9s}]", "loss: {share: 20%, for: 9s}"),
+        ("steps: [{loss: 20%, target: node-3}]", "loss: {rate: 20%, target: node-3}"),
+        ("steps: [{loss: 20%, for: 9s}]", "loss: {rate: 20%, for: 9s}"),
         (
             "steps: [{partition: [node-1, node-2], one-way: true}]",
             "partition: {side: [node-1, node-2], one-way: true}",
@@ -95,7 +95,7 @@ def test_what_stands_in_the_wrong_place_is_shown_in_the_right_one(text: str, for
     [
         ("steps: [{kil: node-1}]", "kill"),
         ("expect: [{convergd: }]", "converged"),
-        ("expect: [happy, agre]", ""),
+        ("expect: [happy, agree]", ""),
         ("steps: [{kill: node-1, after: converge}]", "converged"),
         ("steps: [{kill: node-1, tiemout: 5s}]", "timeout"),
         ("steps: [{partition: {sides: node-1}}]", "side"),

@@ -175,7 +175,7 @@ expect:
             "found several clusters",
         ),
         ("steps:\n  - kill:\n" + EXPECT, 2, "target is missing"),
-        ("steps:\n  - loss: 150%\n" + EXPECT, 2, "found '150%'; allowed is a share"),
+        ("steps:\n  - loss: 150%\n" + EXPECT, 2, "found '150%'; allowed is a percentage"),
         (
             "steps:\n  - starve: {target: node-1, delay: {uniform: [2ms, 1ms]}}\n" + EXPECT,
             2,
@@ -226,7 +226,6 @@ expect:
             5,
             "in a repeat `after`",
         ),
-        ("name: x\n", 1, "expect: missing or empty"),
         ("expect:\n  - query-answered: q\n", 2, "allowed are queries that are asked: "),
         ("expect:\n  - happy:\n", 2, "unknown check; allowed are converged"),
         ("expect:\n  - converged:\n    at: 5s\n    always: true\n", 2, "allowed is one of at"),

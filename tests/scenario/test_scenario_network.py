@@ -279,6 +279,6 @@ def test_signed_durations_and_bytes_are_read_and_written() -> None:
         1_250_000.0,
         125_000_000.0,
     ]
-    for text in ("5", "10Kbit", "-1B", "MB"):
+    for text in ("5", "10Mb", "-1B", "MB"):
         with pytest.raises(UsageError, match="allowed is a number of bytes"):
             parse_bytes(text)

@@ -144,8 +144,6 @@ def test_what_the_format_allows_is_valid(text: str, validator: Validator) -> Non
 @pytest.mark.parametrize(
     "text",
     [
-        "name: x\n",
-        "expect: []\n",
         "colour: red\n" + EXPECT,
         "cluster: {profile: fast}\n" + EXPECT,
         "cluster: {overrides: {probe_intervall: 1s}}\n" + EXPECT,

@@ -145,10 +145,10 @@ CPU_SHARES = "allowed are 0.1% to less than 100%"
 @pytest.mark.parametrize(
     ("step", "key", "complaint"),
     [
-        ("loss: 0%", "loss.share", NO_SHARE),
+        ("loss: 0%", "loss.rate", NO_SHARE),
         ("loss: {share: 0, burst: 3}", "loss.share", NO_SHARE),
-        ("duplicate: 0%", "duplicate.share", NO_SHARE),
-        ("reorder: 0%", "reorder.share", NO_SHARE),
+        ("duplicate: 0%", "duplicate.rate", NO_SHARE),
+        ("reorder: 0%", "reorder.rate", NO_SHARE),
         ("corrupt: {share: 0%, target: node-2}", "corrupt.share", NO_SHARE),
         ("reorder: {delay: 0s}", "reorder.delay", NO_TIME),
         ("latency: 0s", "latency.delay", NO_DELAY),

@@ -1,0 +1,63 @@
+"""Collects the errors of an input file, so that one run reports all of them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator
+from contextlib import contextmanager
+from typing import TypeVar
+
+from swimnomad.errors import ConfigError
+
+ERRORS_MAX = 20
+"""Number of errors after which reading stops."""
+_Item = TypeVar("_Item")
+_Value = TypeVar("_Value")
+
+
+class InvalidFile(ConfigError):
+    """One or more errors in a file. The text has one line per error, in file order.
+
+    Attributes:
+        errors: Line number and full message of each error.
+    """
+
+    def __init__(self, errors: Iterable[tuple[int, str]]) -> None:
+        self.errors = sorted(errors, key=lambda error: error[0])[:ERRORS_MAX]
+        super().__init__(self.errors)
+
+    def __str__(self) -> str:
+        """Return the messages, one per line."""
+        return "\n".join(message for _, message in self.errors)
+
+
+class Errors:
+    """The errors found so far in independent parts of a file."""
+
+    def __init__(self) -> None:
+        self._found: list[tuple[int, str]] = []
+
+    @contextmanager
+    def collect(self) -> Iterator[None]:
+        """Record an `InvalidFile` raised in the block and continue, up to `ERRORS_MAX` errors."""
+        try:
+            yield
+        except InvalidFile as error:
+            # A YAML alias repeats the errors of its anchor.
+            self._found += [one for one in error.errors if one not in self._found]
+            if len(self._found) >= ERRORS_MAX:
+                raise InvalidFile(self._found) from None
+
+    def raise_any(self) -> None:
+        """Raise `InvalidFile` with all recorded errors, if there are any."""
+        if self._found:
+            raise InvalidFile(self._found)
+
+
+def read_each(items: Iterable[_Item], read: Callable[[_Item], _Value]) -> list[_Value]:
+    """Return `read(item)` for every item, or raise `InvalidFile` with the errors of all items."""
+    errors, values = Errors(), []
+    for item in items:
+        with errors.collect():
+            values.append(read(item))
+    errors.raise_any()
+    return values

@@ -150,7 +150,7 @@ def test_durations_are_read(text: str, seconds: float) -> None:
     assert parse_duration(text) == seconds
 
 
-@pytest.mark.parametrize("text", ["5", "s", "-1s", "1d", "9999h", "", "1e3s", "5 s s"])
+@pytest.mark.parametrize("text", ["5", "s", "-1s", "8d", "9999h", "", "1e3s", "5 s s"])
 def test_what_is_no_duration_is_refused(text: str) -> None:
     with pytest.raises(UsageError, match="allowed is a duration"):
         parse_duration(text)

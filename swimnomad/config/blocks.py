@@ -107,13 +107,16 @@ class AclConfig(Redacted, frozen=True):
 
     A client remembers for `token_ttl` and `policy_ttl` seconds what servers say. `enforced` is our
     own: without it everybody who reaches the API may do everything, until all have their tokens.
-    `replication_token` is the secret of a management token of the authoritative region.
+    `replication_token` is the secret of a management token of the authoritative region. A token that
+    expires must have a lifetime between `token_min_expiration_ttl` and `token_max_expiration_ttl`.
     """
 
     enabled: bool = False
     enforced: bool = True
     token_ttl: float = 30.0
     policy_ttl: float = 30.0
+    token_min_expiration_ttl: float = 60.0
+    token_max_expiration_ttl: float = 24 * 3600.0
     replication_token: Annotated[str, KeyKind.SECRET] = ""
 
 

@@ -41,6 +41,8 @@ _SHOWN_AS = {
     # Nomad does not show its gossip key; the others are our own.
     **dict.fromkeys(("server.encrypt", "acl.enforced", "limits.monitors_max"), ""),
     **dict.fromkeys(("gossip", "http", "rpc"), ""),
+    # Added after Nomad 1.0.4.
+    **dict.fromkeys(("acl.token_min_expiration_ttl", "acl.token_max_expiration_ttl"), ""),
 }
 """Names in `/v1/agent/self` that are not what `nomad_name` says; empty for what is not there."""
 _NO_KEYS = ("dev_mode", "foreign", "files", "checksum")

@@ -145,8 +145,7 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
     ),
     "/v1/operator/autopilot/configuration": (
         Detail(READ, AutopilotConfig, methods=GET),
-        Detail(("cas", "region"), bool, methods=("PUT",)),
-        Detail(("cas", "region"), None, methods=("POST",), summary="Refused: use PUT.", status=404),
+        Detail(("cas", "region"), bool, methods=WRITE),
     ),
     "/v1/operator/autopilot/health": (Detail(READ, RegionHealth, methods=GET),),
     "/v1/operator/snapshot": (

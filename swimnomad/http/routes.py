@@ -21,6 +21,7 @@ from swimnomad.http import (
 from swimnomad.http.bodies import Upload
 from swimnomad.http.declared import answer_declared
 from swimnomad.http.endpoint import ANY, GET, WRITE, HttpEndpoint
+from swimnomad.http.unsupported import unsupported_endpoints
 from swimnomad.nomad.archive import ARCHIVE_BYTES_MAX
 
 if TYPE_CHECKING:
@@ -130,6 +131,7 @@ REFUSED = (
         )
         for path in paths
     ),
+    *unsupported_endpoints(),
 )
 """The rest of Nomad's paths: they say why they are not served."""
 

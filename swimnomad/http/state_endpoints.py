@@ -51,9 +51,11 @@ from swimnomad.http.declared import (
     written_answer,
 )
 from swimnomad.http.dialect import encode_json
+from swimnomad.http.endpoint import WRITE
 from swimnomad.http.rules_json import rules_json
 from swimnomad.http.state_json import read_autopilot, read_policy, read_token
-from swimnomad.nomad.failures import RequestFailed
+from swimnomad.http.unsupported import reject_fields
+from swimnomad.nomad.failures import RequestFailed, unsupported
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
@@ -144,6 +146,9 @@ async def raft(agent: Agent, call: Call) -> object:
 def _one_server(call: Call) -> dict[str, str]:
     """The `id` or the `address` that a request names."""
     named = {name: call.query.first(name) for name in ("id", "address") if call.query.has(name)}
+    if any(named.values()):
+        # Scripts pass both parameters and leave one empty.
+        named = {name: value for name, value in named.items() if value}
     if not named or (call.method != "DELETE" and not any(named.values())):
         what = "peer to remove" if call.method == "DELETE" else "target peer"
         raise RequestFailed(
@@ -160,11 +165,12 @@ async def autopilot(agent: Agent, call: Call) -> object:
     if call.method == "GET":
         config = await _ask(OperatorAutopilotGetConfiguration, agent, call)
         return _ordered(call, config)
-    if call.method != "PUT":
+    # Nomad rejects POST and an empty `cas`, but version 0.1.0 accepted both.
+    if call.method not in WRITE:
         raise _invalid(404)
-    config = msgspec.structs.replace(read_autopilot(call.body), modify_index=_cas(call))
-    kind = OperatorAutopilotSetConfiguration
-    return await _ask(kind, agent, call, config=config, cas=call.query.has("cas"))
+    config, cas = read_autopilot(call.body), bool(call.query.first("cas"))
+    config = msgspec.structs.replace(config, modify_index=_cas(call) if cas else 0)
+    return await _ask(OperatorAutopilotSetConfiguration, agent, call, config=config, cas=cas)
 
 
 async def set_scheduler(agent: Agent, call: Call) -> object:
@@ -225,6 +231,7 @@ async def acl_policy(agent: Agent, call: Call) -> object:
         reply = await _ask(ACLDeletePolicies, agent, call, names=(name,))
         return written_answer(reply.index, call)
     policy = read_policy(call.body)
+    reject_fields(json_object(call.body), {"JobACL": "policies for workload identities"})
     if policy.name != name:
         raise RequestFailed("ACL policy name does not match request path", status=400)
     reply = await _ask(ACLUpsertPolicies, agent, call, policies=(policy,))
@@ -243,6 +250,8 @@ async def acl_token(agent: Agent, call: Call) -> object:
         if call.method != "GET":
             raise _invalid(405)
         return _token_found(call, await _ask(ACLResolveToken, agent, call, secret_id=call.token))
+    if accessor_id in ("onetime", "onetime/exchange"):
+        raise unsupported("one-time tokens")
     if not accessor_id:
         raise RequestFailed("Missing Token Accessor", status=400)
     if call.method == "GET":
@@ -261,6 +270,7 @@ def _token_found(call: Call, found: TokenFound) -> HttpAnswer:
 
 async def _put_token(agent: Agent, call: Call, accessor_id: str) -> HttpAnswer:
     token = read_token(call.body)
+    reject_fields(json_object(call.body), {"Roles": "ACL roles"})
     if token.accessor_id != accessor_id:
         text = "Token accessor ID does not match request path"
         if not accessor_id:

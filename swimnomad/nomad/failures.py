@@ -57,6 +57,11 @@ NO_JOBS = (
 )
 
 
+def unsupported(feature: str) -> RequestFailed:
+    """Return the error for a feature of a later Nomad version that is not implemented."""
+    return coded(501, f"swimnomad does not support {feature}: its API is that of Nomad 1.0.4")
+
+
 def permission_denied() -> RequestFailed:
     """The caller may not do that."""
     return RequestFailed(PERMISSION_DENIED)

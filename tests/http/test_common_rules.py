@@ -69,7 +69,7 @@ async def test_the_page_has_a_slash_at_its_end(one: Served) -> None:
     "path",
     [
         "/v1/unknown/endpoint",
-        "/v1/agent/schedulers",
+        "/v1/agent/unknown",
         "/v1/agent",
         "/v1/agent/",
         "/v1/agent/self/",

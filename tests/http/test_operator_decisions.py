@@ -52,10 +52,10 @@ async def test_the_settings_of_the_scheduler_are_kept_and_changed_on_condition()
 @pytest.mark.parametrize(
     ("method", "path", "body", "status", "text"),
     [
-        ("POST", AUTOPILOT, {}, 404, "Invalid method"),
+        ("DELETE", AUTOPILOT, {}, 404, "Invalid method"),
         (
             "PUT",
-            f"{AUTOPILOT}?cas=",
+            f"{SCHEDULER}?cas=",
             {},
             400,
             'Error parsing cas value: strconv.ParseUint: parsing ""',
@@ -76,3 +76,15 @@ async def test_the_settings_of_the_scheduler_are_kept_and_changed_on_condition()
 async def test_refusals_are_those_of_nomad(method, path, body, status, text):
     found = await refused(JobSite(), method, f"/v1/{path}", body)
     assert (found[0], found[1][: len(text)]) == (status, text)
+
+
+@pytest.mark.parametrize(("method", "query"), [("POST", ""), ("PUT", "?cas="), ("POST", "?cas")])
+async def test_autopilot_accepts_the_requests_of_the_first_release(method, query):
+    one = JobSite()
+    assert await one.write(AUTOPILOT + query, {"MinQuorum": 3}, method) is True
+    assert (await one.read(AUTOPILOT))["MinQuorum"] == 3
+
+
+async def test_an_empty_address_next_to_a_peer_id_is_ignored():
+    found = await refused(JobSite(), "DELETE", "/v1/operator/raft/peer?id=x&address=")
+    assert found == (500, 'id "x" was not found in the Raft configuration')

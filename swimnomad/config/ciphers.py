@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-TLS_VERSIONS = ("tls10", "tls11", "tls12")
+TLS_VERSIONS = ("tls10", "tls11", "tls12", "tls13")
 """What `tls_min_version` can say. TLS 1.3 is used whenever both ends know it."""
 
 CIPHER_SUITES: Mapping[str, str] = {

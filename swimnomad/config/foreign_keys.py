@@ -206,7 +206,7 @@ UNSHOWN: Mapping[str, Mapping[str, Key]] = {
     "client": fields(
         text="alloc_mounts_dir bridge_network_subnet_ipv6 cgroup_parent common_plugin_dir"
         " host_volume_plugin_dir host_volumes_dir node_pool preferred_address_family"
-        " reservable_cores",
+        " log_file reservable_cores",
         flag="bridge_network_hairpin_mode cpu_disable_dmidecode default_ineligible"
         " gc_volumes_on_node_gc nomad_service_discovery",
         int="disk_free_mb disk_total_mb max_dynamic_port min_dynamic_port node_max_allocs",
@@ -219,7 +219,9 @@ UNSHOWN: Mapping[str, Mapping[str, Key]] = {
         opaque="consul_retry nomad_retry vault_retry wait wait_bounds",
     ),
     "consul": fields(
-        text="name service_auth_method task_auth_method",
+        text="grpc_ca_file name service_auth_method task_auth_method",
+        int="client_failures_before_critical client_failures_before_warning"
+        " server_failures_before_critical server_failures_before_warning",
         opaque="service_identity task_identity",
     ),
     "rpc": fields(
@@ -229,7 +231,7 @@ UNSHOWN: Mapping[str, Mapping[str, Key]] = {
     ),
     "sentinel": fields(replaced="additional_enabled_modules"),
     "server": fields(
-        text="job_max_source_size license_path oidc_issuer",
+        text="job_max_source_size license_path log_file oidc_issuer",
         flag="non_production",
         int="job_default_priority job_max_count job_max_priority job_tracked_versions"
         " plan_apply_pipeline raft_snapshot_threshold raft_trailing_logs",

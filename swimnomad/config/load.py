@@ -20,7 +20,7 @@ from swimnomad.config.addresses import NO_ADDRESS, ReadInterfaces, settle_addres
 from swimnomad.config.agent import AgentConfig
 from swimnomad.config.blocks import CLOUD_MARK
 from swimnomad.config.rules import check_start, warnings_of
-from swimnomad.config.settings import KEYS, Places, Settings, is_given, merge, read_settings
+from swimnomad.config.settings import KEYS, Places, Settings, is_given, key_at, merge, read_settings
 from swimnomad.errors import ConfigError, UsageError, error_text
 from swimnomad.names import Value
 from swimnomad.texts import decode_text
@@ -147,7 +147,7 @@ def build_config(
     ours: dict[str, object] = {"dev_mode": dev, "files": files}
     foreign: dict[str, object] = {}
     for path, value in settings.items():
-        if not KEYS[path].ours:
+        if not key_at(path).ours:
             foreign[path] = value
             continue
         if path == "advertise.serf" and not settings.get("server.enabled"):

@@ -103,6 +103,13 @@ def _own_key(path: str, name: str, type_: Any, default: object, shown: str) -> K
 SCHEMA: Mapping[str, Key | Block] = _keys_of("", AgentConfig)
 """Every key at the top of a file."""
 
+OPEN_BLOCKS = ("client.template", "consul", "sentinel", "vault")
+"""Blocks in which any key is accepted and listed as having no effect.
+
+Nomad 1.11 ignores unknown keys in them, so working files have some. It does the same in `limits`
+and `rpc`, but those have an effect here, and a misspelled key would lose a setting.
+"""
+
 READ_HERE = (
     "autopilot.",
     *("client.meta", "client.node_class"),

@@ -11,7 +11,7 @@ from collections.abc import Iterator, Mapping
 
 from swimnomad.config.hcl import Items, Leaf, Object, Tree, plain_object
 from swimnomad.config.keys import Block, Key, KeyKind
-from swimnomad.config.schema import SCHEMA, walk
+from swimnomad.config.schema import OPEN_BLOCKS, SCHEMA, walk
 from swimnomad.durations import parse_duration
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.suggestions import choices, did_you_mean
@@ -23,6 +23,13 @@ Places = dict[str, str]
 """Dotted path of a key to where it stands, as `<file>:<line>`."""
 
 KEYS: Mapping[str, Key] = dict(walk())
+_UNKNOWN = Key(KeyKind.FLAG)
+"""A key in one of the `OPEN_BLOCKS` that is not in the table. Only its presence is kept."""
+
+
+def key_at(path: str) -> Key:
+    """Return the key for a path in `Settings`."""
+    return KEYS.get(path, _UNKNOWN)
 
 
 def read_settings(tree: Object, file: str) -> tuple[Settings, Places]:
@@ -49,10 +56,14 @@ def _read_block(
     prefix: str,
     file: str,
 ) -> None:
-    _refuse_unknown(tree, keys, prefix, file)
+    if prefix.removesuffix(".") not in OPEN_BLOCKS:
+        _refuse_unknown(tree, keys, prefix, file)
     for entry in tree.entries:
         name = entry.key.lower()  # `Region` is `region`, as for Nomad
-        item, path, where = keys[name], prefix + name, f"{file}:{entry.line}"
+        item, path, where = keys.get(name), prefix + name, f"{file}:{entry.line}"
+        if item is None:
+            settings[path], places[path] = True, where
+            continue
         if isinstance(item, Block):
             for block in _blocks_of(entry.value, path, where):
                 _read_block(settings, places, block, item.keys, f"{path}.", file)
@@ -218,7 +229,7 @@ def merge(earlier: Settings, later: Mapping[str, object]) -> Settings:
     """Two sources as one; the later one wins by the rules of each key's kind."""
     merged = dict(earlier)
     for path, value in later.items():
-        merged[path] = merge_value(KEYS[path], merged.get(path), value)
+        merged[path] = merge_value(key_at(path), merged.get(path), value)
     return merged
 
 
@@ -228,7 +239,7 @@ def is_given(path: str, value: object) -> bool:
     So does a duration of 0, except for `limits`, where it means none, and for the settings of
     gossip.
     """
-    key = KEYS[path]
+    key = key_at(path)
     return value != "" and (value != 0 or key.kind is not KeyKind.DURATION or key.has_zero)
 
 

@@ -32,6 +32,7 @@ _VERSIONS = {
     "tls10": ssl.TLSVersion.TLSv1,
     "tls11": ssl.TLSVersion.TLSv1_1,
     "tls12": ssl.TLSVersion.TLSv1_2,
+    "tls13": ssl.TLSVersion.TLSv1_3,
 }
 
 
@@ -208,7 +209,7 @@ def _configure(context: ssl.SSLContext, tls: TlsConfig, authorities: str) -> Non
         warnings.simplefilter("ignore", DeprecationWarning)
         context.minimum_version = _VERSIONS[version]
     try:
-        if version != "tls12":
+        if version in ("tls10", "tls11"):
             # OpenSSL 3 refuses their signatures as insecure, without naming the reason.
             context.set_ciphers(f"{suites or 'DEFAULT'}:@SECLEVEL=0")
         elif suites:

@@ -227,8 +227,8 @@ def test_repeated_blocks_of_one_file_are_one_block(write: Write) -> None:
         ("\ntls { http = true }", "2: tls.http needs tls.cert_file, which is not set"),
         ("tls { rpc = true }", "1: tls.rpc needs tls.ca_file, which is not set"),
         (
-            'tls { tls_min_version = "tls13" }',
-            '1: tls.tls_min_version is an unsupported TLS version "tls13"; allowed are tls10, ',
+            'tls { tls_min_version = "tls14" }',
+            '1: tls.tls_min_version is an unsupported TLS version "tls14"; allowed are tls10, ',
         ),
         (
             'tls { tls_cipher_suites = "TLS_RSA_WITH_AES_128_CBC_SHA,RC4" }',

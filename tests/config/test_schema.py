@@ -287,6 +287,29 @@ def test_keys_of_later_versions_are_accepted(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
+    ("text", "idle"),
+    [
+        ("consul { enabled = true }", "consul.enabled"),
+        ('consul { grpc_ca_file = "/ca.pem" }', "consul.grpc_ca_file"),
+        ("consul { client_failures_before_warning = 0 }", "consul.client_failures_before_warning"),
+        ("vault { retry { attempts = 3 } }", "vault.retry"),
+        ("sentinel { trace = [1] }", "sentinel.trace"),
+        (
+            'client { template { Use_Client_Consul_Token = "" } }',
+            "client.template.use_client_consul_token",
+        ),
+        ('client { log_file = "/a.log" }', "client.log_file"),
+        ('server { log_file = "/a.log" }', "server.log_file"),
+    ],
+)
+def test_keys_that_nomad_1_11_accepts_are_listed_as_having_no_effect(
+    tmp_path: Path, text: str, idle: str
+) -> None:
+    config = load_config([write(tmp_path, text)], {"server.enabled": True}).config
+    assert list(idle_keys(config.foreign)) == [idle]
+
+
+@pytest.mark.parametrize(
     ("text", "problem"),
     [
         ('server { node_gc_threshold = "1d" }', "server.node_gc_threshold can't parse time dur"),
@@ -303,7 +326,8 @@ def test_keys_of_later_versions_are_accepted(tmp_path: Path) -> None:
             "spread; did you mean 'spread'?",
         ),
         ("ui = true", "ui is true; allowed is a block"),
-        ("consul { addres = 1 }", "consul unexpected keys addres; allowed are address, "),
+        ("consul { ssl = 5 }", "consul.ssl is 5; allowed is true or false"),
+        ("limits { rpc_max_conns = 1 }", "limits unexpected keys rpc_max_conns; allowed are "),
     ],
 )
 def test_types_are_checked_within_blocks_without_effect(text: str, problem: str) -> None:

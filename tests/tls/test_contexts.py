@@ -207,6 +207,8 @@ def test_a_client_of_https_shows_a_certificate_only_if_asked(pki: Pki, foreign: 
         ("", ssl.TLSVersion.TLSv1_1, False),
         ("", ssl.TLSVersion.TLSv1_2, True),
         ("", ssl.TLSVersion.TLSv1_3, True),
+        ("tls13", ssl.TLSVersion.TLSv1_2, False),
+        ("tls13", ssl.TLSVersion.TLSv1_3, True),
         ("tls11", ssl.TLSVersion.TLSv1_1, True),
         ("tls11", ssl.TLSVersion.TLSv1, False),
         ("tls10", ssl.TLSVersion.TLSv1, True),

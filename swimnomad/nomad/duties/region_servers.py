@@ -26,14 +26,22 @@ from swimnomad.nomad.duties.messages import (
     DutyEffect,
     DutyTimer,
     IdentityReported,
+    Log,
     MemberChanged,
     PeersReported,
 )
 from swimnomad.nomad.duties.original import Original
 from swimnomad.nomad.duties.peer_changes import PeerChanges
-from swimnomad.nomad.duties.view import Moment, ServerView, alive, moved_peer, stands_for
+from swimnomad.nomad.duties.view import (
+    UUID_PROTOCOL,
+    Moment,
+    ServerView,
+    alive,
+    moved_peer,
+    stands_for,
+)
 from swimnomad.raft.servers import split_address
-from swimnomad.serf.events import MemberJoined, MemberReaped, MemberUpdated
+from swimnomad.serf.events import MemberJoined, MemberReaped, MemberUpdated, Status
 
 
 class Introduced(NamedTuple):
@@ -61,6 +69,7 @@ class RegionServers:
         self._original = Original(moment, next_number)
         self._expected = expect
         self._leads = False
+        self._warned_of_protocol = False
         self._effects: list[DutyEffect] = []
 
     @property
@@ -117,6 +126,8 @@ class RegionServers:
     def start(self, now: float) -> None:
         """The server is up."""
         self._effects += self._original.start()
+        for server in self._view.servers.values():
+            self._check_protocol(server)
         if self.bootstrapping.expect:
             self._effects += self.bootstrapping.start(now)
         else:
@@ -128,6 +139,7 @@ class RegionServers:
         server = parse_server(event.member)
         if server is None or server.region != self._view.region:
             return
+        self._check_protocol(server)
         if isinstance(event, MemberUpdated) and self._is_known(server):
             return
         self._admission.note(server)
@@ -138,6 +150,21 @@ class RegionServers:
             self._effects += self._changes.announce(server, now, is_reaped=is_reaped)
         elif isinstance(event, MemberJoined | MemberUpdated):
             self._look_around(now)
+
+    def _check_protocol(self, other: Server) -> None:
+        """Warn once if this server uses an older Raft protocol than another of its region."""
+        is_newer = other.status is Status.ALIVE and other.raft_version >= UUID_PROTOCOL
+        if self._warned_of_protocol or not is_newer:
+            return
+        own = self._view.servers.get(self._view.own_name)
+        if own is not None and own.raft_version < UUID_PROTOCOL:
+            self._warned_of_protocol = True
+            text = (
+                f"this server uses Raft protocol {own.raft_version}, but {other.name} uses "
+                f"{other.raft_version}: /v1/operator/autopilot/health fails for the whole region "
+                "until this server is restarted with --raft-protocol 3"
+            )
+            self._effects.append(Log("warn", text))
 
     def on_identity(self, report: IdentityReported, now: float) -> None:
         """A server said who it is, or nobody answered."""

@@ -260,6 +260,21 @@ def test_with_protocol_3_a_server_comes_in_without_a_vote() -> None:
     assert changes(effects) == [("add", RaftPeer("id-4", address(4), is_voter=False))]
 
 
+@pytest.mark.parametrize(
+    ("own", "other", "count"), [("2", "3", 1), ("2", "2", 0), ("3", "3", 0), ("3", "2", 0)]
+)
+def test_a_protocol_2_server_warns_once_among_protocol_3_servers(
+    own: str, other: str, count: int
+) -> None:
+    found = world(member(1, raft_vsn=own), expect=0)
+    found.announce(MemberJoined(member(4, raft_vsn="3", region="europe")))
+    for number in (2, 3):
+        found.announce(MemberJoined(member(number, raft_vsn=other)))
+    warnings = [log.message for log in only(Log, found.effects) if log.level == "warn"]
+    assert len(warnings) == count
+    assert all("autopilot/health" in text and "--raft-protocol 3" in text for text in warnings)
+
+
 def test_a_server_that_came_back_as_another_is_exchanged() -> None:
     found = world(*three(raft_vsn="3"), peers=UUIDS, leads=True)
     new = RaftPeer("new", address(2), is_voter=False)

@@ -138,18 +138,26 @@ class AgentClient:
             event_hooks={"request": [name_host]},
         )
 
-    def ask(self, path: str, params: Params = (), *, accept: Collection[int] = ()) -> AgentAnswer:
+    def ask(
+        self,
+        path: str,
+        params: Params = (),
+        *,
+        accept: Collection[int] = (),
+        timeout: float = ANSWER_TIMEOUT,
+    ) -> AgentAnswer:
         """GET `path`, from the root, as `/v1/agent/members`.
 
         Args:
             path: Without the address.
             params: Query parameters, in order; names may repeat.
             accept: Statuses beside 200 whose body is an answer too.
+            timeout: Seconds for the agent to answer.
 
         Raises:
             QuestionFailed: If there was no answer, or an error.
         """
-        answer = self._get(path, params, accept)
+        answer = self._get(path, params, accept, timeout)
         return AgentAnswer(f"{self.address}{path}", answer.content, to_order=False)
 
     def download(self, path: str, params: Params = ()) -> bytes:
@@ -167,9 +175,20 @@ class AgentClient:
             raise QuestionFailed(f"{self.address}{path}: the answer is damaged: {why}")
         return answer.content
 
-    def _get(self, path: str, params: Params, accept: Collection[int] = ()) -> httpx.Response:
+    def _get(
+        self,
+        path: str,
+        params: Params,
+        accept: Collection[int] = (),
+        timeout: float = ANSWER_TIMEOUT,
+    ) -> httpx.Response:
         try:
-            answer = self._http.get(path, params=[*params], extensions=self._extensions)
+            answer = self._http.get(
+                path,
+                params=[*params],
+                extensions=self._extensions,
+                timeout=httpx.Timeout(timeout, connect=CONNECT_TIMEOUT),
+            )
         except httpx.HTTPError as error:
             raise QuestionFailed(self._unreachable(error)) from error
         if answer.status_code != 200 and answer.status_code not in accept:

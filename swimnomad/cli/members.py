@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING
 
 import click
@@ -14,7 +15,19 @@ if TYPE_CHECKING:
     from swimnomad.api.status import MemberRecord
     from swimnomad.cli.client import AgentClient, Answers
 
-HEADINGS = ("Name", "Address", "Port", "Status", "Protocol", "Build", "Datacenter", "Region")
+HEADINGS = (
+    "Name",
+    "Address",
+    "Port",
+    "Status",
+    "Protocol",
+    "Build",
+    "Datacenter",
+    "Region",
+    "Leader",
+)
+LEADER_TIMEOUT = 3.0
+"""Seconds to wait for the leader of one region, which may be unreachable."""
 
 
 @click.command("members")
@@ -22,14 +35,40 @@ HEADINGS = ("Name", "Address", "Port", "Status", "Protocol", "Build", "Datacente
 def command(*, agent: AgentClient) -> Answers:
     """List the members an agent knows.
 
-    Failed and left ones are listed until they are forgotten; sorted by region, datacenter, name.
+    Sorted by region, datacenter and name. Members that failed or left are listed until they are
+    reaped. The last column marks the leader of each region.
     """
     from swimnomad.api.status import Members
     from swimnomad.cli.output import echo_table
 
     answer = agent.ask("/v1/agent/members")
     yield answer
-    echo_table(HEADINGS, map(_row, sorted(answer.read(Members).members, key=_order)))
+    members = sorted(answer.read(Members).members, key=_order)
+    regions = {_tag(member, "region") for member in members if member.status == "alive"} - {""}
+    leaders = {region: _leader_of(agent, region) for region in sorted(regions)}
+    echo_table(HEADINGS, [(*_row(member), _leader_cell(member, leaders)) for member in members])
+
+
+def _leader_of(agent: AgentClient, region: str) -> str | None:
+    """Return the Raft address of a region's leader: empty if there is none, None if unknown."""
+    from swimnomad.cli.failures import QuestionFailed
+
+    # Without `stale`, a region that has no leader would hold the request for seconds.
+    params = [("region", region), ("stale", "")]
+    try:
+        return agent.ask("/v1/status/leader", params, timeout=LEADER_TIMEOUT).read(str)
+    except QuestionFailed:
+        return None
+
+
+def _leader_cell(member: MemberRecord, leaders: Mapping[str, str | None]) -> str:
+    leader = leaders.get(_tag(member, "region"), "")
+    if leader is None:
+        return "unknown"
+    host, _, port = leader.rpartition(":")
+    is_there = (host.strip("[]"), port) == (str(member.addr), _tag(member, "port"))
+    # A member that is gone may have had the address that the leader has now.
+    return "true" if is_there and member.status in ("alive", "leaving") else "false"
 
 
 def _order(member: MemberRecord) -> tuple[str, str, str]:

@@ -7,11 +7,12 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad.cli.options import agent_options
+from swimnomad.cli.nodes import list_nodes
+from swimnomad.cli.options import agent_options, option, stale_option
 
 if TYPE_CHECKING:
     from swimnomad.api.nodes import Node, NodeStub
-    from swimnomad.cli.client import AgentClient, Answers
+    from swimnomad.cli.client import AgentClient, Answers, Params
 
 
 CANDIDATES_MAX = 10
@@ -19,18 +20,30 @@ CANDIDATES_MAX = 10
 
 
 @click.command("node")
-@click.argument("node_id", metavar="NODE")
+@click.argument("words", metavar="[status] NODE", nargs=-1)
+@option("--verbose", is_flag=True, help="List full IDs, addresses and versions.")
+@stale_option
 @agent_options
-def command(*, agent: AgentClient, node_id: str) -> Answers:
-    """Show one client node.
+def command(*, agent: AgentClient, words: tuple[str, ...], verbose: bool, stale: bool) -> Answers:
+    """Show one client node; `node status` lists all.
 
-    NODE is its name, its id, or the beginning of its id, two characters at least. The latest event
-    stands first.
+    NODE is a name, an ID, or an ID prefix of at least two characters. Events are listed newest
+    first. As in Nomad, `node status NODE` shows one node too; use that form for a node named
+    "status".
     """
     from swimnomad.api.nodes import Node
     from swimnomad.cli.output import echo_table
 
-    answer = agent.ask(f"/v1/node/{whole_id(agent, node_id)}")
+    if words == ("status",):
+        yield from list_nodes(agent, verbose=verbose, stale=stale)
+        return
+    if not words:
+        raise click.UsageError("NODE is missing; `node status` lists all nodes")
+    given, *extra = words[1:] if words[0] == "status" else words
+    if extra:
+        raise click.UsageError(f"expected NODE or status [NODE], got {' '.join(words)}")
+    params = [("stale", "")] if stale else []
+    answer = agent.ask(f"/v1/node/{whole_id(agent, given, params)}", params)
     yield answer
     node = answer.read(Node)
     _describe(node)
@@ -40,7 +53,7 @@ def command(*, agent: AgentClient, node_id: str) -> Answers:
         echo_table(("Time", "Subsystem", "Message"), reversed(rows))
 
 
-def whole_id(agent: AgentClient, given: str) -> str:
+def whole_id(agent: AgentClient, given: str, params: Params = ()) -> str:
     """The id of the one node that has this id or this name, or whose id begins so.
 
     What comes first here wins: with hundreds of nodes, some id begins with `c1`. Of several nodes
@@ -56,7 +69,7 @@ def whole_id(agent: AgentClient, given: str) -> str:
 
     if not given:
         raise click.UsageError("NODE is empty")
-    nodes = agent.ask("/v1/nodes").read(tuple[NodeStub, ...])
+    nodes = agent.ask("/v1/nodes", params).read(tuple[NodeStub, ...])
     beginning = given.lower()
     if any(node.id == beginning for node in nodes):
         return beginning

@@ -27,6 +27,11 @@ def command(*, agent: AgentClient, verbose: bool, stale: bool) -> Answers:
 
     What its servers keep of them: a node is ready while its heartbeats arrive, and down after.
     """
+    yield from list_nodes(agent, verbose=verbose, stale=stale)
+
+
+def list_nodes(agent: AgentClient, *, verbose: bool, stale: bool) -> Answers:
+    """Yield the agent's list of client nodes, then print it as a table."""
     from swimnomad.api.nodes import NodeStub
     from swimnomad.cli.output import echo_table
 

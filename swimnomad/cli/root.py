@@ -33,6 +33,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "members": "List the members an agent knows.",
         "join": "Make an agent join others.",
         "force-leave": "Move a failed member to left.",
+        "server": "Run members, join or force-leave, as in `nomad server`.",
         "leave": "Make an agent leave its cluster and stop.",
         "rtt": "Estimate round-trip times between members.",
         "event": "Send a user event to all members.",
@@ -46,7 +47,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
     },
     "Ask a region": {
         "nodes": "List the client nodes of a region.",
-        "node": "Show one client node.",
+        "node": "Show one client node; `node status` lists all.",
         "operator": "See to the servers of a region: Raft, autopilot and backups.",
         "acl": "Keep ACL policies and tokens.",
     },

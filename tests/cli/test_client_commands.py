@@ -24,6 +24,7 @@ from tests.cli.cli_support import (
 )
 
 MEMBERS = "GET /v1/agent/members"
+LEADER = "GET /v1/status/leader"
 JOIN = "PUT /v1/agent/join"
 FORCE_LEAVE = "PUT /v1/agent/force-leave"
 SELF = "GET /v1/agent/self"
@@ -49,7 +50,47 @@ def test_members_are_a_table_sorted_by_region_datacenter_and_name(swimnomad: Com
     heading, *rows = lines(outcome.out)
     assert heading[:4] == ["Name", "Address", "Port", "Status"]
     assert [row[0] for row in rows] == sorted(member["Name"] for member in recorded_members())
-    assert rows[0] == ["s1.global", "127.0.61.1", "4648", "alive", "2", "1.0.4", "dc1", "global"]
+    assert rows[0][:-1] == [
+        "s1.global",
+        "127.0.61.1",
+        "4648",
+        "alive",
+        "2",
+        "1.0.4",
+        "dc1",
+        "global",
+    ]
+
+
+@pytest.mark.parametrize("words", [("members",), ("server", "members")], ids=" ".join)
+def test_members_show_the_leader_of_each_region(
+    swimnomad: CommandLine, words: tuple[str, ...]
+) -> None:
+    def member(name: str, address: str, status: str = "alive") -> dict[str, object]:
+        tags = {"region": name.partition(".")[2], "port": "4647"}
+        return {
+            **recorded_members()[0],
+            "Name": name,
+            "Addr": address,
+            "Status": status,
+            "Tags": tags,
+        }
+
+    expected = [
+        (member("old.a", "fd00::1", "left"), "false"),
+        (member("s1.a", "fd00::1"), "true"),
+        (member("s2.a", "fd00::2"), "false"),
+        (member("s1.b", "127.0.0.3"), "false"),
+        (member("s1.c", "127.0.0.4"), "unknown"),
+    ]
+    listed = {**RECORDED["members"]["body"], "Members": [one for one, _ in expected]}
+    leaders = [reply("[fd00::1]:4647"), reply(""), Reply(500, b"No path to region")]
+    with fake_agent({MEMBERS: reply(listed), LEADER: leaders}) as agent:
+        outcome = swimnomad(*words, "--address", agent.address, "--region", "b")
+    assert (outcome.status, outcome.err) == (0, "")
+    assert [row[-1] for row in lines(outcome.out)] == ["Leader", *(cell for _, cell in expected)]
+    asked = [request.query for request in agent.requests[1:]]
+    assert asked == [[("region", region), ("stale", "")] for region in "abc"]
 
 
 def test_names_of_members_cannot_drive_the_terminal(swimnomad: CommandLine) -> None:
@@ -129,7 +170,7 @@ def test_address_token_and_region_come_from_the_environment(swimnomad: CommandLi
         swimnomad.environment.setenv("NOMAD_TOKEN", "698faf48-793e-39d3-747f-394f0bde264e")
         swimnomad.environment.setenv("NOMAD_REGION", "eu")
         assert swimnomad("members").status == 0
-        [request] = agent.requests
+        request = agent.requests[0]
     assert request.headers["X-Nomad-Token"] == "698faf48-793e-39d3-747f-394f0bde264e"
     assert request.query == [("region", "eu")]
 
@@ -223,7 +264,7 @@ def test_an_agent_of_another_version_may_lack_fields_and_have_more(swimnomad: Co
     with fake_agent({MEMBERS: reply({"Members": [member]})}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
     assert (outcome.status, outcome.err) == (0, "")
-    assert outcome.out.splitlines()[1].split() == ["s1.global", "0", "alive", "0"]
+    assert outcome.out.splitlines()[1].split() == ["s1.global", "0", "alive", "0", "false"]
 
 
 def test_join_sends_every_address_and_says_how_many_answered(swimnomad: CommandLine) -> None:

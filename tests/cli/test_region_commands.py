@@ -153,6 +153,15 @@ def test_a_node_as_json_is_the_agents_own_answer(site: Site) -> None:
     assert site.ask(replies, "node", "b651", "--json").json() == body_of("node")
 
 
+def test_node_status_lists_all_nodes_or_shows_one(site: Site) -> None:
+    replies = {NODES: recorded("nodes-prefix"), NODE: recorded("node")}
+    for flags in ((), ("-verbose",), ("-json",)):
+        assert site.ask(replies, "node", "status", *flags) == site.ask(replies, "nodes", *flags)
+    shown = site.ask(replies, "node", "status", "b651")
+    assert (shown.status, shown.out) == (0, site.ask(replies, "node", "b651").out)
+    site.ask(replies, "node", "drain", "b651").assert_usage_error("got drain b651")
+
+
 def test_a_node_that_is_not_there_or_not_the_only_one_is_not_shown(site: Site) -> None:
     unknown = site.ask({NODES: recorded("nodes-prefix")}, "node", "b65f0")
     assert unknown.status == 1

@@ -4,6 +4,8 @@
 #   docker compose --profile three up -d --wait     three servers, one client
 #   docker compose --profile regions up -d --wait   three servers in each of two regions, one client
 #
+# SWIMNOMAD_RAFT_PROTOCOL=3 selects Raft protocol 3, which `operator autopilot health` needs.
+#
 # --wait returns when all agents are healthy. docker-compose 1.29 does not have it: leave it out, and
 # `docker-compose ps` shows `Up (healthy)` for each.
 #
@@ -12,15 +14,15 @@
 
 x-agent: &agent
   image: ${SWIMNOMAD_IMAGE:-swimnomad}
-  build: .
+  pull_policy: never # s1, which every cluster has, builds or pulls the image for all
 
 x-first: &first # elects itself; the leader takes in the others
   <<: *agent
-  command: agent --config /etc/swimnomad --profile lan --server --bootstrap-expect 1 --retry-join s2 --retry-join s3 --retry-interval 1s
+  command: agent --config /etc/swimnomad --profile lan --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --bootstrap-expect 1 --retry-join s2 --retry-join s3 --retry-interval 1s
 
 x-server: &server
   <<: *agent
-  command: agent --config /etc/swimnomad --profile lan --server --retry-join s1 --retry-join s2 --retry-join s3 --retry-interval 1s
+  command: agent --config /etc/swimnomad --profile lan --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --retry-join s1 --retry-join s2 --retry-join s3 --retry-interval 1s
 
 x-client: &client
   <<: *agent
@@ -29,6 +31,8 @@ x-client: &client
 services:
   s1:
     <<: *first
+    build: .
+    pull_policy: if_not_present
     profiles: [three, five, regions]
     hostname: s1
     ports: ["127.0.0.1:4651:4646"]
@@ -73,14 +77,14 @@ services:
   # The second region: its servers share the gossip pool, and elect a leader of their own.
   e1:
     <<: *agent
-    command: agent --config /etc/swimnomad --profile lan --region europe --server --bootstrap-expect 1 --retry-join s1 --retry-join e2 --retry-interval 1s
+    command: agent --config /etc/swimnomad --profile lan --region europe --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --bootstrap-expect 1 --retry-join s1 --retry-join e2 --retry-interval 1s
     profiles: [regions]
     hostname: e1
     ports: ["127.0.0.1:4671:4646"]
     volumes: ["e1:/var/lib/swimnomad"]
   e2: &european
     <<: *agent
-    command: agent --config /etc/swimnomad --profile lan --region europe --server --retry-join e1 --retry-join s1 --retry-interval 1s
+    command: agent --config /etc/swimnomad --profile lan --region europe --server --raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2} --retry-join e1 --retry-join s1 --retry-interval 1s
     profiles: [regions]
     hostname: e2
     ports: ["127.0.0.1:4672:4646"]

@@ -5,14 +5,14 @@
 
 x-dask: &dask
   image: ${SWIMNOMAD_DASK_IMAGE:-swimnomad-dask}
-  build:
-    context: ../..
-    args: {LOCK: cluster}
   entrypoint: [tini, --, dask]
 
 services:
   scheduler:
     <<: *dask
+    build:
+      context: ../..
+      args: {LOCK: cluster}
     command: [scheduler, --port, "8786", --no-dashboard]
     # Anyone who reaches this port can run any program in these containers.
     ports: ["127.0.0.1:8786:8786"]
@@ -22,6 +22,7 @@ services:
       start_period: 30s
   worker:
     <<: *dask
+    pull_policy: never # the scheduler builds or pulls the image
     command: [worker, "tcp://scheduler:8786", --nworkers=-1, --nthreads, "1", --no-dashboard, --local-directory, /tmp]
     depends_on: [scheduler]
     restart: on-failure

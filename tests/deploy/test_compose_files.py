@@ -1,0 +1,33 @@
+"""Static checks of the Compose files; tests/containers runs them."""
+
+from __future__ import annotations
+
+from pathlib import Path
+from typing import Any
+
+import pytest
+import yaml
+
+ROOT = Path(__file__).resolve().parents[2]
+
+
+def services_of(file: str) -> list[dict[str, Any]]:
+    return list(yaml.safe_load((ROOT / file).read_text())["services"].values())
+
+
+@pytest.mark.parametrize("file", ["docker-compose.yml", "deploy/dask/compose.yaml"])
+def test_one_service_builds_the_image_for_all(file: str) -> None:
+    services = services_of(file)
+    (builder,) = [service for service in services if "build" in service]
+    for service in services:
+        assert service["image"] == builder["image"]
+        assert (service.get("pull_policy") == "never") == (service is not builder)
+        # The service `faults` joins a cluster that is already running.
+        assert set(service.get("profiles", ())) - {"faults"} <= set(builder.get("profiles", ()))
+
+
+def test_one_variable_selects_the_raft_protocol_of_every_server() -> None:
+    commands = [service["command"] for service in services_of("docker-compose.yml")]
+    servers = [command for command in commands if " --server " in command]
+    assert len(servers) == 8
+    assert all("--raft-protocol ${SWIMNOMAD_RAFT_PROTOCOL:-2}" in command for command in servers)

@@ -7,7 +7,7 @@
 # left; it refutes that with a higher incarnation and is alive again.
 #
 # `swimnomad demo` runs this file on real agents and tells what happens as it happens. So does
-# `swimnomad run demo --tell` in virtual time.
+# `swimnomad run demo --narrate` in virtual time.
 #
 # The timings are LAN timings at double pace: a crash is known after about 3 s. The profile `local`
 # probes as often, but sends each message on only twice, not four times. With five servers gossip

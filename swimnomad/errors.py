@@ -6,8 +6,12 @@ A peer's fault (`MalformedMessage`) never leaves the core: it becomes an event. 
 
 from __future__ import annotations
 
+import errno
 import os
 from functools import partial
+
+DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+"""Error numbers for a full disk, an exceeded quota and a file size limit."""
 
 
 class SwimnomadError(Exception):

@@ -6,6 +6,7 @@ import codecs
 from pathlib import Path
 
 from swimnomad.errors import UsageError
+from swimnomad.inputs import note_input
 
 SAVE_AS = "save the file as UTF-8"
 
@@ -57,6 +58,7 @@ def read_text(path: Path, bytes_max: int) -> str:
     Raises:
         UsageError: If it is no such file; names it, what was found and what is allowed.
     """
+    note_input(path)
     try:
         if path.exists() and not path.is_file():  # a pipe might never end
             raise UsageError(f"{path}: found something else; allowed is a file of text")

@@ -13,7 +13,7 @@ PACKAGE = ROOT / "swimnomad"
 SOURCES = sorted(PACKAGE.rglob("*.py"))
 
 SHARED = {"names", "errors", "durations", "faults", "fault_json", "texts", "suggestions"}
-SHARED |= {"overlay", "native", "incremental"}
+SHARED |= {"overlay", "native", "incremental", "inputs"}
 CORE = {"wire", "swim", "serf", "raft"}
 MAY_IMPORT = {
     "api": "wire serf",

@@ -6,7 +6,6 @@ outcome is unknown, 2 bad usage or a bad file. Errors are one sentence on standa
 
 from __future__ import annotations
 
-import errno
 import os
 import sys
 from collections.abc import Sequence
@@ -14,10 +13,8 @@ from collections.abc import Sequence
 import click
 
 from swimnomad.cli.failures import OPERATION_FAILED, describe, exit_status
+from swimnomad.errors import DISK_FULL
 from swimnomad.texts import printable
-
-NO_ROOM = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
-"""What writing to a file fails with if the disk, the user's share of it or the file is full."""
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -36,7 +33,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         _drop_output()  # the reader (`| head`) has gone
         return OPERATION_FAILED
     except OSError as error:
-        if error.errno not in NO_ROOM:
+        if error.errno not in DISK_FULL:
             raise
         _drop_output()
         click.echo(f"swimnomad: not all could be written: {os.strerror(error.errno)}", err=True)

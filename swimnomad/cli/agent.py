@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 from collections.abc import Mapping
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 import click
@@ -158,9 +159,16 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
     the agent at once with status 1, or with status 0 if it is configured to leave first.
     """
     from swimnomad.config.load import load_config
+    from swimnomad.inputs import check_outputs
 
     flags = flag_settings(given)
     loaded = load_config(files, flags, dev=dev)
+    if journal := loaded.config.gossip.journal:
+        named = [Path(file) for file in files]
+        in_directories = [
+            one for path in named for kind in ("*.hcl", "*.json") for one in path.glob(kind)
+        ]
+        check_outputs([*named, *in_directories], {"the journal": Path(journal)})
     for warning in loaded.warnings:
         click.echo(f"==> {warning}", err=True)
     # Modules stay. To look for garbage among them would take a twentieth of the start.

@@ -13,6 +13,7 @@ from swimnomad.cli.failures import OPERATION_FAILED, STDOUT, write_json
 from swimnomad.cli.options import option, option_reader
 from swimnomad.cli.run import FILE, SEED_MAX, check_parent
 from swimnomad.cli.scenario_file import ScenarioFile, ScenarioType
+from swimnomad.inputs import check_outputs, files_read
 
 if TYPE_CHECKING:
     from swimnomad.scenario.compare import Comparison
@@ -94,9 +95,13 @@ def command(
     Exit status: 0 nothing differs and every real run held its checks, 1 not so, 2 the file or the
     usage is wrong, or a backend cannot run it.
     """
+    import msgspec
+
     from swimnomad.scenario.compare import YARDSTICK
 
-    scenario, left_out = load(file.path, backends)
+    with files_read(file.path) as inputs:
+        scenario, left_out = load(file.path, backends)
+    check_outputs(inputs, {"--json": json_path})
     for why in left_out.values():
         if not where_possible:
             raise click.UsageError(f"{why}; --where-possible leaves that backend out")
@@ -105,7 +110,10 @@ def command(
     if not real:
         raise click.UsageError("there is nothing to compare: no backend but sim can run this")
     comparison, results = _measure(scenario, real, range(seed, seed + runs), sim_runs, left_out)
-    _show(comparison, results, json_path)
+    if json_path != STDOUT:
+        _show(comparison, results)
+    if json_path is not None:
+        write_json(msgspec.json.encode(comparison), json_path)
     has_failed = any(not result.passed for backend in real for result in results[backend])
     return OPERATION_FAILED if has_failed or comparison.differences else 0
 
@@ -121,7 +129,7 @@ def compare_file(path: Path, backend: str, sim_runs: int, seed: int) -> bool:
         raise click.UsageError(why)
     seeds = range(seed, seed + 1)
     comparison, results = _measure(scenario, [backend], seeds, sim_runs, left_out)
-    _show(comparison, results, None)
+    _show(comparison, results)
     return bool(comparison.differences)
 
 
@@ -204,17 +212,9 @@ def _run(scenario: Scenario, backend: str, seeds: range) -> list[Result]:
     return results
 
 
-def _show(
-    comparison: Comparison, results: Mapping[str, Sequence[Result]], json_path: Path | None
-) -> None:
-    import msgspec
-
+def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> None:
     from swimnomad.cli.run_summary import seed_line
 
-    if json_path is not None:
-        write_json(msgspec.json.encode(comparison), json_path)
-    if json_path == STDOUT:
-        return
     _echo_rows(comparison)
     for backend, its in results.items():
         failed = [result for result in its if not result.passed]

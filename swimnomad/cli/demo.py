@@ -19,7 +19,7 @@ def command(*, base: str | None) -> int:
     Five agents start as processes on loopback and elect a leader. One is killed, then forced out;
     another leaves; the killed one comes back. Every step must be seen by every live agent, and
     there must be a leader after each: exit status 0 if so, 1 if not. Takes about 20 s, and
-    leaves nothing running. It is the scenario `demo`: `swimnomad run demo --tell` runs it in
+    leaves nothing running. It is the scenario `demo`: `swimnomad run demo --narrate` runs it in
     virtual time.
     """
     from swimnomad.cli.failures import OPERATION_FAILED

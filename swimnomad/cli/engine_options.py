@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING
@@ -58,6 +57,4 @@ def opened_engine(jobs: int | None, cluster: str | None) -> Iterator[Engine]:
 
 
 def _tell(text: str) -> None:
-    """Say something while a progress bar may stand in the last line of the terminal."""
-    clear = "\r\x1b[K" if sys.stderr.isatty() else ""
-    click.echo(f"{clear}swimnomad: {text}", err=True)
+    click.echo(f"swimnomad: {text}", err=True)

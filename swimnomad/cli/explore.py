@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 import sys
 from collections.abc import Iterator
@@ -13,7 +14,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.engine_options import engine_options, opened_engine
-from swimnomad.cli.failures import OPERATION_FAILED, writing
+from swimnomad.cli.failures import OPERATION_FAILED, Unwritten
 from swimnomad.cli.options import option
 from swimnomad.cli.run import check_parent
 from swimnomad.cli.scenario_file import ScenarioFile, ScenarioType
@@ -83,13 +84,21 @@ def command(
     import msgspec
 
     from swimnomad.explore.search import search
+    from swimnomad.inputs import check_outputs, files_read
     from swimnomad.scenario.loader import load_scenario
 
-    scenario = load_scenario(file.path, "sim")
+    with files_read(file.path) as inputs:
+        scenario = load_scenario(file.path, "sim")
     if compat is not None:
         nodes = msgspec.structs.replace(scenario.cluster, compat=compat)
         scenario = msgspec.structs.replace(scenario, cluster=nodes)
     out = out or Path(f"{file.stem}-found.yaml")
+    numbered = re.compile(rf"{re.escape(out.stem)}-\d+{re.escape(out.suffix)}")
+    for target in (
+        out,
+        *(out.with_name(one.name) for one in inputs if numbered.fullmatch(one.name)),
+    ):
+        check_outputs(inputs, {"--out": target})
     start = perf_counter()
     with opened_engine(jobs, cluster) as engine, _progress(runs) as (on_progress, on_shrink):
         report = search(scenario, runs, seed, engine, on_progress, on_shrink)
@@ -104,12 +113,14 @@ def command(
     if not report.found:
         click.echo("nothing was found")
         return OPERATION_FAILED if report.was_interrupted else 0
+    unwritten = Unwritten()
     for place, found in enumerate(report.found, 1):
         target = out if place == 1 else out.with_stem(f"{out.stem}-{place}")
         for line in _lines(target, found):
             click.echo(line)
-        with writing(target):
+        with unwritten.deferred(target):
             _write(target, found, _command_of(file, runs, seed, compat))
+    unwritten.raise_any()
     return OPERATION_FAILED
 
 
@@ -160,12 +171,13 @@ def _progress(runs: int) -> Iterator[tuple[OnProgress, OnShrink]]:
     if not sys.stderr.isatty():
         yield lambda done: None, lambda invariant, runs: None
         return
-    from rich.console import Console
-    from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn
+    from rich.progress import BarColumn, MofNCompleteColumn, TextColumn
     from rich.progress import TimeRemainingColumn as TimeLeft
 
+    from swimnomad.cli.progress import progress_bar
+
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeLeft())
-    with Progress(*columns, console=Console(stderr=True), transient=True) as bar:
+    with progress_bar(*columns) as bar:
         task = bar.add_task("runs", total=runs)
         tasks: dict[str, TaskID] = {}
 

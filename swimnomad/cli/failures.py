@@ -42,6 +42,34 @@ def writing(path: Path) -> Iterator[None]:
         raise FileNotWritten(f"{path} cannot be written: {error_text(error)}") from None
 
 
+class Unwritten:
+    """Output files that could not be written, to be reported after the result is printed."""
+
+    def __init__(self) -> None:
+        self._first = ""
+        self._count = 0
+
+    def add(self, message: str) -> None:
+        """Record one failure."""
+        self._first = self._first or message
+        self._count += 1
+
+    @contextmanager
+    def deferred(self, path: Path) -> Iterator[None]:
+        """Record a failure to write `path` in the block, and continue after the block."""
+        try:
+            with writing(path):
+                yield
+        except FileNotWritten as error:
+            self.add(str(error))
+
+    def raise_any(self) -> None:
+        """Raise `FileNotWritten` with the first failure, if there was one."""
+        if self._count:
+            more = f" (and {self._count - 1} more)" if self._count > 1 else ""
+            raise FileNotWritten(self._first + more)
+
+
 def write_json(data: bytes, path: Path) -> None:
     """Write JSON to a file; `-` prints it.
 

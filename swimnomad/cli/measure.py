@@ -90,6 +90,7 @@ def command(
     """
     from swimnomad.cli.failures import STDOUT, writing
     from swimnomad.cli.output import json_text
+    from swimnomad.inputs import check_outputs
     from swimnomad.measure.capture import study_capture
     from swimnomad.measure.finding import combine
     from swimnomad.measure.losses import study_pings
@@ -97,6 +98,8 @@ def command(
     from swimnomad.scenario.writing import network_to_yaml
     from swimnomad.texts import printable
 
+    inputs = [Path("/dev/stdin") if one == STDOUT else one for one in (*pings, *captures)]
+    check_outputs(inputs, {"--output": path})
     findings: list[Finding] = []
     runs = [run for one in pings for run in read_pings(_read(one), _name(one))]
     if runs:

@@ -5,13 +5,17 @@ It is drawn on standard error, and only if that is a terminal: logs and pipes ge
 
 from __future__ import annotations
 
+import io
+import os
+import stat
 import sys
 from collections.abc import Iterator
-from contextlib import contextmanager
-from typing import TYPE_CHECKING
+from contextlib import ExitStack, contextmanager, redirect_stderr, redirect_stdout
+from typing import TYPE_CHECKING, TextIO, cast
 
 if TYPE_CHECKING:
-    from rich.progress import Progress, TaskID
+    from rich.console import Console
+    from rich.progress import Progress, ProgressColumn, TaskID
 
 ONE_WIDTH, MANY_WIDTH = 12, 64
 """Columns of the figures about one run, and about many."""
@@ -42,18 +46,77 @@ class RunProgress:
             self._bar.update(self._task, advance=1, failed=f"{self._failed} failed", at="")
 
 
+class _AboveBar(io.TextIOBase):
+    """A text stream that prints complete lines above the progress bar.
+
+    Rich's own redirection exposes the underlying `buffer`, which `click.echo` writes to directly,
+    so the next refresh of the bar would overwrite the line.
+    """
+
+    encoding = "utf-8"
+    errors = "strict"
+
+    def __init__(self, console: Console) -> None:
+        self._console = console
+        self._partial = ""
+
+    def isatty(self) -> bool:
+        """Return True: the lines go to a terminal."""
+        return True
+
+    def write(self, text: str) -> int:
+        """Print the lines that `text` completes."""
+        from rich.text import Text
+
+        *lines, self._partial = (self._partial + text).split("\n")
+        for line in lines:
+            self._console.print(Text.from_ansi(line), soft_wrap=True)
+        return len(text)
+
+    def close(self) -> None:
+        """Print an unfinished last line."""
+        if self._partial:
+            self.write("\n")
+
+
 @contextmanager
-def run_progress(total: int) -> Iterator[RunProgress]:
-    """Progress of `total` runs, for the length of the block."""
-    if not sys.stderr.isatty():
+def progress_bar(*columns: ProgressColumn) -> Iterator[Progress]:
+    """Show a bar on standard error, a terminal; lines printed meanwhile appear above it."""
+    from rich.console import Console
+    from rich.progress import Progress
+
+    console = Console(file=sys.stderr)
+    bar = Progress(
+        *columns, console=console, redirect_stdout=False, redirect_stderr=False, transient=True
+    )
+    with bar, _AboveBar(console) as above, ExitStack() as stack:
+        stream = cast("TextIO", above)
+        stack.enter_context(redirect_stderr(stream))
+        if sys.stdout.isatty():
+            stack.enter_context(redirect_stdout(stream))
+        yield bar
+
+
+def _stdout_is_pipe() -> bool:
+    try:
+        return stat.S_ISFIFO(os.fstat(sys.stdout.fileno()).st_mode)
+    except (OSError, ValueError):
+        return False
+
+
+@contextmanager
+def run_progress(total: int, *, prints_results: bool = False) -> Iterator[RunProgress]:
+    """Show the progress of `total` runs during the block.
+
+    There is no bar if the block `prints_results` into a pipe: a reader such as `tee` would write
+    them to the terminal in the middle of the bar.
+    """
+    if not sys.stderr.isatty() or (prints_results and _stdout_is_pipe()):
         yield RunProgress()
         return
-    from rich.console import Console
     from rich.progress import (
         BarColumn,
         MofNCompleteColumn,
-        Progress,
-        ProgressColumn,
         SpinnerColumn,
         TextColumn,
         TimeElapsedColumn,
@@ -69,15 +132,7 @@ def run_progress(total: int) -> Iterator[RunProgress]:
         TimeRemainingColumn(),
     )
     one: tuple[ProgressColumn, ...] = (SpinnerColumn("line"), TimeElapsedColumn())
-    bar = Progress(
-        *(many if total > 1 else one),
-        TextColumn("{task.fields[at]}", markup=False),
-        console=Console(stderr=True),
-        # Lines for a file or a pipe must not be drawn into the terminal.
-        redirect_stdout=sys.stdout.isatty(),
-        redirect_stderr=False,
-        transient=True,
-    )
-    room = max(bar.console.width - (MANY_WIDTH if total > 1 else ONE_WIDTH), 1)
-    with bar:
+    at = TextColumn("{task.fields[at]}", markup=False)
+    with progress_bar(*(many if total > 1 else one), at) as bar:
+        room = max(bar.console.width - (MANY_WIDTH if total > 1 else ONE_WIDTH), 1)
         yield RunProgress(bar, bar.add_task("", total=total, failed="0 failed", at=""), room)

@@ -7,11 +7,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-import click
-
 from swimnomad.errors import SwimnomadError, error_text
 
 if TYPE_CHECKING:
+    from swimnomad.cli.failures import Unwritten
     from swimnomad.scenario.watching import RunObserver
 
 RECORD_NAME = "record.jsonl"
@@ -19,10 +18,10 @@ PAGE_NAME = "report.html"
 
 
 @contextmanager
-def recorded(folder: Path) -> Iterator[RunObserver]:
-    """Give a run somebody who watches it; however it ends, there is a page of how far it came.
+def recorded(folder: Path, unwritten: Unwritten) -> Iterator[RunObserver]:
+    """Yield an observer that records a run, and write the page however the run ends.
 
-    A record that cannot be written whole is no reason to lose the run's result: it is only said.
+    Write errors go to `unwritten`, so that the run's result is not lost.
     """
     from swimnomad.report.recorder import Recorder
 
@@ -33,18 +32,22 @@ def recorded(folder: Path) -> Iterator[RunObserver]:
         with suppress(SwimnomadError, OSError):
             write_page_in(folder)
         raise
-    problem = recorder.problem
-    try:
-        write_page_in(folder, is_trusted=problem is None)
-    except OSError as error:
-        problem = problem or error
-    if problem is not None:
-        why = error_text(problem)
-        click.echo(f"swimnomad run: the report in {folder} is not whole: {why}", err=True)
+    if recorder.problem is None:
+        with unwritten.deferred(folder / PAGE_NAME):
+            write_page_in(folder, is_trusted=True)
+        return
+    unwritten.add(f"{recorder.path} is incomplete: {error_text(recorder.problem)}")
+    with suppress(SwimnomadError, OSError):
+        write_page_in(folder)
 
 
 def write_page_in(folder: Path, *, is_trusted: bool = False) -> None:
     """Make the page of the record in a folder; see `write_page`."""
     from swimnomad.report.page import write_page
 
-    write_page(folder / RECORD_NAME, folder / PAGE_NAME, is_trusted=is_trusted)
+    page = folder / PAGE_NAME
+    try:
+        write_page(folder / RECORD_NAME, page, is_trusted=is_trusted)
+    except OSError:
+        page.unlink(missing_ok=True)  # A truncated page would look like a finished one.
+        raise

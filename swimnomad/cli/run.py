@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 import shlex
 from collections.abc import Generator, Sequence
-from contextlib import AbstractContextManager, closing, nullcontext
+from contextlib import AbstractContextManager, closing, nullcontext, suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -14,9 +14,22 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.engine_options import engine_options, opened_engine
-from swimnomad.cli.failures import OPERATION_FAILED, STDOUT, write_json, writing
+from swimnomad.cli.failures import OPERATION_FAILED, STDOUT, Unwritten, write_json
 from swimnomad.cli.options import option, option_reader
+from swimnomad.cli.recording import PAGE_NAME, RECORD_NAME, recorded, write_page_in
+from swimnomad.cli.report_directory import (
+    AGENTS,
+    INDEX,
+    JOURNAL,
+    RESULT,
+    RUN_FILES,
+    TEXT,
+    clear_report,
+    journals_in,
+)
 from swimnomad.cli.scenario_file import ScenarioFile, ScenarioType
+from swimnomad.errors import DISK_FULL, UsageError, error_text
+from swimnomad.inputs import check_outputs, files_read
 from swimnomad.scenario.quantities import LARGE, SIMULATORS
 
 if TYPE_CHECKING:
@@ -31,6 +44,8 @@ if TYPE_CHECKING:
 SEED_MAX = 2**63 - 1
 """So that a seed fits every reader of the JSON as an integer."""
 SEEDS_MAX = 1_000_000
+LARGE_JOURNAL_BYTES = 1_000_000
+"""Total size of journals from which `--report` prints it."""
 
 
 @option_reader
@@ -94,7 +109,7 @@ FILE = click.Path(path_type=Path)
     "--seed",
     type=click.IntRange(0, SEED_MAX),
     metavar="N",
-    help="What chance is drawn from; on sim and model it decides everything. [default: 1]",
+    help="Random seed; on sim and model it determines the whole run. [default: 1]",
 )
 @seeds_option()
 @engine_options
@@ -117,12 +132,15 @@ FILE = click.Path(path_type=Path)
     "--report",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Keep report.html there, which shows what happened, record.jsonl, result.json, report.txt,"
-    " and the journal, or the logs and journals of real agents. Several runs have a folder each,"
-    " and index.html for all.",
+    help="Write report.html, record.jsonl, result.json, report.txt and the journal (or the logs and"
+    " journals of real agents) to DIR, replacing earlier runs. Several runs get a directory each,"
+    " and index.html as an overview.",
 )
-@option("--open", "is_opened", is_flag=True, help="Show what --report has written in a browser.")
-@option("--tell", "is_told", is_flag=True, help="Print each event as it happens (one run).")
+@option("--no-journal", is_flag=True, help="Omit journals from --report; they can be very large.")
+@option("--open", "is_opened", is_flag=True, help="Open the report in a browser.")
+@option(
+    "--narrate", "--tell", "is_told", is_flag=True, help="Print each event as it happens (one run)."
+)
 def command(
     *,
     files: tuple[ScenarioFile, ...],
@@ -134,6 +152,7 @@ def command(
     json_path: Path | None,
     journal: Path | None,
     report: Path | None,
+    no_journal: bool,
     is_opened: bool,
     is_told: bool,
 ) -> int:
@@ -145,28 +164,37 @@ def command(
     """
     if seed is not None and seeds is not None:
         raise click.UsageError("--seed and --seeds were both given: allowed is one of them")
-    for flag, value in (("--journal", journal), ("--report", report), ("--tell", is_told)):
+    for flag, value in (("--journal", journal), ("--report", report), ("--narrate", is_told)):
         if value and backend == "model":
             raise click.UsageError(f"{flag} is not possible on model, which records no events")
+    if journal is not None and no_journal:
+        raise click.UsageError("--journal and --no-journal cannot be combined")
     is_many = seeds is not None or len(files) > 1
     if journal is not None and (is_many or backend != "sim"):
         raise click.UsageError("--journal works with one run on sim; --report keeps them all")
     if is_told and (is_many or json_path == STDOUT):
-        raise click.UsageError("--tell works with one run, and not with --json -")
+        raise click.UsageError("--narrate works with one run, and not with --json -")
     if cluster is not None and (backend not in SIMULATORS or is_told):
-        raise click.UsageError("--cluster works with runs on sim or model, and not with --tell")
+        raise click.UsageError("--cluster works with runs on sim or model, and not with --narrate")
     stems = [file.stem for file in files]
     if report is not None and len(set(stems)) < len(stems):
         raise click.UsageError("--report: two files have the same name: their reports would mix")
     if is_opened and report is None:
         raise click.UsageError("--open shows what --report writes: add --report DIR")
     one = 1 if seed is None else seed
-    runs = Runs(files, backend, json_path, journal, report, is_told=is_told, cluster=cluster)
+    runs = Runs(
+        files,
+        backend,
+        json_path,
+        journal,
+        report,
+        is_told=is_told,
+        cluster=cluster,
+        has_journals=not no_journal,
+    )
     status = runs.run_many(seeds or range(one, one + 1), jobs) if is_many else runs.run_one(one)
     if is_opened and report is not None:
-        from swimnomad.cli.recording import PAGE_NAME
         from swimnomad.cli.report import open_page
-        from swimnomad.cli.run_reports import INDEX
 
         open_page(report / (INDEX if is_many else PAGE_NAME))
     return status
@@ -184,6 +212,8 @@ class Runs:
     is_told: bool = False
     cluster: str | None = None
     base: str | None = None
+    has_journals: bool = True
+    """Whether the report directory gets journals."""
     reports: RunReports | None = field(default=None, init=False)
     """What is kept of several runs."""
 
@@ -191,8 +221,12 @@ class Runs:
         """Load all files: a mistake in the last must not show after hours."""
         from swimnomad.scenario.loader import load_scenario
 
-        self.scenarios = {file: load_scenario(file.path, self.backend) for file in self.files}
+        with files_read(*(file.path for file in self.files)) as self._inputs:
+            self.scenarios = {file: load_scenario(file.path, self.backend) for file in self.files}
+        check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
         self.is_quiet = self.json_path == STDOUT
+        self._unwritten = Unwritten()
+        self._journal_bytes = 0
 
     def run_one(self, seed: int) -> int:
         """Run a single seed of a single file; return the exit status."""
@@ -201,6 +235,8 @@ class Runs:
         from swimnomad.scenario.report import print_report
 
         ((file, scenario),) = self.scenarios.items()
+        if self.report is not None:
+            clear_report(self.report, self._inputs, RUN_FILES)
         folder = self._folder(self.report)
         if self.cluster is not None:
             result = self._run_on_cluster(scenario, seed, folder)
@@ -212,9 +248,11 @@ class Runs:
         if not self.is_quiet:
             print_report(result, console())
         if folder is not None:
-            _write_report(folder, result)
-        if self.json_path is not None:
-            write_json(result.to_json(), self.json_path)
+            self._save(folder, result)
+            if (folder / PAGE_NAME).exists():
+                self._print_paths("report", folder / PAGE_NAME)
+        self._write_json(result.to_json())
+        self._unwritten.raise_any()
         return 0 if result.passed else OPERATION_FAILED
 
     def run_many(self, seeds: range, processes: int | None) -> int:
@@ -228,7 +266,11 @@ class Runs:
         if self.report is not None:
             from swimnomad.cli.run_reports import RunReports
 
-            self.reports = RunReports(self.report, self.backend, cases, self._repeat)
+            stems = [file.stem for file in self.files] if len(cases) > 1 else []
+            clear_report(self.report, self._inputs, [INDEX], stems)
+            self.reports = RunReports(
+                self.report, self.backend, cases, self._repeat, self._unwritten
+            )
         many = ManyRuns(cases, self._repeat, self._keep, is_quiet=self.is_quiet)
         total = len(cases) * len(seeds)
         if self.cluster is None:
@@ -244,11 +286,13 @@ class Runs:
                 return self._in_turn(cases, on_progress)
 
             try:
-                return many.run(start)
+                status = many.run(start)
             finally:
                 if self.json_path is not None:
-                    write_json(msgspec.json.encode(many.results()), self.json_path)
+                    self._write_json(msgspec.json.encode(many.results()))
                 self._write_index()
+        self._unwritten.raise_any()
+        return status
 
     def _in_turn(
         self, cases: Sequence[Case], on_progress: OnProgress
@@ -277,7 +321,7 @@ class Runs:
 
         jobs = map(make, range(len(cases) * len(seeds)))
         try:
-            with closing(run_jobs(engine, jobs)) as results:
+            with closing(run_jobs(engine, jobs, self._unwritten.add)) as results:
                 for job, result in results:
                     yield *place(job), result
         except (JobCrashed, WorkerDied) as error:
@@ -289,19 +333,19 @@ class Runs:
     def _run_on_cluster(self, scenario: Scenario, seed: int, folder: Path | None) -> Result:
         """A single run."""
         from swimnomad.cli.progress import run_progress
-        from swimnomad.cli.recording import write_page_in
         from swimnomad.scenario.many import run_jobs
 
         with opened_engine(None, self.cluster) as engine, run_progress(1):
-            ((_, result),) = run_jobs(engine, [self._job(scenario, seed, folder)])
+            jobs = [self._job(scenario, seed, folder)]
+            ((_, result),) = run_jobs(engine, jobs, self._unwritten.add)
         if folder is not None:
-            with writing(folder):
+            # UsageError: the record could not be written, which is already noted.
+            with suppress(UsageError), self._unwritten.deferred(folder / PAGE_NAME):
                 write_page_in(folder)
         return result
 
     def _job(self, scenario: Scenario, seed: int, folder: Path | None) -> Job:
         """A run for an engine."""
-        from swimnomad.cli.recording import RECORD_NAME
         from swimnomad.report.recorder import Recorder
         from swimnomad.scenario.many import Job
 
@@ -328,9 +372,7 @@ class Runs:
             observers.append(Teller(console()))
         recording: AbstractContextManager[RunObserver | None] = nullcontext()
         if folder is not None:
-            from swimnomad.cli.recording import recorded
-
-            recording = recorded(folder)
+            recording = recorded(folder, self._unwritten)
         guard: AbstractContextManager[None] = nullcontext()
         if self.backend not in SIMULATORS:  # there are processes to take down
             from swimnomad.cli.interrupts import endings_as_interrupts
@@ -345,10 +387,11 @@ class Runs:
                     seed,
                     on=self.backend,
                     journal_path=self._journal_in(folder),
-                    keep_in=folder and folder / "agents",
+                    keep_in=folder and folder / AGENTS,
                     on_progress=on_progress,
                     watched_by=watched_by_all(observers),
                     base=self.base,
+                    on_unwritten=self._unwritten.add,
                 )
         except AssertionError:
             self._tell_of_bug(file, seed)
@@ -362,13 +405,29 @@ class Runs:
     def _journal_in(self, folder: Path | None) -> Path | None:
         if self.journal is not None or folder is None or self.backend != "sim":
             return self.journal
-        return folder / "journal"
+        return folder / JOURNAL if self.has_journals else None
 
     def _keep(self, case: Case, result: Result) -> None:
-        if (folder := self._folder_of(case.file, result.seed)) is not None:
-            _write_report(folder, result)
         if self.reports is not None:
+            self._save(self.reports.folder_of(case.file, result.seed), result)
             self.reports.add(case, result)
+
+    def _save(self, folder: Path, result: Result) -> None:
+        """Complete the directory of a finished run."""
+        with self._unwritten.deferred(folder):
+            for journal in journals_in(folder):
+                if self.has_journals:
+                    self._journal_bytes += journal.stat().st_size
+                elif journal.parent.name == AGENTS:
+                    journal.unlink()
+            _write_report(folder, result)
+
+    def _write_json(self, data: bytes) -> None:
+        if self.json_path == STDOUT:
+            write_json(data, STDOUT)
+        elif self.json_path is not None:
+            with self._unwritten.deferred(self.json_path):
+                write_json(data, self.json_path)
 
     def _folder_of(self, file: ScenarioFile, seed: int) -> Path | None:
         """Where one run of several is kept."""
@@ -376,19 +435,35 @@ class Runs:
         return None if reports is None else self._folder(reports.folder_of(file, seed))
 
     def _folder(self, folder: Path | None) -> Path | None:
+        """Create the directory of a run; return None if there is none or the disk is full."""
         if folder is None:
             return None
-        from swimnomad.errors import error_text
-
         try:
             folder.mkdir(parents=True, exist_ok=True)
+            (folder / RECORD_NAME).touch()  # A run fails if it cannot create its record.
         except OSError as error:
-            raise click.UsageError(f"--report: {folder}: {error_text(error)}") from None
+            if error.errno not in DISK_FULL:
+                raise click.UsageError(f"--report: {folder}: {error_text(error)}") from None
+            self._unwritten.add(f"{folder} cannot be written: {error_text(error)}")
+            return None
         return folder
 
     def _write_index(self) -> None:
-        if self.reports is not None and (index := self.reports.write_index()):
-            click.echo(f"overview: {index}", err=True)  # what is printed is the runs' outcome
+        index = None
+        if self.reports is not None:
+            with self._unwritten.deferred(self.reports.folder):
+                index = self.reports.write_index()
+        if index is not None:
+            self._print_paths("overview", index)
+
+    def _print_paths(self, label: str, page: Path) -> None:
+        """Print where the page is, on standard error, which keeps `--json -` parseable."""
+        from rich.filesize import decimal
+
+        click.echo(f"{label}: {page}", err=True)
+        if self._journal_bytes >= LARGE_JOURNAL_BYTES:
+            size = decimal(self._journal_bytes, precision=0)
+            click.echo(f"journal size: {size} (omit with --no-journal)", err=True)
 
     def _repeat(self, file: ScenarioFile, seed: int) -> str:
         """The one command that repeats a run."""
@@ -402,7 +477,6 @@ def _write_report(folder: Path, result: Result) -> None:
     from swimnomad.cli.output import PIPE_WIDTH
     from swimnomad.scenario.report import print_report
 
-    with writing(folder):
-        (folder / "result.json").write_bytes(result.to_json() + b"\n")
-        with (folder / "report.txt").open("w", encoding="utf-8") as file:
-            print_report(result, Console(file=file, width=PIPE_WIDTH))
+    (folder / RESULT).write_bytes(result.to_json() + b"\n")
+    with (folder / TEXT).open("w", encoding="utf-8") as file:
+        print_report(result, Console(file=file, width=PIPE_WIDTH))

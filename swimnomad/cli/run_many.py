@@ -74,7 +74,8 @@ class ManyRuns:
         """
         total = sum(len(case.seeds) for case in self.cases)
         try:
-            with run_progress(total) as progress, closing(start(progress.is_at)) as results:
+            bar = run_progress(total, prints_results=not self.is_quiet)
+            with bar as progress, closing(start(progress.is_at)) as results:
                 for number, seed, result in results:
                     case = self.cases[number]
                     case.results[seed] = result

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from swimnomad.cli.failures import writing
-from swimnomad.cli.recording import PAGE_NAME, RECORD_NAME
-from swimnomad.cli.report import write_page_of
+from swimnomad.cli.failures import Unwritten, writing
+from swimnomad.cli.recording import PAGE_NAME, RECORD_NAME, write_page_in
+from swimnomad.cli.report_directory import INDEX, TEXT
 from swimnomad.errors import UsageError
 from swimnomad.report.overview import RunSet, overview_page, run_address, scenarios_page
 from swimnomad.report.worst_runs import WorstRuns
@@ -19,8 +19,6 @@ if TYPE_CHECKING:
     from swimnomad.cli.run_many import Case
     from swimnomad.cli.scenario_file import ScenarioFile
     from swimnomad.scenario.result import Result
-
-INDEX, TEXT = "index.html", "report.txt"
 
 
 @dataclass
@@ -32,12 +30,14 @@ class RunReports:
         backend: Where the runs take place.
         cases: The files with their seeds.
         repeat: Gives the one command that repeats a run.
+        unwritten: Collects the pages that could not be written.
     """
 
     folder: Path
     backend: str
     cases: Sequence[Case]
     repeat: Callable[[ScenarioFile, int], str]
+    unwritten: Unwritten
 
     def __post_init__(self) -> None:
         """Nothing has run yet."""
@@ -53,8 +53,8 @@ class RunReports:
     def add(self, case: Case, result: Result) -> None:
         """Take in a finished run; records that nobody needs are deleted."""
         for seed in self._worst[case.file].add(result):
-            for name in (RECORD_NAME, PAGE_NAME):  # the page may be of an earlier run here
-                (self.folder_of(case.file, seed) / name).unlink(missing_ok=True)
+            (self.folder_of(case.file, seed) / RECORD_NAME).unlink(missing_ok=True)
+            (self.folder_of(case.file, seed) / PAGE_NAME).unlink(missing_ok=True)
 
     def write_index(self) -> Path | None:
         """Write the overview of what has run; return its path, or None if nothing has."""
@@ -80,10 +80,10 @@ class RunReports:
         for case in self.cases:
             for record in self._above(case.file).glob(f"{_name_of('*')}/{RECORD_NAME}"):
                 page = record.with_name(PAGE_NAME)
-                if page.exists() and page.stat().st_mtime >= record.stat().st_mtime:
-                    continue
-                with suppress(UsageError):  # cut short before its first line was written
-                    write_page_of(record, page)
+                if not page.exists():
+                    # UsageError: the run was interrupted before its first line was written.
+                    with suppress(UsageError), self.unwritten.deferred(page):
+                        write_page_in(record.parent)
 
     def _run_set(self, case: Case) -> RunSet:
         return RunSet(

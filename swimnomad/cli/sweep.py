@@ -14,8 +14,10 @@ from swimnomad.cli.engine_options import engine_options, opened_engine
 from swimnomad.cli.failures import OPERATION_FAILED
 from swimnomad.cli.kept_runs import keep_option, open_store
 from swimnomad.cli.options import option, option_reader
+from swimnomad.cli.report_directory import INDEX, clear_report
 from swimnomad.cli.run import FILE, check_parent, seeds_option, simulator_option
 from swimnomad.cli.scenario_file import ScenarioFile, ScenarioType
+from swimnomad.inputs import check_outputs, files_read
 
 if TYPE_CHECKING:
     from swimnomad.engines import Engine
@@ -47,7 +49,7 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     callback=_settings,
     metavar="KEY=VALUE,...",
     help="Values of a key of the scenario, as cluster.overrides.probe_interval=1s,3s or"
-    " steps[0].loss.share=1%,5%. Several --set: every combination.",
+    " steps[0].loss.rate=1%,5%. Several --set: every combination.",
 )
 @seeds_option(default=SEEDS, show_default=True)
 @simulator_option
@@ -121,15 +123,18 @@ def command(
     files = SweepFiles(json_path, csv_path, parquet_path, each_run=each_run)
     if is_opened and report is None:
         raise click.UsageError("--open shows what --report writes: add --report DIR")
-    grid, which = choose_grid(file.path, settings, on)
-    store = open_store(keep, "sweep")
-    sweep = Sweep(grid, seeds, store)
+    with files_read(file.path) as inputs:
+        grid, which = choose_grid(file.path, settings, on)
+        store = open_store(keep, "sweep")
+        sweep = Sweep(grid, seeds, store)
+    check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
     if which:
         click.echo(which, err=True)
     if report is not None:
         from swimnomad.cli.sweep_report import make_folder
 
         make_folder(report)
+        clear_report(report, inputs, [INDEX], keeps_single_run=True)
     is_complete = False
     try:
         with opened_engine(jobs, cluster) as engine:

@@ -11,6 +11,7 @@ import click
 
 from swimnomad.cli.failures import writing
 from swimnomad.cli.progress import run_progress
+from swimnomad.cli.report_directory import INDEX
 from swimnomad.engines import open_engine
 from swimnomad.errors import error_text
 from swimnomad.sweep.page import sweep_page
@@ -20,8 +21,6 @@ if TYPE_CHECKING:
     from swimnomad.sweep.grid import Grid
     from swimnomad.sweep.outcomes import SweepTable
     from swimnomad.sweep.sweep import Sweep
-
-INDEX = "index.html"
 
 
 def make_folder(folder: Path) -> None:

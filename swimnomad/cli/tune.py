@@ -116,14 +116,18 @@ def command(
     Ctrl-C ends the search; the best so far is printed. Exit status: 0 all wishes are met, 1 not
     all, or real agents differ, 2 the usage is wrong or the wishes are impossible.
     """
-    from swimnomad.cli.tune_files import check_real, compare_files, make_folder, saved
+    from swimnomad.cli.tune_files import check_real, compare_files, make_folder, saved, saved_path
+    from swimnomad.inputs import check_outputs, files_read
     from swimnomad.tune.advice import advice_of
     from swimnomad.tune.limits import check_possible
     from swimnomad.tune.search import SettingsSearch
     from swimnomad.tune.wishes import read_wishes
 
     given = {name.replace("_", "-"): text for name, text in options.items() if text is not None}
-    wishes = read_wishes(file, given)
+    with files_read(file) as inputs:
+        wishes = read_wishes(file, given)
+    for name in ("recommended", f"profile {wishes.profile}"):
+        check_outputs(inputs, {"--json": json_path, "--save": save and saved_path(save, name)})
     check_possible(wishes)
     if check is not None:
         check_real(wishes, check)
@@ -154,10 +158,10 @@ def command(
     if advice is None:
         click.echo("swimnomad tune: ended before anything was known", err=True)
         return OPERATION_FAILED
-    if json_path is not None:
-        write_json(advice.to_json(), json_path)
     if json_path != STDOUT:
         _print(advice, form)
+    if json_path is not None:
+        write_json(advice.to_json(), json_path)
     differs = False
     if save is not None or check is not None:
         with saved(advice, save) as files:
@@ -186,18 +190,20 @@ def _progress(limit: float) -> Iterator[Callable[[SettingsSearch, TuneProgress],
     if not sys.stderr.isatty():
         yield lambda search, progress: None
         return
-    from rich.console import Console
+    from rich.progress import SpinnerColumn, TextColumn
 
+    from swimnomad.cli.progress import progress_bar
     from swimnomad.tune.showing import progress_text
 
     shown_at, start = 0.0, monotonic()
-    with Console(stderr=True).status("starting") as status:
+    with progress_bar(SpinnerColumn(), TextColumn("{task.description}", markup=False)) as bar:
+        task = bar.add_task("starting")
 
         def tell(search: SettingsSearch, progress: TuneProgress) -> None:
             nonlocal shown_at
             if (now := monotonic()) - shown_at >= 1:
                 shown_at = now
                 left = max(limit - (now - start), 0)
-                status.update(progress_text(search, progress, left))
+                bar.update(task, description=progress_text(search, progress, left))
 
         yield tell

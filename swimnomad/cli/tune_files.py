@@ -45,6 +45,11 @@ def make_folder(folder: Path) -> None:
         raise click.UsageError(f"--save: {folder}: {error_text(error)}") from None
 
 
+def saved_path(folder: Path, name: str) -> Path:
+    """Return the scenario file that `--save` writes for the settings with this name."""
+    return folder / f"{name.replace(' ', '-')}.yaml"
+
+
 @contextmanager
 def saved(advice: Advice, folder: Path | None) -> Iterator[Sequence[Path]]:
     """The scenarios of the recommended settings and of the profile's, as files.
@@ -56,7 +61,7 @@ def saved(advice: Advice, folder: Path | None) -> Iterator[Sequence[Path]]:
 
     shown = [one for one in advice.options if one.name.startswith(("recommended", "profile"))]
     with TemporaryDirectory() as other:
-        files = [(folder or Path(other)) / f"{one.name.replace(' ', '-')}.yaml" for one in shown]
+        files = [saved_path(folder or Path(other), one.name) for one in shown]
         for file, one in zip(files, shown, strict=True):
             scenario = demonstration(file.stem, advice.wishes, one.timings)
             with writing(file):

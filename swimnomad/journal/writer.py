@@ -13,12 +13,13 @@ from __future__ import annotations
 import hashlib
 import os
 import stat
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from io import FileIO
 from pathlib import Path
 
 from swimnomad import __version__
+from swimnomad.errors import DISK_FULL
 from swimnomad.journal.rendering import render, rest_of_line
 from swimnomad.swim.inputs import Converge, Roster
 
@@ -32,13 +33,27 @@ class Journal:
 
     A process that is killed loses what was written since the last `flush`, at most `FLUSH_LINES`.
 
+    With `on_disk_full`, a full disk is not an error: the partial file is removed to free its
+    space, the function is called, and hashing continues.
+
     Raises:
         OSError: If the file cannot be written. Nothing more is written then.
     """
 
-    def __init__(self, seed: int | str, path: Path | None = None) -> None:
+    def __init__(
+        self,
+        seed: int | str,
+        path: Path | None = None,
+        on_disk_full: Callable[[OSError], None] | None = None,
+    ) -> None:
         self._hash = hashlib.sha256()
-        self._file = _open_private(path) if path else None
+        self._path = path
+        self._on_disk_full = on_disk_full
+        self._file: FileIO | None = None
+        try:
+            self._file = _open_private(path) if path else None
+        except OSError as error:
+            self._give_up(error)
         header = f'"journal":{FORMAT},"seed":{render(seed)},"program":{render(__version__)}'
         self._lines: list[str] = [f"{{{header}}}\n"]
         self._flushed = 0
@@ -145,10 +160,19 @@ class Journal:
         try:
             while data:  # A full disk takes a part, and then says so.
                 data = data[os.write(self._file.fileno(), data) :]
-        except OSError:
+        except OSError as error:
             self._file.close()
             self._file = None
-            raise
+            self._give_up(error)
+
+    def _give_up(self, error: OSError) -> None:
+        """Continue without the file if the caller allows it; otherwise raise `error`."""
+        if self._on_disk_full is None or error.errno not in DISK_FULL:
+            raise error
+        if self._path is not None and self._path.is_file() and not self._path.is_symlink():
+            with suppress(OSError):
+                self._path.unlink()
+        self._on_disk_full(error)
 
 
 def _open_private(path: Path) -> FileIO:

@@ -13,7 +13,7 @@ from tempfile import TemporaryDirectory
 import msgspec
 
 from swimnomad.engines.engine import Engine
-from swimnomad.errors import OperationError, error_text
+from swimnomad.errors import DISK_FULL, OperationError, error_text
 from swimnomad.names import Value
 from swimnomad.scenario.model import Scenario
 from swimnomad.scenario.result import Result
@@ -38,18 +38,21 @@ class Job(Value, frozen=True):
     on: str = "sim"
 
 
-def run_jobs(engine: Engine, jobs: Iterable[Job]) -> Generator[tuple[int, Result]]:
-    """Run jobs; yield the number of each and its result as soon as it is there.
+def run_jobs(
+    engine: Engine, jobs: Iterable[Job], on_unwritten: Callable[[str], None] | None = None
+) -> Generator[tuple[int, Result]]:
+    """Run jobs, and yield the number and result of each as soon as its files are in place.
 
-    By then its files are in its folder, wherever the run took place.
+    Args:
+        engine: Where to run them.
+        jobs: What to run.
+        on_unwritten: Called with a message for each journal or record that could not be written.
+            With None, that is an error.
 
     Raises:
-        JobCrashed: If a run was stopped by a mistake of ours.
+        JobCrashed: If a run was stopped by a bug.
         SwimnomadError: If a cluster could not be started, a file not written, or a worker died.
     """
-    if engine.shares_files:
-        yield from engine.run(run_job, jobs)
-        return
     under_way: dict[int, Job] = {}
 
     def noted() -> Iterator[Job]:
@@ -57,49 +60,71 @@ def run_jobs(engine: Engine, jobs: Iterable[Job]) -> Generator[tuple[int, Result
             under_way[number] = job
             yield job
 
-    with closing(engine.run(_run_elsewhere, noted())) as answers:
-        for number, (result, journal, record) in answers:
+    run = run_job if engine.shares_files else _run_elsewhere
+    with closing(engine.run(run, noted())) as answers:
+        for number, answer in answers:
             job = under_way.pop(number)
-            _write(job.journal_path, journal)
-            _write(job.record_path, record)
-            yield number, result
+            for message in (
+                *answer.unwritten,
+                *_write(job.journal_path, answer.journal),
+                *_write(job.record_path, answer.record),
+            ):
+                if on_unwritten is None:
+                    raise OperationError(message, may_have_happened=False)
+                on_unwritten(message)
+            yield number, answer.result
 
 
-def run_job(job: Job) -> Result:
-    """Carry out one job."""
+class Answer(Value, frozen=True):
+    """A result, messages about files that could not be written, and files from a remote worker."""
+
+    result: Result
+    unwritten: tuple[str, ...]
+    journal: bytes | None = None
+    record: bytes | None = None
+
+
+def run_job(job: Job) -> Answer:
+    """Run one job in this process."""
     watched_by = NOBODY
     if job.recorder is not None and job.record_path is not None:
         watched_by = job.recorder(job.record_path)
-    return run_scenario(
+    unwritten: list[str] = []
+    result = run_scenario(
         job.scenario,
         job.seed,
         on=job.on,
         journal_path=job.journal_path,
         has_journal=job.has_journal,
         watched_by=watched_by,
+        on_unwritten=unwritten.append,
     )
+    return Answer(result, tuple(unwritten))
 
 
-def _run_elsewhere(job: Job) -> tuple[Result, bytes, bytes]:
-    """Carry out a job on another machine than the caller's; return its journal and record, too."""
+def _run_elsewhere(job: Job) -> Answer:
+    """Run a job on a machine that does not share the caller's files, and send them back."""
     if job.journal_path is None and job.record_path is None:
-        return run_job(job), b"", b""
+        return run_job(job)
     with TemporaryDirectory(prefix="swimnomad-") as folder:
         journal = job.journal_path and Path(folder, "journal")
         record = job.record_path and Path(folder, "record")
-        here = msgspec.structs.replace(job, journal_path=journal, record_path=record)
-        return run_job(here), _read(journal), _read(record)
+        answer = run_job(msgspec.structs.replace(job, journal_path=journal, record_path=record))
+        return msgspec.structs.replace(answer, journal=_read(journal), record=_read(record))
 
 
-def _read(path: Path | None) -> bytes:
-    return b"" if path is None else path.read_bytes()
+def _read(path: Path | None) -> bytes | None:
+    return path.read_bytes() if path is not None and path.exists() else None
 
 
-def _write(path: Path | None, data: bytes) -> None:
-    if path is None:
-        return
+def _write(path: Path | None, data: bytes | None) -> list[str]:
+    """Write a file from a remote worker; return the error message if that fails."""
+    if path is None or data is None:
+        return []
     try:
         path.write_bytes(data)
     except OSError as error:
-        text = f"{path} cannot be written: {error_text(error)}"
-        raise OperationError(text, may_have_happened=False) from None
+        if error.errno in DISK_FULL and path.is_file():
+            path.unlink()  # Free the space for the smaller files.
+        return [f"{path} cannot be written: {error_text(error)}"]
+    return []

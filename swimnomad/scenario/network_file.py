@@ -10,6 +10,7 @@ from pathlib import Path
 import yaml
 
 from swimnomad.errors import ConfigError, UsageError
+from swimnomad.inputs import note_input
 from swimnomad.scenario.cluster import NetworkSpec
 from swimnomad.scenario.composing import TEXT_BYTES_MAX, compose
 from swimnomad.scenario.reading import Reader
@@ -38,6 +39,7 @@ def network_tree(path: Path) -> tuple[Path, yaml.MappingNode]:
     """The file of a description, and the YAML in it; arguments and errors as of `read_network`."""
     if not path.exists() and (shipped := find_network(path.name)) is not None:
         path = shipped
+    note_input(path)
     try:
         with path.open("rb") as file:
             data = file.read(TEXT_BYTES_MAX + 1)

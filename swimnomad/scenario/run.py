@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from swimnomad.errors import OperationError
+from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.backend import run_to_end
 from swimnomad.scenario.facts import Facts
 from swimnomad.scenario.loader import load_scenario
@@ -57,6 +57,7 @@ def run_scenario(
     on_progress: OnProgress | None = None,
     watched_by: RunObserver = NOBODY,
     base: str | None = None,
+    on_unwritten: Callable[[str], None] | None = None,
 ) -> Result:
     """Run a scenario that was loaded or checked for this backend; see `run_file`.
 
@@ -72,6 +73,8 @@ def run_scenario(
         on_progress: Called with what a run on real agents is at, whenever that changes.
         watched_by: Notified of everything that happens, and closed at the end.
         base: On `live`, the first of neighbouring addresses for the agents; None for any.
+        on_unwritten: Called with a message if the journal fills the disk. The run then continues
+            without the journal; with None it raises.
 
     Raises:
         OperationError: If the cluster could not be started or the journal not be written.
@@ -84,7 +87,9 @@ def run_scenario(
     try:
         if on == "sim":
             with collected_rarely():
-                result = _run_simulated(scenario, facts, seed, journal_path, observe, has_journal)
+                result = _run_simulated(
+                    scenario, facts, seed, journal_path, observe, has_journal, on_unwritten
+                )
         elif on == "model":
             result = _run_modelled(scenario, seed)
         else:
@@ -103,8 +108,16 @@ def _run_simulated(
     journal_path: Path | None,
     observe: Observe | None,
     has_journal: bool,
+    on_unwritten: Callable[[str], None] | None,
 ) -> Result:
     from swimnomad.scenario.sim_backend import SimBackend
+
+    def message(error: OSError) -> str:
+        return f"the journal {journal_path} cannot be written: {error_text(error)}"
+
+    def on_disk_full(error: OSError) -> None:
+        assert on_unwritten is not None
+        on_unwritten(message(error))
 
     try:
         backend = SimBackend(
@@ -113,6 +126,7 @@ def _run_simulated(
             journal_path,
             observe=observe,
             has_journal=has_journal,
+            on_disk_full=None if on_unwritten is None else on_disk_full,
             # They cost a fifth of a run's time, so only where somebody wants to know.
             has_invariants=expects_invariants(scenario),
             is_driven=any(step.background for step in scenario.steps),
@@ -122,9 +136,7 @@ def _run_simulated(
     except OSError as error:  # A simulation touches no other file.
         if journal_path is None:
             raise
-        why = (error.strerror or str(error)).lower()
-        text = f"the journal {journal_path} cannot be written: {why}"
-        raise OperationError(text, may_have_happened=False) from None
+        raise OperationError(message(error), may_have_happened=False) from None
 
 
 def _run_modelled(scenario: Scenario, seed: int) -> Result:

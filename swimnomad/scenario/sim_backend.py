@@ -100,11 +100,12 @@ class SimBackend(Backend):
         *,
         observe: Observe | None = None,
         has_journal: bool = True,
+        on_disk_full: Callable[[OSError], None] | None = None,
         has_invariants: bool = False,
         is_driven: bool = False,
     ) -> None:
         self._facts = facts
-        self._journal = Journal(seed, journal_path) if has_journal else None
+        self._journal = Journal(seed, journal_path, on_disk_full) if has_journal else None
         self._observe = observe
         self.world = World(seed, self._journal)
         self.tasks = VirtualTasks(self.world.schedule) if is_driven else None

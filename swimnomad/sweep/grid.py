@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Sequence
-from itertools import product
+from itertools import pairwise, product
 from math import prod
 from pathlib import Path
 
@@ -26,6 +26,7 @@ from swimnomad.scenario.problem import STANDARD_KEYS, fields_of
 from swimnomad.scenario.reading import TRACES, is_empty, show
 from swimnomad.scenario.settings import SETTING_KINDS
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.units import comma_advice
 from swimnomad.scenario.validate_form import TOP_KEYS
 from swimnomad.suggestions import choices
 
@@ -149,12 +150,32 @@ def parse_setting(text: str) -> Setting:
             f"found {text[:80]!r}; allowed is KEY=VALUE,VALUE,…, as cluster.nodes=5,50 or"
             " steps[0].loss.rate=1%,5%"
         )
-    values = [value.strip() for value in _split(key, rest)]
+    parts = list(_split(key, rest))
+    _check_decimal_comma(key, parts)
+    values = [value.strip() for value in parts]
     if not all(values):
         raise UsageError(f"{key}: found an empty value in {rest[:80]!r}")
     if again := next((value for value in values if values.count(value) > 1), None):
         raise UsageError(f"{key}: found {again[:80]!r} twice")
     return Setting(key, tuple(values))
+
+
+def _check_decimal_comma(key: str, values: Sequence[str]) -> None:
+    """Reject `1,5%`, which would mean 100% and 5%, and `0,05`. `0,5%` is 0% and 5%."""
+    for first, second in pairwise(values):
+        # Keep leading spaces in `digits`: `1, 5s` is clearly two values.
+        whole, digits = first.strip(), second.rstrip()
+        unit = digits.lstrip("0123456789").strip()
+        has_leading_zero = re.match(r"0\d", digits) is not None
+        advice = comma_advice(f"{whole},{digits}")
+        if advice and (has_leading_zero or (unit and int(whole))):
+            two = f"`{whole}{unit},{digits}`" if unit else f"`{whole}, {digits}`"
+            raise UsageError(
+                f"{key}: '{whole},{digits}' is ambiguous; {advice} for one value, {two} for two"
+            )
+    stripped = [value.strip() for value in values]
+    if "1" in stripped and any(value.endswith("%") for value in stripped):
+        raise UsageError(f"{key}: 1 is ambiguous in a list of percentages; write `1%` or `100%`")
 
 
 def _split(key: str, text: str) -> Iterator[str]:

@@ -415,7 +415,7 @@ def test_a_full_disk_is_told_in_one_sentence_and_what_came_out_is_shown(
     assert found.status == 1
     assert found.err.startswith(complaint)
     assert found.err.count("\n") == 1
-    assert ("passed" in found.out) is ("--json" in options)
+    assert "pass" in found.out.lower()
 
 
 def test_a_missing_scenario_is_named(swimnomad: CommandLine) -> None:

@@ -94,7 +94,7 @@ def test_a_step_that_fails_is_not_told_as_done() -> None:
 
 @pytest.mark.parametrize("words", [["--seeds", "1..2"], ["--json", "-"]], ids=" ".join)
 def test_only_one_run_is_told_and_not_among_json(swimnomad: CommandLine, words: list[str]) -> None:
-    swimnomad("run", "demo", "--tell", *words).assert_usage_error("--tell works with one run")
+    swimnomad("run", "demo", "--tell", *words).assert_usage_error("--narrate works with one run")
 
 
 @pytest.mark.parametrize("width", [60, 80])

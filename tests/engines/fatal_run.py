@@ -15,4 +15,4 @@ def run_or_die_once(marker: Path, job: Job) -> Result:
     if job.seed == 5 and not marker.exists():
         marker.touch()
         os.kill(os.getpid(), signal.SIGKILL)
-    return run_job(job)
+    return run_job(job).result

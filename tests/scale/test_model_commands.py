@@ -42,7 +42,7 @@ def test_a_seed_gives_the_same_result_in_another_process(swimnomad) -> None:
     assert alone | {"wall_seconds": 0} == among | {"wall_seconds": 0}
 
 
-@pytest.mark.parametrize("flag", [("--journal", "file"), ("--report", "folder"), ("--tell",)])
+@pytest.mark.parametrize("flag", [("--journal", "file"), ("--report", "folder"), ("--narrate",)])
 def test_flags_that_need_events_are_refused(swimnomad, flag) -> None:
     done = swimnomad("run", "large.yaml", "--on", "model", *flag)
     assert done.status == 2

@@ -1,0 +1,202 @@
+"""Output files: inputs are never overwritten, reports are not stale, results survive full disks."""
+
+import json
+import os
+import pty
+import re
+import resource
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from swimnomad.errors import UsageError
+from swimnomad.sweep.grid import parse_setting
+from tests.cli.cli_support import CommandLine
+from tests.cli.test_run_on_agents import read_all
+
+SCENARIO = "cluster: {nodes: 3, profile: lan}\nduration: 2s\nexpect: agree\n"
+HOUR = """\
+cluster: {nodes: 20, profile: lan, start: converged}
+network: {loss: 15%}
+duration: 60m
+expect: [{false-positives: 1000}]
+"""
+SWEEP = "sweep s.yaml --keep cache --seeds 1..1 --jobs 1 --set"
+INPUTS = {
+    "s.yaml": SCENARIO,
+    "s-2.yaml": SCENARIO,
+    "index.html": SCENARIO,
+    "uses-net.yaml": f"{SCENARIO}network: net.yaml\n",
+    "net.yaml": "latency: {trace: delays.txt}\n",
+    "delays.txt": "0.001\n",
+    "recommended.yaml": "members: 5\ndetect-within: 30s\n",
+    "ping.txt": "PING\n",
+    "agent.hcl": "server { enabled = true }\n",
+}
+
+
+@pytest.fixture(autouse=True)
+def directory(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    Path("s.yaml").write_text(SCENARIO)
+
+
+@pytest.fixture
+def swimnomad(capsys, monkeypatch):
+    return CommandLine(capsys, monkeypatch)
+
+
+def listing(directory):
+    return sorted(str(path.relative_to(directory)) for path in Path(directory).rglob("*"))
+
+
+@pytest.mark.parametrize(
+    ("command", "victim"),
+    [
+        ("run s.yaml --json s.yaml", "s.yaml"),
+        ("run s.yaml --journal symlink", "s.yaml"),
+        ("run s.yaml --json hardlink", "s.yaml"),
+        ("run uses-net.yaml --json net.yaml", "net.yaml"),
+        ("run uses-net.yaml --json delays.txt", "delays.txt"),
+        ("run index.html --seeds 1..2 --report .", "index.html"),
+        ("compare s.yaml --json s.yaml", "s.yaml"),
+        (f"{SWEEP} cluster.nodes=3,4 --csv s.yaml", "s.yaml"),
+        (f"{SWEEP} network=net.yaml --json net.yaml", "net.yaml"),
+        ("explore s.yaml --out s.yaml", "s.yaml"),
+        ("explore s-2.yaml --out s.yaml", "s-2.yaml"),
+        ("tune recommended.yaml --save .", "recommended.yaml"),
+        ("tune recommended.yaml --network net.yaml --json net.yaml", "net.yaml"),
+        ("measure --ping ping.txt -o ping.txt", "ping.txt"),
+        ("agent --dev --config agent.hcl --journal agent.hcl", "agent.hcl"),
+    ],
+)
+def test_no_command_overwrites_its_input(swimnomad, command, victim):
+    for name, text in INPUTS.items():
+        Path(name).write_text(text)
+    os.symlink("s.yaml", "symlink")
+    os.link("s.yaml", "hardlink")
+    swimnomad(*command.split()).assert_usage_error("would overwrite the input file", victim)
+    assert {name: Path(name).read_text() for name in INPUTS} == INPUTS
+
+
+def test_two_outputs_cannot_share_a_file(swimnomad):
+    outcome = swimnomad("run", "s.yaml", "--json", "out", "--journal", "./out")
+    outcome.assert_usage_error("--json and --journal would both write to out")
+
+
+def test_report_prints_its_path_and_can_omit_the_journal(swimnomad):
+    Path("s.yaml").write_text(HOUR.replace("60m", "20s"))
+    first = swimnomad("run", "s.yaml", "--report", "r", "--json", "-")
+    size = round(Path("r/journal").stat().st_size / 1e6)
+    assert first.err == f"report: r/report.html\njournal size: {size} MB (omit with --no-journal)\n"
+    second = swimnomad("run", "s.yaml", "--report", "r", "--json", "-", "--no-journal")
+    assert second.err == "report: r/report.html\n"
+    assert listing("r") == ["record.jsonl", "report.html", "report.txt", "result.json"]
+    assert second.json()["journal_sha256"] == first.json()["journal_sha256"]
+
+
+def test_reused_report_directory_keeps_no_stale_seeds(swimnomad):
+    def run(*words):
+        assert swimnomad("run", *words, "--jobs", "1", "--no-journal").status == 0
+
+    Path("t.yaml").write_text(SCENARIO)
+    run("s.yaml", "--seeds", "1..1", "--report", "r/separate")
+    run("s.yaml", "t.yaml", "--seeds", "1..2", "--report", "r")
+    Path("r/t/seed-2/notes.txt").write_text("mine")
+    run("s.yaml", "--seeds", "5..6", "--report", "r")
+    assert sorted(os.listdir("r")) == ["index.html", "seed-5", "seed-6", "separate", "t"]
+    assert listing("r/t") == ["seed-2", "seed-2/notes.txt"]
+    assert not list(Path("r").rglob("journal"))
+    run("s.yaml", "--report", "r")
+    assert not {"index.html", "seed-5", "seed-6"} & set(os.listdir("r"))
+    run("s.yaml", "--seeds", "7..7", "--report", "r")
+    assert sorted(os.listdir("r")) == ["index.html", "seed-7", "separate", "t"]
+    assert Path("r/separate/seed-1/result.json").exists()
+
+
+def test_report_in_own_directory_keeps_files_it_does_not_write(swimnomad):
+    for name in ("index.html", "journal"):
+        Path(name).write_text("mine")
+    assert swimnomad("run", "s.yaml", "--report", ".", "--no-journal").status == 0
+    assert Path("index.html").read_text() == Path("journal").read_text() == "mine"
+
+
+def run_with_size_limit(limit, *words):
+    """Run with a file size limit, which fails writes the way a full disk does."""
+    return subprocess.run(
+        [sys.executable, "-B", "-m", "swimnomad", "run", "s.yaml", "--report", "r", *words],
+        preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (limit, limit)),
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
+
+
+@pytest.mark.parametrize("words", [(), ("--seeds", "1..2", "--jobs", "2")])
+def test_journal_that_fills_the_disk_costs_neither_result_nor_page(words):
+    Path("s.yaml").write_text(HOUR.replace("60m", "15s"))
+    done = run_with_size_limit(800_000, "--json", "out.json", *words)
+    assert done.returncode == 1
+    assert "pass" in done.stdout.lower()
+    assert re.search(r"the journal r/\S*journal cannot be written: file too large", done.stderr)
+    assert list(Path("r").rglob("report.html"))
+    assert not list(Path("r").rglob("journal"))
+    assert json.loads(Path("out.json").read_text())
+
+
+def test_result_is_printed_when_no_file_can_be_written():
+    done = run_with_size_limit(0, "--json", "-")
+    assert (done.returncode, json.loads(done.stdout)["passed"]) == (1, True)
+    assert done.stderr.count("\n") == 1
+    assert not Path("r/report.html").exists()
+
+
+@pytest.mark.parametrize(
+    ("values", "advice"),
+    [
+        ("1,5%", "write `1.5%` for one value, `1%,5%` for two"),
+        ("1s,2,5s", "write `2.5s` for one value, `2s,5s` for two"),
+        ("0,01", "write `0.01` for one value"),
+        ("5%,1", "write `1%` or `100%`"),
+    ],
+)
+def test_set_rejects_decimal_commas(values, advice):
+    with pytest.raises(UsageError, match=advice):
+        parse_setting(f"network.loss={values}")
+
+
+@pytest.mark.parametrize("values", ["0,5%,10%", "1,5,10", "0,0.5,1", "1.5%,100%"])
+def test_set_accepts_unambiguous_lists(values):
+    assert parse_setting(f"network.loss={values}").values == tuple(values.split(","))
+
+
+def final_screen(output):
+    """Return the lines that a terminal shows after the cursor movements that rich uses."""
+    lines, row = [""], 0
+    for token in re.findall(r"\x1b\[[\d;?]*\w|\n|[^\x1b\r\n]+", output):
+        if token == "\n":
+            row += 1
+            lines.append("")
+        elif token == "\x1b[1A":
+            row -= 1
+        elif token == "\x1b[2K":
+            lines[row] = ""
+        elif not token.startswith("\x1b"):
+            lines[row] += token
+    return [line for line in lines if line]
+
+
+def test_progress_bar_leaves_result_lines_intact():
+    terminal, its_end = pty.openpty()
+    command = [sys.executable, "-m", "swimnomad", "run", "s.yaml", "--seeds", "1..3", "--jobs", "1"]
+    environment = {**os.environ, "TERM": "xterm", "COLUMNS": "80"}
+    with subprocess.Popen(command, stdout=its_end, stderr=its_end, env=environment):
+        os.close(its_end)
+        output = read_all(terminal)
+    assert "0 failed" in output, "the bar was shown"
+    screen = final_screen(output)
+    assert [line.partition(":")[0] for line in screen[:3]] == ["seed 1", "seed 2", "seed 3"]
+    assert not any("0 failed" in line for line in screen)

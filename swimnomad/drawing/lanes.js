@@ -1,6 +1,7 @@
 // What stands in the lanes of the timeline. A scale turns moments into places:
 // { from, to, end, left, right, tail, x(at) }.
 
+import { faultIntervals } from "./conditions.js";
 import { Rects, fit, line, rect, svg, text, textWidth } from "./draw.js";
 import { isGoneAt, nameOf } from "./record.js";
 import { span } from "./words.js";
@@ -8,7 +9,9 @@ import { span } from "./words.js";
 const STEP_ROW = 15;
 const STEP_ROWS_MAX = 6;
 const DOUBTS = ["failed", "suspect", "left"]; // from the bottom up
-const BAR = 5; // height of the line that says what a node is
+const RUNNING = 3; // px: thickness of the line of a running node
+const STRIP = { labelled: 11, thin: 6 }; // px: thickness of a fault on a tall and on a short lane
+const LABELLED_MIN = 28; // px: height of the shortest lane with labels
 
 const isInside = (scale, from, to) => to >= scale.from && from <= scale.to;
 
@@ -44,10 +47,12 @@ export function drawSteps({ labels, height }, bottom) {
   return labels.map(({ step, row, x, words, begin, length }) => {
     const isLabelled = row < STEP_ROWS_MAX;
     const top = isLabelled ? 4 + row * STEP_ROW : height - 4;
+    // Other faults are drawn on the lanes of their targets; this one also hits collapsed nodes.
+    const bandHeight = step.isClusterWide || step.word === "silence" ? bottom - top : STEP_ROW - 1;
     return svg(
       "g",
       { class: "step" },
-      step.end !== null && rect(begin, top, length, bottom - top, "band"),
+      step.end !== null && rect(begin, top, length, bandHeight, "band"),
       line(begin, top, begin, bottom, "since"),
       isLabelled && text(x + 4, top + 11, "", words),
     );
@@ -57,14 +62,15 @@ export function drawSteps({ labels, height }, bottom) {
 // --- a node --------------------------------------------------------------------------------------
 
 export function drawNode(node, others, scale, y, height) {
-  const base = y + height - BAR - 3;
-  const room = height - BAR - 6;
+  const thickness = height >= LABELLED_MIN ? STRIP.labelled : STRIP.thin;
+  const base = y + height - thickness - 1;
+  const room = height - thickness - 4;
   return svg(
     "g",
     { class: "lane" },
-    text(scale.left - 8, base + BAR, "name", fit(node.short, scale.left - 10)),
-    drawStates(node, scale, base),
-    node.refutes.filter(({ left }) => left).map((one) => drawMargin(node, one, scale, y, height)),
+    text(scale.left - 8, base + 5, "name", fit(node.short, scale.left - 10)),
+    drawConditions(node, scale, base, thickness),
+    node.refutes.filter(({ left }) => left).map((one) => drawMargin(node, one, scale, y + 2, room)),
     drawDoubts(node, others, scale, base - 1, room),
     node.refutes
       .filter(({ at }) => isInside(scale, at, at))
@@ -89,20 +95,60 @@ function drawMargin(node, { at, left }, scale, y, height) {
   const place = textWidth(words, 11) + 12 < width ? x + 8 : x + width + 5;
   const end = place + textWidth(words, 11) + 4;
   return [
-    rect(x, y + 5, width, height - BAR - 11, "margin"),
+    rect(x, y + 1, width, height - 2, "margin"),
     end < Math.min(scale.x(next), scale.right + scale.tail) &&
-      text(place, y + height / 2 + 2, "small", words),
+      text(place, y + height / 2 + 4, "small", words),
   ];
 }
 
-function drawStates(node, scale, y) {
-  const cuts = node.cuts.filter(({ state }) => state).map((cut) => ({ ...cut, state: "cut" }));
-  return [...node.states, ...cuts]
-    .filter(({ from, to }) => isInside(scale, from, to))
-    .map(({ from, to, state }) => {
-      const [x, width] = extent(scale, from, to);
-      return rect(x, y, width, BAR, `is-${state}`);
+/** Draw a node's lower line. Later layers cover earlier ones: a dead process hides its faults. */
+function drawConditions(node, scale, y, thickness) {
+  const states = (isWanted) => node.states.filter(({ state }) => isWanted(state));
+  const layers = [
+    states((state) => state === "running").map((one) => ({ ...one, looks: ["running"] })),
+    node.recoveries.map((one) => ({
+      ...one,
+      looks: ["recovering"],
+      labels: [`recovered in ${span(one.to - one.from)}`, span(one.to - one.from)],
+    })),
+    faultIntervals(node).map(({ from, to, faults }) => ({
+      from,
+      to,
+      looks: [...new Set(faults.map(({ look }) => look))],
+      labels: [faults.map(({ label }) => label).join(" + ")],
+    })),
+    states((state) => state !== "running").map((one) => ({
+      ...one,
+      looks: [one.state],
+      labels: [one.state],
+    })),
+  ];
+  return [
+    layers.map((layer) => drawStrips(layer, scale, y, thickness)),
+    node.faults
+      .filter(({ at, end }) => at === end && isInside(scale, at, at))
+      .map(({ at }) =>
+        svg("path", { class: "instant", d: `M${scale.x(at).toFixed(1)} ${y - 3}l5 6l-5 6l-5 -6z` }),
+      ),
+  ];
+}
+
+/** Draw intervals with one stripe for each of their `looks`, and the first label that fits. */
+function drawStrips(intervals, scale, y, thickness) {
+  const rects = new Rects();
+  const texts = [];
+  for (const { from, to, looks, labels } of intervals) {
+    if (!isInside(scale, from, to)) continue;
+    const [x, width] = extent(scale, from, to);
+    const height = (labels ? thickness : RUNNING) / looks.length;
+    looks.forEach((look, row) => {
+      rects.add(x, y + row * height, Math.max(width, labels ? 2 : 0), height, `is-${look}`);
     });
+    if (thickness < STRIP.labelled || width < 20) continue;
+    const label = labels?.find((one) => textWidth(one, 10) + 6 < width);
+    if (label) texts.push(text(x + 3, y + 9, `condition on-${looks[0]}`, label));
+  }
+  return [rects.draw(), texts];
 }
 
 /** How many of the others doubt the node; changes within a pixel become their worst. */
@@ -153,15 +199,40 @@ export function drawLeaders(run, region, terms, scale, y) {
     { class: "lane" },
     text(scale.left - 8, y + 13, "name", fit(`leader ${region}`.trim(), scale.left - 10)),
     terms
-      .filter(({ from, to, state }) => state !== null && isInside(scale, from, to))
-      .map(({ from, to, state }, number) => {
-        const [x, width] = extent(scale, from, to);
-        return [
-          rect(x, y, Math.max(width - 1, 1), 17, number % 2 ? "leads other" : "leads"),
-          width > 24 && text(x + 5, y + 12.5, "on", fit(nameOf(run, state), width - 9, 10.5)),
-        ];
-      }),
+      .filter(({ from, to }) => isInside(scale, from, to))
+      .map((term, number) =>
+        term.state === null
+          ? drawLeaderless(term, scale, y)
+          : drawTerm(run, term, scale, y, number % 2 ? "leads other" : "leads"),
+      ),
   );
+}
+
+function drawTerm(run, { from, to, state, term }, scale, y, look) {
+  const [x, width] = extent(scale, from, to);
+  const name = nameOf(run, state);
+  // A paused leader keeps its role until the others elect a new one, but serves no request.
+  const pauses = (run.nodes[state]?.states ?? [])
+    .filter((one) => one.state === "paused" && one.from < to && one.to > from)
+    .map((one) => ({ from: Math.max(one.from, from), to: Math.min(one.to, to) }))
+    .filter((one) => isInside(scale, one.from, one.to));
+  const room = (pauses.length ? extent(scale, from, pauses[0].from)[1] : width) - 7;
+  const labels = term ? [`${name}, term ${term}`, `${name} (${term})`, name, String(term)] : [name];
+  const label = labels.find((one) => textWidth(one, 10.5) <= room);
+  return [
+    rect(x, y, Math.max(width - 1, 1), 17, look),
+    label ? text(x + 4, y + 12.5, "on", label) : null,
+    pauses.map((pause) => drawLeaderless(pause, scale, y)),
+  ];
+}
+
+function drawLeaderless({ from, to }, scale, y) {
+  const [x, width] = extent(scale, from, to);
+  const labels = Number.isFinite(to)
+    ? [`no leader for ${span(to - from)}`, "no leader", span(to - from)]
+    : ["no leader"];
+  const label = labels.find((one) => textWidth(one, 10.5) + 6 <= width);
+  return [rect(x, y, width, 17, "leaderless"), label ? text(x + 3, y + 12.5, "calm", label) : null];
 }
 
 /** Checks by the moment that decided them; those of one moment share a mark. */

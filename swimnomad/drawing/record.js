@@ -1,6 +1,8 @@
 // The record of a run, read into what the pictures need: a head, then one array for each thing that
 // happened, `[time, kind, …]`, then the end. Kinds that are not known here are skipped.
 
+import { FAULTS, faultsAt } from "./conditions.js";
+
 // Characters that would hide or turn what stands beside them are shown as codes.
 const HIDDEN = /[\u0000-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
 
@@ -11,6 +13,7 @@ export const visible = (value) =>
   );
 
 const UNKNOWN = "none";
+const REAPED = "reaped"; // was in the observer's member list and has been removed
 
 /**
  * What each observer sees of each member, brought forward change by change. Most see most alike: of
@@ -26,7 +29,7 @@ class Views {
   /** Make room for more nodes; nobody knows them yet. */
   grow(count) {
     for (let number = this.doubts.length; number < count; number++) {
-      this.doubts.push({ suspect: 0, failed: 0, left: 0 });
+      this.doubts.push({ suspect: 0, failed: 0, left: 0, reaped: 0 });
       for (const { usual, others } of this.of.values()) {
         if (usual !== UNKNOWN) others.set(number, UNKNOWN);
       }
@@ -37,7 +40,8 @@ class Views {
   apply(change) {
     if (change.kind === "life") return this.live(change);
     if (change.kind === "meets") return this.meet(change);
-    return this.see(change.observer, change.subject, change.state) ? [change.subject] : [];
+    const state = change.state === UNKNOWN ? REAPED : change.state;
+    return this.see(change.observer, change.subject, state) ? [change.subject] : [];
   }
 
   see(observer, subject, state) {
@@ -100,14 +104,18 @@ class Views {
 
   state(observer, subject) {
     const view = this.of.get(observer);
-    return view ? (view.others.get(subject) ?? view.usual) : UNKNOWN;
+    const state = view ? (view.others.get(subject) ?? view.usual) : UNKNOWN;
+    return state === REAPED ? UNKNOWN : state;
   }
 }
 
 const KINDS = {
   over(run, at, [id]) {
-    const step = run.steps.findLast((one) => one.id === visible(id));
-    if (step) step.until ??= at;
+    // In a `repeat`, several rounds of a step may be active. A heal may also come before `until`.
+    const name = visible(id);
+    for (const step of run.steps) {
+      if (step.id === name) step.until = Math.min(step.until ?? at, at);
+    }
   },
   node(run, at, [number, name, region]) {
     run.nodes[number] = newNode(number, visible(name), visible(region), at);
@@ -121,14 +129,17 @@ const KINDS = {
   },
   step(run, at, [id, word, words, nodes, until]) {
     const known = (nodes ?? []).filter((node) => run.nodes[node]);
-    run.steps.push({
+    const step = {
       at,
       id: visible(id),
       word: visible(word),
       text: visible(words),
       nodes: known,
       until: until ?? null,
-    });
+      fault: known.length ? FAULTS.get(word) : undefined,
+    };
+    if (step.fault) addFault(run, step);
+    run.steps.push(step);
   },
   check(run, at, [name, held, expected, measured]) {
     run.checks.push({
@@ -146,8 +157,11 @@ const KINDS = {
     if (!run.nodes[observer] || !run.nodes[subject]) return;
     run.changes.push({ kind: "sees", at, observer, subject, state, incarnation, accuser });
   },
-  suspicion(run, at, [observer, subject, confirmations, left, outcome]) {
-    run.suspicions.push({ at, observer, subject, confirmations, left, outcome });
+  suspicion(run, at, [observer, subject, confirmations, left, outcome, isCloseCall = null]) {
+    run.suspicions.push({ at, observer, subject, confirmations, left, outcome, isCloseCall });
+  },
+  operation(run, at, [server, action, outcome, latency]) {
+    run.operations.push({ at, end: at + latency, server, action, outcome, latency });
   },
   refutes(run, at, [node, claim, accuser, incarnation]) {
     run.nodes[node].refutes.push({ at, claim: visible(claim), accuser, incarnation });
@@ -178,6 +192,17 @@ const KINDS = {
   },
 };
 
+function addFault(run, step) {
+  // The next round of a `repeat` replaces a fault that has no duration.
+  const previous = run.steps.findLast(({ id }) => id === step.id);
+  if (previous) previous.until ??= step.at;
+  const targets = new Set(step.nodes);
+  step.isClusterWide = run.nodes.every(
+    (node) => targets.has(node.number) || stateAt(node, step.at) !== "running",
+  );
+  for (const number of step.nodes) run.nodes[number].faults.push(step);
+}
+
 /** A node of which nothing is known but its name; all lists are in the order of time. */
 export const newNode = (number, name, region, since) => ({
   number,
@@ -186,7 +211,9 @@ export const newNode = (number, name, region, since) => ({
   since,
   states: [], // what its process was: { from, to, state }
   cuts: [], // when it was cut off: { from, to, state }
-  doubts: [], // how many others saw it as what: { at, suspect, failed, left }
+  doubts: [], // how many others saw it as what: { at, suspect, failed, left, reaped }
+  faults: [], // the steps that injected a fault into it
+  recoveries: [], // from the end of a fault until its effects were gone: { from, to }
   refutes: [],
   health: [],
   errors: [],
@@ -203,13 +230,14 @@ export function open(intervals, from, state, more = {}) {
 /** A run of which nothing is known yet but its head. */
 export const newRun = (head) => ({
   head,
-  name: visible(head.scenario) || "A run",
+  name: visible(head.scenario) || "Unnamed run",
   nodes: [],
   steps: [],
   checks: [],
   changes: [],
   suspicions: [],
   leaders: new Map(),
+  operations: [],
   sent: [],
   messages: [],
   errors: [],
@@ -296,6 +324,7 @@ function countDoubts(run) {
 
 /** When a step's effect was over: what it says, or when its nodes were well again; else null. */
 function endOf(step, run) {
+  if (step.fault) return step.fault.isInstant ? step.at : (step.until ?? Infinity);
   if (step.until !== null) return step.until;
   const troubles = step.nodes.flatMap((number) => [
     ...run.nodes[number].states.filter(({ state }) => state === "paused"),
@@ -344,19 +373,12 @@ export const nameOf = (run, who) =>
   typeof who === "number"
     ? (run.nodes[who]?.short ?? `#${who}`)
     : who === null || who === undefined
-      ? "somebody"
+      ? "an unknown node"
       : visible(who);
 
-const STATES = {
-  running: "running",
-  paused: "frozen",
-  killed: "dead",
-  left: "left",
-  none: "not there yet",
-};
-
-/** What a node is at a moment, in a word or two. */
+/** Describe a node at a time: "paused", "running, packet loss". */
 export function conditionAt(node, at) {
-  const state = STATES[stateAt(node, at)] ?? stateAt(node, at);
-  return isCutAt(node, at) ? `${state}, cut off` : state;
+  const state = stateAt(node, at);
+  const faults = faultsAt(node, at).map(({ label }) => label);
+  return [state === "none" ? "not started" : state, ...faults].join(", ");
 }

@@ -55,7 +55,7 @@ export class Sees {
     const many = this.run.nodes.length > this.members.length;
     this.title.textContent =
       `At ${clock(at)}. Each row is an observer, each column a member` +
-      `${many ? " that somebody doubted during the run" : ""}.`;
+      `${many ? " that was suspected or left during the run" : ""}.`;
     if (this.members.length) this.frame.replaceChildren(this.drawCells(views));
     this.words.replaceChildren(...this.tell(views));
   }
@@ -170,8 +170,8 @@ export class Sees {
     });
     if (!doubted.length) {
       const words = isSmall
-        ? "Everybody sees everybody alive."
-        : "Nobody is seen as suspect, failed or left.";
+        ? "Every node sees every other node as alive."
+        : "No member is suspect, failed or left.";
       return [html("li", {}, words)];
     }
     const rows = doubted
@@ -187,7 +187,7 @@ export class Sees {
               .filter((state) => views.doubts[node.number][state])
               .map((state) => `seen as ${state} by ${this.observers(views, node, state)}`),
             ...(isSmall && this.strangers(views, node).length
-              ? [`not known to ${this.observers(views, node, "none")}`]
+              ? [`unknown to ${this.observers(views, node, "none")}`]
               : []),
           ].join("; "),
         ),
@@ -204,7 +204,7 @@ export class Sees {
     const observer = this.run.nodes[Math.floor((clientY - box.top - top) / down)];
     if (!member || !observer || member === observer) return [];
     const { at } = this.cursor;
-    if (isGoneAt(observer, at)) return [`${observer.short} is gone`];
+    if (isGoneAt(observer, at)) return [`${observer.short} is not running`];
     const state = viewsAt(this.run, at).state(observer.number, member.number);
     const last = this.run.changes.findLast(
       (one) =>
@@ -216,11 +216,11 @@ export class Sees {
     const isSince = last?.state === state;
     const by =
       isSince && (last.accuser ?? null) !== null
-        ? `, said by ${nameOf(this.run, last.accuser)}`
+        ? `, reported by ${nameOf(this.run, last.accuser)}`
         : "";
     return [
       state === "none"
-        ? `${observer.short} does not know ${member.short}`
+        ? `${member.short} is missing from ${observer.short}'s member list`
         : `${observer.short} sees ${member.short} as ${state}`,
       ...(isSince ? [`since ${clock(last.at)}${by}`] : []),
     ];
@@ -248,7 +248,7 @@ export class Sees {
     const others = this.others(views, node);
     const names = others.filter(({ number }) => views.state(number, node.number) === state);
     return names.length === others.length && others.length > 1
-      ? `${names.length === 2 ? "both" : `all ${names.length}`} others`
+      ? `${names.length === 2 ? "both" : `all ${names.length}`} peers`
       : listed(
           names.map(({ short }) => short),
           4,

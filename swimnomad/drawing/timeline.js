@@ -1,10 +1,12 @@
 // The timeline: a lane a node, with what it really is below and how the others see it above.
 
+import { ClientLanes } from "./client_lanes.js";
+import { isTargeted } from "./conditions.js";
 import { html, line, picture, rect, svg, text, textWidth, ticks } from "./draw.js";
 import { drawChecks, drawLeaders, drawNode, drawSteps, groupChecks, placeSteps } from "./lanes.js";
 import { conditionAt, doubtsAt, lastAt, nameOf } from "./record.js";
 import { Tip } from "./tip.js";
-import { axisLabel, clock, count, span } from "./words.js";
+import { axisLabel, clock, count, refutation, span } from "./words.js";
 
 const FEW = 12; // nodes that are all shown
 const MANY = 40; // lanes; with more they are lower
@@ -15,18 +17,15 @@ const EXTRA = 26; // height of the lanes that are no nodes
 const hasStory = (node) =>
   node.refutes.length > 0 ||
   node.errors.length > 0 ||
-  node.states.some(({ state }) => state !== "running") ||
-  node.cuts.some(({ state }) => state) ||
+  isTargeted(node) ||
   node.doubts.some(({ suspect, failed, left }) => suspect + failed + left > 0);
 
-/** How much a lane tells: what was done to a node comes first, then how many doubted it, and how. */
-function weight({ doubts, states, cuts }) {
-  const isHit = states.some(({ state }) => state !== "running") || cuts.some(({ state }) => state);
-  return doubts.reduce(
+/** Rank a lane: targets of faults first, then by how many peers suspected it or marked it failed. */
+const weight = (node) =>
+  node.doubts.reduce(
     (most, { suspect, failed }) => Math.max(most, suspect + 2 * failed),
-    isHit ? 1e9 : 0,
+    isTargeted(node) ? 1e9 : 0,
   );
-}
 
 export class Timeline {
   constructor(run, cursor) {
@@ -75,7 +74,7 @@ export class Timeline {
       { class: "tools" },
       button("+", "Zoom in", () => cursor.zoomBy(2)),
       button("−", "Zoom out", () => cursor.zoomBy(0.5)),
-      button("All", "Show the whole time", () => cursor.showAll()),
+      button("All", "Show the whole run", () => cursor.showAll()),
       this.search,
       this.fold,
     );
@@ -103,7 +102,8 @@ export class Timeline {
 
   /** Return the number of lanes above which the least affected nodes are folded. */
   maxLanes() {
-    return MANY;
+    // The target of a fault is shown even if no peer noticed anything.
+    return Math.min(Math.max(MANY, this.told.filter(isTargeted).length), MOST);
   }
 
   /** Return the height of a node's lane in px. `this.shown` and `this.top` are set. */
@@ -181,7 +181,7 @@ export class Timeline {
     return { from, to, end, left, right, tail, x };
   }
 
-  /** The lanes under the nodes: leaders, checks. */
+  /** The lanes under the nodes: leaders, client operations, checks. */
   drawBelow(scale, top) {
     const { run } = this;
     const drawn = [];
@@ -191,6 +191,12 @@ export class Timeline {
       drawn.push(drawLeaders(run, run.leaders.size > 1 ? region : "", terms, scale, y + 3));
       this.extras.push({ y, terms });
       y += EXTRA;
+    }
+    if (run.operations?.length) {
+      const clients = new ClientLanes(run, scale, y);
+      drawn.push(clients.draw());
+      this.extras.push({ y, clients });
+      y += ClientLanes.HEIGHT;
     }
     if (run.checks.length) {
       const groups = groupChecks(run.checks, scale);
@@ -232,16 +238,16 @@ export class Timeline {
     const folded = length - this.shown.length;
     this.search.hidden = length <= FEW;
     this.fold.hidden = length <= FEW || Boolean(this.wanted);
-    this.fold.textContent = this.showsAll() ? "Fold quiet nodes" : `Show all ${length} nodes`;
+    this.fold.textContent = this.showsAll() ? "Collapse quiet nodes" : `Show all ${length} nodes`;
     this.note.textContent = folded ? this.whyFolded(folded) : "";
   }
 
   whyFolded(folded) {
     const nodes = count(this.shown.length, "node");
     if (this.wanted) return `${nodes} found.`;
-    if (this.showsAll()) return `The first ${nodes} are shown: search for others by name.`;
-    const why = this.told.length > this.shown.length ? "with less or nothing" : "with nothing";
-    return `${count(folded, "node")} ${why} to tell ${folded === 1 ? "is" : "are"} folded.`;
+    if (this.showsAll()) return `Showing the first ${nodes}. Search for others by name.`;
+    const kind = this.told.length > this.shown.length ? "less affected node" : "quiet node";
+    return `${count(folded, kind)} ${folded === 1 ? "is" : "are"} collapsed.`;
   }
 
   // --- pointing ----------------------------------------------------------------------------------
@@ -304,12 +310,13 @@ export class Timeline {
     if (y < this.top) return this.describeSteps(at);
     if (node) return this.describeNode(node, at);
     const extra = this.extras.findLast((one) => y >= one.y);
+    if (extra?.clients) return extra.clients.describe({ x, y, at }, (time) => this.clock(time));
     if (extra?.terms) {
       const term = lastAt(extra.terms, at, "from");
       const leader =
         term && term.state !== null
-          ? `${nameOf(this.run, term.state)} leads, term ${term.term}`
-          : "nobody leads";
+          ? `${nameOf(this.run, term.state)} is the leader${term.term ? `, term ${term.term}` : ""}`
+          : "no leader";
       return [this.clock(at), leader];
     }
     const group = extra?.groups?.find((one) => Math.abs(one.x - x) < 16);
@@ -331,21 +338,26 @@ export class Timeline {
     const others = this.run.nodes.length - 1;
     const views = Object.entries({ suspect, failed, left })
       .filter(([, number]) => number)
-      .map(([state, number]) => `${number} of ${others} others see it as ${state}`);
+      .map(([state, number]) => `${number} of ${others} peers see it as ${state}`);
     const health = lastAt(node.health, at)?.score ?? 0;
     const near = (5 * (this.scale.to - this.scale.from)) / (this.scale.right - this.scale.left);
     const marks = node.refutes
       .filter((one) => Math.abs(one.at - at) < near)
       .map(
         (one) =>
-          `${clock(one.at)}: refutes being ${one.claim}, said by ${nameOf(this.run, one.accuser)}` +
+          `${clock(one.at)}: ${refutation(one, nameOf(this.run, one.accuser))}` +
           `${one.left ? `, with ${span(one.left)} left` : ""}`,
       );
+    const faults = node.faults
+      .filter((step) => at >= step.at - near && at <= step.end + near)
+      .slice(-4)
+      .map((step) => `${clock(step.at)}: ${step.text}`);
     const errors = node.errors.filter((one) => Math.abs(one.at - at) < near).map((one) => one.text);
     return [
       `${node.short} at ${clock(at)}: ${conditionAt(node, at)}`,
-      ...(views.length ? views : ["nobody doubts it"]),
-      ...(health ? [`its own health score is ${health}`] : []),
+      ...faults,
+      ...(views.length ? views : ["no peer suspects it"]),
+      ...(health ? [`local health score ${health}`] : []),
       ...marks,
       ...errors,
     ];

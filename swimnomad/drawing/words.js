@@ -32,6 +32,19 @@ export function span(seconds) {
   return `${Number(seconds.toFixed(seconds < 10 ? 1 : 0))} s`;
 }
 
+/** Format the shortest and the longest of some durations: "4.9 s to 5.2 s". */
+export function spanRange(durations) {
+  const least = span(durations.reduce((one, other) => Math.min(one, other)));
+  const most = span(durations.reduce((one, other) => Math.max(one, other)));
+  return least === most ? most : `${least} to ${most}`;
+}
+
+/** Format a latency with three significant digits. */
+export const latency = (seconds) =>
+  seconds < 1
+    ? `${Number((seconds * 1000).toPrecision(3))} ms`
+    : `${Number(seconds.toPrecision(3))} s`;
+
 export const size = (bytes) =>
   bytes < 1000
     ? `${Math.round(bytes)} B`
@@ -48,8 +61,8 @@ export function listed(names, most = 3) {
   return `${names.slice(0, most - 1).join(", ")} and ${names.length - most + 1} others`;
 }
 
-/** A sentence begins with a capital letter, unless a name does. */
-export const sentence = (words) =>
-  /^(a|all|both|each|everybody|the|nobody|one|no) /.test(words)
-    ? words[0].toUpperCase() + words.slice(1)
-    : words;
+/** Describe a refutation, to follow the name of the node. */
+export function refutation({ claim, incarnation }, accuser) {
+  if (claim === "suspect") return `refutes the suspicion${accuser ? ` by ${accuser}` : ""}`;
+  return `rejoins with incarnation ${incarnation}`;
+}

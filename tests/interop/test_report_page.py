@@ -8,9 +8,11 @@ import pytest
 import trio
 
 from swimnomad.report.page import write_page
+from swimnomad.report.reader import read_record
 from swimnomad.report.recorder import Recorder
 from swimnomad.scenario.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.steps import STEPS
 from tests.interop.browser import Tab, open_tab
 from tests.report.records import write_crowd, write_frozen_leader
 
@@ -21,27 +23,67 @@ DRAWN = "document.body?.dataset.state"
 SCENARIOS = Path(__file__).parents[2] / "scenarios"
 STORIES = {
     "cascading-pause": {
-        "#timeline": ["freeze node-4", "7 suspect", "7 failed"],
-        "#summary": ["under suspicion 4 times"],
-        "#calls": ["too late"],
+        "#timeline": ["paused", "7 suspect", "7 failed"],
+        "#flaps": ["node-4", "paused"],
     },
     "cleanup": {"#timeline": ["2 suspect", "2 failed", "2 left"]},
-    "intent-overflow": {"#timeline": ["8 nodes with nothing to tell are folded"]},
-    "junk-flood": {"#errors": ["node-1: "], "#summary": ["Nobody else was suspected"]},
+    "intent-overflow": {"#timeline": ["8 quiet nodes are collapsed"]},
+    "junk-flood": {"#errors": ["node-1: "], "#faults": ["no node suspected"]},
     "kill-one": {
-        "#timeline": ["4 suspect", "4 failed"],
+        "#timeline": ["killed", "4 suspect", "4 failed"],
         "#messages": ["ping node-5 #", ", lost", "indirect-ping node-5", "suspects node-5"],
     },
+    "leader-frozen": {
+        "#timeline": ["node-1, term 2", "node-5, term 3", "no successful write for 4.5"],
+        "#operations": ["No write succeeded for 4.5", "write 129 125 0 4"],
+    },
+    "one-lossy-node": {"#timeline": ["node-100 packet loss", "99 quiet nodes are collapsed"]},
     "partition-heal": {
-        "#summary": ["few-1, few-2 and few-3 were cut off for 75 s"],
+        "#timeline": ["few-1 recovered in 15 s partitioned"],
+        "#faults": ["10 nodes marked failed", "alive in all member lists 15 s after"],
+        "#flaps": ["No node flapped", "across a partition: 10"],
         "#sees": ["many-7 (running) is seen as failed by few-1, few-2 and few-3"],
     },
-    "slow-leave": {"#calls": ["lose 33% of datagrams at node-4"], "#timeline": ["6 left"]},
-    "tcp-blocked": {"#summary": ["node-6 was back for 60 s before all others knew"]},
+    "slow-leave": {"#calls": ["33%"], "#timeline": ["added latency + packet loss", "6 left"]},
+    "slow-reader": {"#timeline": ["node-5 starved"], "#flaps": ["node-5", "starved"]},
+    "tcp-blocked": {"#faults": ["alive in all member lists 60 s after"]},
     "three-servers": {"#messages": ["nack #"], "#curves": ["health score stayed at 0"]},
-    "two-clusters-labels": {"#sees": ["a-1 (running) is not known to b-1, b-2 and b-3"]},
+    "two-clusters-labels": {"#sees": ["a-1 (running) is unknown to b-1, b-2 and b-3"]},
 }
 """What the heads of shipped scenarios tell readers to look at, as it stands in the page."""
+CLOSE_CALLS = """document.querySelector("#calls .wide > button")?.click();
+[...document.querySelectorAll("#calls td:nth-child(4)")]
+  .reduce((sum, cell) => sum + Number(cell.textContent), 0)"""
+"""The sum over all rows of the table of close calls."""
+LANES = """Object.fromEntries([...document.querySelectorAll("#timeline .lane")].map((lane) => [
+  lane.querySelector(".name").textContent,
+  [...lane.querySelectorAll(".condition, .instant")].map((one) => one.textContent || "instant"),
+]))"""
+"""The labels of the faults on each lane."""
+FAULT_LABELS = {
+    "partition: {side: NODE, for: 9s}": "partitioned",
+    "block: {target: NODE, transport: tcp}": "blocked",
+    "stall: {target: NODE, for: 9s}": "network stall",
+    "loss: {target: NODE}": "packet loss",
+    "latency: {target: NODE, delay: 1ms}": "added latency",
+    "duplicate: {target: NODE}": "duplicate packets",
+    "reorder: {target: NODE}": "reordered packets",
+    "corrupt: {target: NODE}": "corrupt packets",
+    "flood: {target: NODE, rate: 1}": "packet flood",
+    "starve: {target: NODE, delay: 1ms}": "starved",
+    "skew: {target: NODE, rate: 1.1}": "clock skew",
+    "disk: {target: NODE, crash: lose}": "disk fault",
+    "conflict: NODE": "name conflict",
+    "pause: NODE": "paused",
+    "kill: NODE": "killed",
+    "announce: NODE": "instant",
+    "force-leave: NODE": "instant",
+    "prune: NODE": "instant",
+    "leave: NODE": "left",
+}
+NOT_FAULTS = {"start", "join", "restart", "resume", "heal", "event", "query", "key-rotate", "tags"}
+NOT_FAULTS |= {"write", "repeat", "churn"}
+"""Steps that inject no fault, or only through other steps."""
 EVIL = '</script><img src="x" onerror="document.title = 1">'
 
 
@@ -51,10 +93,13 @@ async def text_of(tab: Tab, selector: str) -> str:
     return " ".join(found.split())
 
 
-def record_of(name: str, folder: Path) -> Path:
-    """The record of a shipped scenario on the simulator."""
+def record_of(name: str, folder: Path, text: str = "") -> Path:
+    """Simulate a built-in scenario, or the one in `text`, and return its record."""
     path = folder / f"{name}.jsonl"
-    scenario = load_scenario(SCENARIOS / f"{name}.yaml", "sim")
+    file = (folder if text else SCENARIOS) / f"{name}.yaml"
+    if text:
+        file.write_text(text)
+    scenario = load_scenario(file, "sim")
     run_scenario(scenario, 1, on="sim", has_journal=False, watched_by=Recorder(path))
     return path
 
@@ -76,12 +121,12 @@ async def test_a_frozen_leader_is_told(tmp_path: Path) -> None:
             await open_page_of(tab, record)
             assert await text_of(tab, "h1") == EVIL
             assert await tab.evaluate("document.images.length") == 0
-            assert "node-1 (the leader) was frozen for 3 s" in await text_of(tab, "#summary")
+            assert "node-1 (paused for 3 s)" in await text_of(tab, "#summary")
             assert "freeze node-1 for 3 s" in await text_of(tab, "#timeline")
             call = await text_of(tab, "#calls tbody tr")
-            for told in ("node-1", "node-3", "4 of 4", "refuted", "700 ms left", "was frozen"):
+            for told in ("node-1", "node-3 4 3", "700 ms", "was paused"):
                 assert told in call
-            assert "node-1 (frozen)" in await text_of(tab, "#sees")
+            assert "node-1 (paused)" in await text_of(tab, "#sees")
             messages = await text_of(tab, "#messages")
             for told in ("indirect-ping node-1 #17", "nack #17", "ping node-1 #4, lost"):
                 assert told in messages
@@ -89,7 +134,7 @@ async def test_a_frozen_leader_is_told(tmp_path: Path) -> None:
 
             # The slider and its buttons move the moment that all pictures show.
             await tab.evaluate("document.getElementById('before').click()")
-            assert "node-5 leads" in await text_of(tab, ".moment")
+            assert "node-5 is elected in term 3" in await text_of(tab, ".moment")
             await tab.until("document.querySelector('#sees').innerText.includes('At 6.50 s')")
             zoom = "dispatchEvent(new KeyboardEvent('keydown', { key: '+', bubbles: true }))"
             await tab.evaluate(f"document.body.{zoom}")
@@ -100,13 +145,12 @@ async def test_a_frozen_leader_is_told(tmp_path: Path) -> None:
             await open_page_of(tab, record_of("leader-frozen", tmp_path))
             assert await tab.evaluate("document.documentElement.scrollWidth") == 390
             timeline = await text_of(tab, "#timeline")
-            for told in ("freeze node-1", "4 suspect", "s left"):
+            for told in ("paused", "4 suspect", "s left"):
                 assert told in timeline
             call = await text_of(tab, "#calls tbody tr")
-            for told in ("node-1", "4 of 4", "refuted", "s left", "was frozen"):
+            for told in ("node-1", "was paused"):
                 assert told in call
-            assert "All 4 others suspected node-1" in await text_of(tab, "#summary")
-            assert "all 4 others" in await text_of(tab, "#sees")
+            assert "all 4 peers" in await text_of(tab, "#sees")
             assert "suspects node-1" in await text_of(tab, "#messages")
             assert not tab.complaints
 
@@ -115,7 +159,10 @@ async def test_pages_tell_what_the_heads_of_scenarios_say(tmp_path: Path) -> Non
     with trio.fail_after(LIMIT):
         async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:
             for name, story in STORIES.items():
-                await open_page_of(tab, record_of(name, tmp_path))
+                record = record_of(name, tmp_path)
+                await open_page_of(tab, record)
+                result = read_record(record).ending.result
+                assert await tab.evaluate(CLOSE_CALLS) == result["close_calls"], name
                 for part, phrases in story.items():
                     text = await text_of(tab, part)
                     for told in phrases:
@@ -127,5 +174,39 @@ async def test_pages_tell_what_the_heads_of_scenarios_say(tmp_path: Path) -> Non
             await open_page_of(tab, tmp_path / "crowd.jsonl")
             timeline = await text_of(tab, "#timeline")
             assert "node-77" in timeline
-            assert "60 nodes with less or nothing to tell are folded" in timeline
+            assert "60 less affected nodes are collapsed" in timeline
             assert not tab.complaints
+
+
+async def test_every_fault_is_drawn_on_the_lane_of_its_node(tmp_path: Path) -> None:
+    assert {step.partition(":")[0] for step in FAULT_LABELS} == STEPS.keys() - NOT_FAULTS
+    nodes = {step: f"node-{number}" for number, step in enumerate(FAULT_LABELS, 1)}
+    steps = "".join(f"  - {step.replace('NODE', node)}\n" for step, node in nodes.items())
+    text = f"cluster: {{nodes: 21, raft: true}}\nduration: 9s\nexpect: [leader: ]\nsteps:\n{steps}"
+    with trio.fail_after(LIMIT):
+        async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:
+            await open_page_of(tab, record_of("faults", tmp_path, text))
+            lanes = await tab.evaluate(LANES)
+            for step, node in nodes.items():
+                assert FAULT_LABELS[step] in lanes[node], step
+            assert not tab.complaints
+
+
+async def test_faults_end_when_healed_and_their_targets_stay_visible(tmp_path: Path) -> None:
+    text = """
+cluster: {nodes: 60, start: converged}
+steps:
+  - {at: 1s, duplicate: {target: "node-[1-4]?", for: 30s}, id: early}
+  - {at: 1s, reorder: {target: "node-5?"}}
+  - {at: 1s, latency: {delay: 1ms}}
+  - {at: 4s, heal: early}
+expect: [converged: ]
+"""
+    with trio.fail_after(LIMIT):
+        async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:
+            await open_page_of(tab, record_of("many", tmp_path, text))
+            # A fault on the whole cluster does not expand the other ten lanes.
+            lanes = (await tab.evaluate(LANES)).keys() - {"checks"}
+            assert lanes == {f"node-{number}" for number in range(10, 60)}
+            assert (await text_of(tab, "#faults tbody tr")).startswith("1.00 s 3 s ")
+            assert "until the end" in await text_of(tab, "#faults tbody tr:last-child")

@@ -32,7 +32,7 @@ async def test_a_killed_node_is_suspected_then_failed(tmp_path: Path) -> None:
         async with open_lab(5, tmp_path, WINDOW) as lab:
             await lab.click_node("node-3")
             await lab.click_button("Kill")
-            await lab.tab.until(f"{node('node-3')}.ariaLabel.includes('dead')")
+            await lab.tab.until(f"{node('node-3')}.ariaLabel.includes('killed')")
             await lab.tab.until(f"{STATE}.includes('Suspected: node-3')")
             assert "suspects node-3" in await lab.tab.evaluate(NEWS)
             await lab.set_pace(20)
@@ -64,7 +64,7 @@ async def test_ten_seconds_back_lead_to_the_same_again(tmp_path: Path) -> None:
             await lab.post("/api/pause", {"paused": True})
             await lab.click_node("node-2")
             await lab.click_button("Kill")
-            await lab.tab.until(f"{node('node-2')}.ariaLabel.includes('dead')")
+            await lab.tab.until(f"{node('node-2')}.ariaLabel.includes('killed')")
             await lab.post("/api/step", {"seconds": 13})
             before = await lab.lines()
             assert any("failed" in line for line in before)
@@ -93,7 +93,7 @@ async def test_what_was_undone_is_done_again_at_its_time(tmp_path: Path) -> None
             await lab.click_button("Do the undone ones again")
             await lab.tab.until(f"{DONE}.includes('(planned)')")
             await lab.click_button("▶ Play")
-            await lab.tab.until(f"{node('node-2')}.ariaLabel.includes('frozen')")
+            await lab.tab.until(f"{node('node-2')}.ariaLabel.includes('paused')")
             assert [line[0] for line in await lab.lines() if "paused" in line] == [frozen_at]
 
 

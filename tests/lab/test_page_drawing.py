@@ -54,5 +54,5 @@ async def test_everything_can_be_done_with_keys(tmp_path: Path) -> None:
             for key in ("ArrowRight", "Enter", "f"):
                 for kind in ("keyDown", "keyUp"):
                     await lab.tab.call("Input.dispatchKeyEvent", type=kind, key=key)
-            frozen = "document.activeElement.ariaLabel.startsWith('node-2: frozen')"
-            await lab.tab.until(frozen)
+            paused = "document.activeElement.ariaLabel.startsWith('node-2: paused')"
+            await lab.tab.until(paused)

@@ -75,22 +75,22 @@ function drawDetections(run, width) {
       html(
         "p",
         { class: "faint" },
-        "Observers that had declared a stopped node failed, over the seconds since it stopped. " +
-          `${failed.length} of ${count(all.length, "stop")} noticed; first after ` +
-          `${middle(failed, 0)}, last after ${middle(failed, -1)}` +
+        "Peers that had marked a killed or paused node failed, by time since it stopped. " +
+          `${failed.length} of ${count(all.length, "outage")} detected: by the first peer after ` +
+          `${middle(failed, 0)}, by the last after ${middle(failed, -1)}` +
           `${failed.length > 1 ? " (medians)" : ""}.`,
       ),
       drawSpread(run, width, failed),
     ];
   }
-  const nobody = "Nobody declared a stopped node failed while it was down";
+  const nobody = "No killed or paused node was marked failed while it was down";
   const suspected = findDetections(run, "suspect").filter(({ after }) => after.length);
-  if (!suspected.length) return [html("p", {}, `${nobody}, or suspected it.`)];
+  if (!suspected.length) return [html("p", {}, `${nobody}, and none was suspected.`)];
   return [
     html(
       "p",
       { class: "faint" },
-      `${nobody}. Drawn are the observers that suspected it, over the seconds since it stopped.`,
+      `${nobody}. The chart shows the peers that suspected it, by time since it stopped.`,
     ),
     drawSpread(run, width, suspected, "doubted"),
   ];
@@ -109,7 +109,7 @@ function drawSpread(run, width, found, className = "") {
   return picture(
     width,
     HEIGHT,
-    "Detection of failures",
+    "Failure detection",
     place.drawn,
     found
       .slice(0, 300)
@@ -117,7 +117,7 @@ function drawSpread(run, width, found, className = "") {
         path(
           steps([[0, 0], ...after.map((at, number) => [at, number + 1])], end, place),
           `curve ${state} ${className}`,
-          `${node.short}, ${state === "killed" ? "killed" : "frozen"} at ${clock(from)}`,
+          `${node.short}, ${state} at ${clock(from)}`,
         ),
       ),
   );

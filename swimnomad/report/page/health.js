@@ -1,7 +1,7 @@
 // How nodes judged their own health: a row for each that was ever in doubt of itself.
 
 import { fit, html, line, picture, rect, text, textWidth, ticks } from "./draw.js";
-import { axisLabel, clock } from "./words.js";
+import { axisLabel, clock, count } from "./words.js";
 
 const ROW = 17;
 const MOST = 10; // rows
@@ -44,9 +44,9 @@ export function drawHealth(run, width) {
     html(
       "p",
       { class: "faint" },
-      "A node whose probes go wrong raises its score, and gives others more time before it " +
-        `accuses them. 0 is healthy; the highest here was ${highest}.` +
-        (rest ? ` ${rest} more nodes had lower ones.` : ""),
+      "Lifeguard's local health score. A node whose probes fail raises its score and waits longer " +
+        `before it suspects a peer. 0 is healthy; the highest score was ${highest}.` +
+        (rest ? ` Not shown: ${count(rest, "node")} with lower scores.` : ""),
     ),
     picture(
       width,

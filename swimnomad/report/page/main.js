@@ -4,12 +4,15 @@ import { drawCloseCalls } from "./calls.js";
 import { Cursor } from "./cursor.js";
 import { Curves } from "./curves.js";
 import { html } from "./draw.js";
+import { drawFlaps, findFlaps } from "./flaps.js";
+import { drawIncidents, findIncidents, markRecoveries } from "./incidents.js";
 import { Messages } from "./messages.js";
 import { findMoments } from "./moments.js";
+import { drawOperations } from "./operations.js";
 import { readRecord } from "./record.js";
 import { Sees } from "./sees.js";
 import { closeCalls, findEpisodes, worstMoment } from "./story.js";
-import { summary } from "./summary.js";
+import { figures, outcome, summary } from "./summary.js";
 import { makeTable } from "./table.js";
 import { Timeline } from "./timeline.js";
 import { clock, count } from "./words.js";
@@ -19,7 +22,7 @@ const BACKENDS = {
   sim: "simulator",
   agents: "real agents",
   live: "real agents",
-  hosts: "real agents on hosts of their own",
+  hosts: "real agents on separate hosts",
   compose: "containers",
 };
 
@@ -31,7 +34,7 @@ async function unpack(words) {
   return new Response(stream).json();
 }
 
-function showHead(run, episodes) {
+function showHead(run, episodes, incidents, flaps) {
   const { backend, seed, profile, description } = run.head;
   $("name").textContent = run.name;
   $("facts").textContent = [
@@ -45,9 +48,24 @@ function showHead(run, episodes) {
     .filter(Boolean)
     .join(" · ");
   $("about").textContent = description ?? "";
-  const [outcome, ...rest] = summary(run, episodes);
-  const isBad = run.isCutOff || run.checks.some(({ held }) => !held);
-  $("summary").append(html("b", { class: isBad ? "bad" : "good" }, outcome), ` ${rest.join(" ")}`);
+  const checked = outcome(run);
+  $("outcome").hidden = !checked;
+  if (checked) {
+    const look = checked.status === "PASS" ? "good" : "bad";
+    $("outcome").append(html("b", { class: look }, checked.status), ` ${checked.text}`);
+  }
+  $("summary").textContent = summary(run, incidents, flaps).join(" ");
+  $("figures").append(
+    ...figures(run, flaps, episodes).map(([name, value]) =>
+      html("div", {}, html("dt", {}, name), html("dd", {}, String(value))),
+    ),
+  );
+}
+
+/** Fill a section with what `draw()` returns, or hide it if it has no `items`. */
+function showSection(id, items, draw) {
+  $(id).hidden = !items.length;
+  if (items.length) $(id).append(draw());
 }
 
 /** The slider, the stops beside it, and what happens at the moment. */
@@ -91,10 +109,10 @@ function showChecks(run) {
   const failedFirst = [...run.checks].sort((one, other) => one.held - other.held);
   $("checks").append(
     makeTable(
-      ["Check", "Outcome", "At", "Expected", "Measured"],
+      ["Check", "Result", "At", "Expected", "Measured"],
       failedFirst.map(({ at, name, held, expected, measured }) => ({
         isBad: !held,
-        cells: [name, held ? "✓ held" : "✗ failed", clock(at, 1), expected, measured],
+        cells: [name, held ? "PASS" : "FAIL", clock(at, 1), expected, measured],
       })),
     ),
   );
@@ -115,11 +133,23 @@ function showErrors(run) {
 
 function start(run) {
   const episodes = findEpisodes(run);
-  const [worst] = closeCalls(episodes);
-  if (worst?.failedAt === null && worst.refuted) worst.refuted.left = worst.left;
-  const moments = findMoments(run, episodes);
+  const incidents = findIncidents(run, episodes);
+  const flaps = findFlaps(run);
+  markRecoveries(incidents);
+  const [closest] = closeCalls(episodes);
+  if (closest?.failedAt === null && closest.refuted) closest.refuted.left = closest.left;
+  const worst = episodes.find(({ isLiving, failedAt }) => isLiving && failedAt !== null) ?? closest;
+  const moments = findMoments(run, episodes, incidents);
   const cursor = new Cursor(run.end);
-  showHead(run, episodes);
+  const select = (at) => {
+    cursor.moveTo(at);
+    $("timeline").scrollIntoView({ behavior: "smooth" });
+  };
+  showHead(run, episodes, incidents, flaps);
+  showSection("faults", incidents, () => drawIncidents(incidents, select));
+  showSection("flaps", flaps, () => drawFlaps(flaps, select));
+  showSection("operations", run.operations, () => drawOperations(run));
+  $("operations-key").hidden = !run.operations.length;
   showMoment(run, cursor, moments);
   const timeline = new Timeline(run, cursor);
   const sees = new Sees(run, cursor);
@@ -140,7 +170,15 @@ function start(run) {
   $("curves").append(curves.element);
   const draw = () => [timeline, sees, curves, messages].forEach((part) => part?.draw());
   drawAtEachWidth(draw);
+  hideUnusedKeys(timeline);
   cursor.moveTo(worstMoment(run, worst?.from, worst?.to) ?? moments[0]?.at ?? 0);
+}
+
+/** Keep only the node conditions that occur in this run in the timeline's legend. */
+function hideUnusedKeys(timeline) {
+  for (const key of $("conditions-key").querySelectorAll("i")) {
+    key.parentElement.hidden = !timeline.frame.querySelector(`.${key.className}`);
+  }
 }
 
 function showMessages(run, episodes) {
@@ -148,7 +186,9 @@ function showMessages(run, episodes) {
     const isLeftOut = $("record").dataset.leftOut === "messages";
     $("messages").hidden = !isLeftOut;
     if (isLeftOut)
-      $("messages").append(html("p", {}, "Left out: they would make this page too large."));
+      $("messages").append(
+        html("p", {}, "Packets are omitted: they would make this page too large."),
+      );
     return null;
   }
   const messages = new Messages(run, episodes);

@@ -4,7 +4,7 @@ import { fit, html, line, picture, round, svg, text, textWidth } from "./draw.js
 import { columnsOf, findWindows, packetsAbout, spread, wordings } from "./packets.js";
 import { isCutAt, nameOf, stateAt } from "./record.js";
 import { makeTable } from "./table.js";
-import { clock, count, span } from "./words.js";
+import { clock, count, refutation, span } from "./words.js";
 
 const LATE = 0.1; // s
 const CHOICES = 500;
@@ -29,7 +29,7 @@ export class Messages {
       this.controls,
       this.note,
       this.frame,
-      html("details", {}, html("summary", {}, "The same as a table"), this.table),
+      html("details", {}, html("summary", {}, "Show as a table"), this.table),
     );
     const [{ from, to }] = this.windows;
     const first = { node: run.nodes[run.messages[0].to], from, to: Math.min(to, from + BEFORE) };
@@ -106,7 +106,7 @@ export class Messages {
     return html(
       "p",
       { class: "tools" },
-      list.length > 0 && html("label", {}, "Story ", this.stories),
+      list.length > 0 && html("label", {}, "Event ", this.stories),
       html("label", {}, "Member ", this.members),
       html("label", {}, "from ", this.from, " s"),
       html("label", {}, "to ", this.to, " s"),
@@ -162,18 +162,20 @@ export class Messages {
         .slice(0, 8)
         .map(({ from, to }) => `${clock(from)} to ${clock(to)}`);
       parts.push(
-        `No packets of these seconds were recorded. Recorded were: ${windows.join(", ")}.`,
+        `No packets were recorded in this interval. Recorded intervals: ${windows.join(", ")}.`,
       );
     }
     const others = inside.length - about.length;
     const elsewhere = about.length - shown.length;
     const hidden = [
-      others && `${count(others, "packet")} about other things`,
-      elsewhere && `${count(elsewhere, "packet")} of nodes for which there is no room`,
+      others && `${count(others, "unrelated packet")}`,
+      elsewhere && `${count(elsewhere, "packet")} between nodes that do not fit`,
     ].filter(Boolean);
     if (hidden.length) parts.push(`Not shown: ${hidden.join(", ")}.`);
     if (shown.length > packets.length) {
-      parts.push(`Only the first ${DRAWN} of ${shown.length} are drawn: choose fewer seconds.`);
+      parts.push(
+        `Showing the first ${DRAWN} of ${shown.length} packets. Select a shorter interval.`,
+      );
     }
     this.note.textContent = parts.join(" ");
   }
@@ -190,11 +192,11 @@ export class Messages {
         columns.includes(one.observer),
     );
     const verbs = {
-      suspect: "suspects",
-      failed: "declares failed",
-      left: "sees gone",
-      none: "forgets",
-      alive: "sees alive:",
+      suspect: `suspects ${node.short}`,
+      failed: `marks ${node.short} failed`,
+      left: `marks ${node.short} left`,
+      none: `removes ${node.short}`,
+      alive: `marks ${node.short} alive`,
     };
     return [
       ...views.map(({ at, observer, state }) => ({
@@ -202,16 +204,16 @@ export class Messages {
         at,
         on: observer,
         state,
-        words: `${verbs[state]} ${node.short}`,
+        words: verbs[state],
       })),
       ...node.refutes
         .filter(({ at }) => at >= from && at <= to)
-        .map(({ at, claim }) => ({
+        .map((one) => ({
           kind: "note",
-          at,
+          at: one.at,
           on: node.number,
           state: "refutes",
-          words: `refutes being ${claim}`,
+          words: refutation(one),
         })),
     ];
   }
@@ -306,10 +308,10 @@ export class Messages {
       (one) => one.state === "paused" && one.from <= arrived && one.to >= at,
     );
     // Of real agents is known when the process read it, of simulated ones when it came.
-    if (frozen && arrived < frozen.to) return { kind: "unread", fate: ", not read: frozen" };
-    if (frozen) return { kind: "unread", fate: `, read ${span(delay)} later: frozen` };
+    if (frozen && arrived < frozen.to) return { kind: "unread", fate: ", unread (paused)" };
+    if (frozen) return { kind: "unread", fate: `, read ${span(delay)} later (paused)` };
     return delay > LATE
-      ? { kind: "late", fate: `, ${span(delay)} on its way` }
+      ? { kind: "late", fate: `, ${span(delay)} in transit` }
       : { kind: "", fate: "" };
   }
 

@@ -1,13 +1,13 @@
 // What happened when, as sentences: the stops of the buttons beside the moment's slider.
 
+import { namesOf } from "./incidents.js";
 import { nameOf } from "./record.js";
-import { verdict } from "./story.js";
-import { listed } from "./words.js";
+import { listed, refutation, span } from "./words.js";
 
 const MOST = 2000;
 
 /** The notable moments of a run, in the order of time: [{ at, text }]. */
-export function findMoments(run, episodes) {
+export function findMoments(run, episodes, incidents) {
   const found = [
     ...run.steps.map(({ at, text }) => ({ at, text })),
     ...run.errors.map(({ at, node, text }) => ({
@@ -17,30 +17,28 @@ export function findMoments(run, episodes) {
     ...run.checks
       .filter(({ held }) => !held)
       .map(({ at, name, measured }) => ({ at, text: `check ${name} fails: ${measured}` })),
-    ...[...run.leaders.values()].flat().map(({ from, state }) => ({
+    ...[...run.leaders.values()].flat().map(({ from, state, term }) => ({
       at: from,
-      text: state === null ? "nobody leads" : `${nameOf(run, state)} leads`,
+      text: state === null ? "no leader" : `${nameOf(run, state)} is elected in term ${term}`,
     })),
     ...episodes.flatMap((one) => ofEpisode(run, one)),
+    ...incidents
+      .filter(({ recovery }) => recovery?.at !== undefined)
+      .map(({ nodes, recovery }) => ({ at: recovery.at, text: `${namesOf(nodes)} recovered` })),
     { at: run.end, text: run.isCutOff ? "the record stops" : "the run ends" },
   ];
   return gathered(found.sort((one, other) => one.at - other.at)).slice(0, MOST);
 }
 
-function ofEpisode(run, one) {
-  const name = one.node.short;
-  const found = [{ at: one.from, text: `${nameOf(run, one.accuser)} suspects ${name}` }];
-  if (one.failedAt !== null) found.push({ at: one.failedAt, text: `${name} is declared failed` });
-  if (one.refuted) {
-    found.push({ at: one.refuted.at, text: `${name} refutes${lateness(one)}` });
+function ofEpisode(run, { node, from, accuser, failedAt, refuted, left }) {
+  const found = [{ at: from, text: `${nameOf(run, accuser)} suspects ${node.short}` }];
+  if (failedAt !== null) found.push({ at: failedAt, text: `${node.short} is marked failed` });
+  if (refuted) {
+    const margin = failedAt === null && left !== null ? ` with ${span(left)} left` : "";
+    found.push({ at: refuted.at, text: `${node.short} ${refutation(refuted)}${margin}` });
   }
   return found;
 }
-
-const lateness = (one) => {
-  const [, end] = verdict(one).split(/; it refuted/);
-  return end ?? "";
-};
 
 /** What happened within the same tenth of a second is one moment. */
 function gathered(moments) {

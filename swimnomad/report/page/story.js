@@ -1,24 +1,9 @@
-// What a run was about, found from its record: who was in trouble, how the others took it, why.
+// Suspicions in a run: who suspected whom, how close each came to a failure, and why.
 
-import { isGoneAt, lastAt, stateAt } from "./record.js";
-import { clock, count, span } from "./words.js";
+import { isGoneAt, lastAt } from "./record.js";
+import { clock, count } from "./words.js";
 
-const RECENTLY = 10; // s in which an accuser's own trouble still explains its accusation
-const LINK_FAULTS = new Set([
-  "loss",
-  "latency",
-  "duplicate",
-  "reorder",
-  "corrupt",
-  "block",
-  "partition",
-  "stall",
-  "skew",
-  "starve",
-  "churn",
-  "flood",
-  "disk",
-]);
+const RECENTLY = 10; // s for which a fault that has ended still explains a suspicion
 
 /** Each time that others doubted a member: from the first suspicion until all saw it alive. */
 export function findEpisodes(run) {
@@ -34,11 +19,10 @@ export function findEpisodes(run) {
     const node = run.nodes[subject];
     for (const stretch of doubtedStretches(node, run.end)) {
       const inside = changes.filter(({ at }) => at >= stretch.from && at <= stretch.to);
-      if (inside.length) episodes.push(makeEpisode(run, node, stretch, inside));
+      if (inside.length) episodes.push(makeEpisode(node, stretch, inside));
     }
   }
   addEndings(run, episodes);
-  for (const one of episodes) one.causes = causesOf(run, one);
   return episodes.sort((one, other) => one.from - other.from);
 }
 
@@ -53,50 +37,64 @@ function doubtedStretches(node, end) {
   return found.map(({ from, to }) => ({ from, to: Math.min(to, end) }));
 }
 
-const isThere = (node, at) => ["running", "paused"].includes(stateAt(node, at));
-
-function makeEpisode(run, node, { from, to }, changes) {
+function makeEpisode(node, { from, to }, changes) {
   const first = changes.find(({ state }) => state === "suspect") ?? changes[0];
   const failed = changes.find(({ state }) => state === "failed");
   return {
     node,
     from,
     to,
+    changes, // each time a peer suspected it or marked it failed
     accuser: first.accuser ?? first.observer,
     failedAt: failed?.at ?? null,
-    failedBy: new Set(
-      changes.filter(({ state }) => state === "failed").map(({ observer }) => observer),
-    ),
     refuted: node.refutes.find(({ at }) => at >= from && at <= to + 1) ?? null,
     isLiving: !isGoneAt(node, from),
-    doubters: new Set(changes.map(({ observer }) => observer)).size,
-    others: run.nodes.filter((other) => other !== node && isThere(other, from)).length,
+    closeCalls: 0, // peers whose suspicion was refuted in time
     confirmations: 0,
     left: null,
   };
 }
 
+/** Count the close calls of each episode, and keep the time left of the closest. */
 function addEndings(run, episodes) {
   const of = new Map();
   for (const one of episodes) {
     if (!of.has(one.node.number)) of.set(one.node.number, []);
     of.get(one.node.number).push(one);
   }
-  for (const { at, subject, confirmations, left, outcome } of run.suspicions) {
-    const one = (of.get(subject) ?? []).find(({ from, to }) => at >= from && at <= to + 0.001);
-    if (!one) continue;
-    one.confirmations = Math.max(one.confirmations, confirmations ?? 0);
-    if (outcome === "refuted" && left !== null && left !== undefined) {
-      one.left = Math.min(one.left ?? Infinity, left);
-    }
+  const endings = run.suspicions.length ? run.suspicions : inferEndings(run);
+  for (const { at, subject, confirmations, left, outcome, isCloseCall } of endings) {
+    const own = of.get(subject) ?? [];
+    const one = lastAt(own, at, "from") ?? own[0];
+    // Only the records of runs say which suspicions count; see scenario/close_calls.py.
+    if (!one || !(isCloseCall ?? (outcome === "refuted" && one.isLiving))) continue;
+    one.closeCalls++;
+    if (left !== null && left < (one.left ?? Infinity)) Object.assign(one, { left, confirmations });
   }
 }
 
-/** Living members that were doubted; the closest to a false verdict first. */
+/** Find refuted suspicions in the views, for agents that do not report how a suspicion ended. */
+function inferEndings(run) {
+  const suspected = new Set();
+  const found = [];
+  for (const { kind, at, observer, subject, subjects, state = "alive" } of run.changes) {
+    if (kind === "life") continue;
+    for (const one of subjects ?? [subject]) {
+      const pair = `${observer} ${one}`;
+      if (suspected.delete(pair) && state === "alive") {
+        found.push({ at, subject: one, left: null, outcome: "refuted" });
+      }
+      if (state === "suspect") suspected.add(pair);
+    }
+  }
+  return found;
+}
+
+/** Return the episodes that had close calls, the closest first. */
 export function closeCalls(episodes) {
-  const rank = ({ failedAt, left }) => (failedAt !== null ? -1 : (left ?? Infinity));
+  const rank = ({ left }) => left ?? Number.MAX_VALUE;
   return episodes
-    .filter(({ isLiving }) => isLiving)
+    .filter((one) => one.closeCalls)
     .sort((one, other) => rank(one) - rank(other) || one.from - other.from);
 }
 
@@ -125,67 +123,38 @@ export function worstMoment(run, from = 0, to = run.end) {
 
 // --- why -----------------------------------------------------------------------------------------
 
-/** Why a member was suspected: the nearest cause that explains it. */
-function causesOf(run, { node, from, accuser }) {
+/** Explain a suspicion by a fault on the suspect, else by one on its accuser. */
+export function describeCause(run, { node, from, accuser }) {
   const own = troublesOf(node, from);
-  if (own.length) return own;
-  const others = run.nodes[accuser] ? accuserTroubles(run.nodes[accuser], from) : [];
-  if (others.length) return others;
-  const faults = run.steps.filter(
-    (step) =>
-      LINK_FAULTS.has(step.word) &&
-      step.at <= from &&
-      (step.end === null || step.end >= from - RECENTLY) &&
-      (!step.nodes.length || step.nodes.includes(node.number) || step.nodes.includes(accuser)),
-  );
-  if (faults.length) return faults.slice(-2).map((step) => `${step.text} since ${clock(step.at)}`);
+  if (own.length) return own.join("; ");
+  const peer = run.nodes[accuser];
+  const others = peer ? troublesOf(peer, from) : [];
+  if (others.length) return `fault on the accuser: ${others.join("; ")}`;
   const lost = run.messages.filter(
     (one) => one.to === node.number && one.arrived === null && one.at <= from && one.at >= from - 3,
   );
-  if (lost.length) return [`${count(lost.length, "packet")} to it had been lost just before`];
-  const score = run.nodes[accuser] ? (lastAt(run.nodes[accuser].health, from)?.score ?? 0) : 0;
-  const health = score
-    ? `; ${run.nodes[accuser].short}, the accuser, had health score ${score}`
-    : "";
-  return [`nothing had been done to either: answers were late or lost${health}`];
+  if (lost.length) return `${count(lost.length, "packet")} to it had just been lost`;
+  const score = peer ? (lastAt(peer.health, from)?.score ?? 0) : 0;
+  const health = score ? `; the accuser's health score was ${score}` : "";
+  return `no injected fault; acks were late or lost${health}`;
 }
 
+/** Describe the faults of a node that were active at a time, or had recently ended. */
 function troublesOf(node, at) {
-  const found = [];
-  const state = lastAt(node.states, at, "from");
-  if (state?.state === "paused") {
-    found.push(`${node.short} was frozen from ${clock(state.from)} to ${clock(state.to)}`);
-  }
-  const cut = lastAt(node.cuts, at, "from");
-  if (cut?.state) {
-    found.push(`${node.short} was cut off from ${clock(cut.from)} to ${clock(cut.to)}`);
-  }
-  return found;
-}
-
-function accuserTroubles(accuser, at) {
-  const recent = ({ from, to }) => from <= at && to >= at - RECENTLY;
-  const found = [];
-  const frozen = accuser.states.findLast((one) => one.state === "paused" && recent(one));
-  if (frozen)
-    found.push(`${accuser.short}, the accuser, had been frozen until ${clock(frozen.to)}`);
-  const cut = accuser.cuts.findLast((one) => one.state && recent(one));
-  if (cut) found.push(`${accuser.short}, the accuser, was cut off from ${clock(cut.from)}`);
-  return found;
-}
-
-/** How a suspicion went on, after the words "suspected it". */
-export function verdict({ from, failedAt, failedBy, refuted, left }) {
-  if (failedAt !== null) {
-    const declared =
-      `, and ${failedBy.size === 1 ? "one" : failedBy.size} declared it failed after ` +
-      `${span(failedAt - from)}`;
-    return refuted && refuted.at > failedAt
-      ? `${declared}; it refuted ${span(refuted.at - failedAt)} too late`
-      : declared;
-  }
-  if (left !== null) return `; it refuted with ${span(left)} left`;
-  return refuted ? `; it refuted after ${span(refuted.at - from)}` : "";
+  const isRecent = (from, to) => from <= at && to >= at - RECENTLY;
+  const during = (words) => (one) => `${words} from ${clock(one.from)} to ${clock(one.to)}`;
+  const latest = (intervals, wanted) =>
+    intervals.filter(({ state, from, to }) => state === wanted && isRecent(from, to)).slice(-1);
+  const faults = node.faults
+    .filter((step) => isRecent(step.at, step.end))
+    .slice(-2)
+    .map((step) => `${step.text} (at ${clock(step.at)})`);
+  return [
+    ...latest(node.states, "paused").map(during(`${node.short} was paused`)),
+    ...(faults.length
+      ? faults
+      : latest(node.cuts, true).map(during(`${node.short} was partitioned`))),
+  ];
 }
 
 /** For each node that died or stood still: after how long each of the others had a verdict. */

@@ -1,0 +1,71 @@
+// What is wrong with a node over time: the state of its process, and the faults injected into it.
+
+/**
+ * Steps that leave the process running, by their word in scenario files. `look` selects the colour.
+ * Those that are `isInstant` have no duration.
+ */
+export const FAULTS = new Map([
+  ["partition", { label: "partitioned", look: "cut" }],
+  ["block", { label: "blocked", look: "cut" }],
+  ["stall", { label: "network stall", look: "link" }],
+  ["loss", { label: "packet loss", look: "link" }],
+  ["latency", { label: "added latency", look: "link" }],
+  ["duplicate", { label: "duplicate packets", look: "link" }],
+  ["reorder", { label: "reordered packets", look: "link" }],
+  ["corrupt", { label: "corrupt packets", look: "link" }],
+  ["flood", { label: "packet flood", look: "link" }],
+  ["starve", { label: "starved", look: "host" }],
+  ["skew", { label: "clock skew", look: "host" }],
+  ["disk", { label: "disk fault", look: "host" }],
+  ["conflict", { label: "name conflict", look: "host" }],
+  ["force-leave", { label: "force-leave", look: "host", isInstant: true }],
+  ["prune", { label: "prune", look: "host", isInstant: true }],
+  ["announce", { label: "forged members", look: "host", isInstant: true }],
+]);
+
+const ISOLATED = FAULTS.get("partition");
+
+/** Return the faults that are active on a node at a time. */
+export function faultsAt(node, at) {
+  const steps = node.faults.filter((step) => step.at <= at && at < step.end);
+  const isCut = node.cuts.some(({ from, to, state }) => state && from <= at && at < to);
+  return distinct([...steps.map(({ fault }) => fault), ...(isCut ? [ISOLATED] : [])]);
+}
+
+/** A blocked node is also recorded as isolated; it needs only one of the two labels. */
+function distinct(faults) {
+  const found = new Set(faults);
+  if (found.has(FAULTS.get("block"))) found.delete(ISOLATED);
+  return [...found];
+}
+
+/** Split a node's time into intervals with the same active faults: [{ from, to, faults }]. */
+export function faultIntervals(node) {
+  const edges = [
+    ...node.faults.map(({ at, end, fault }) => ({ from: at, to: end ?? at, fault })),
+    ...node.cuts
+      .filter(({ state }) => state)
+      .map(({ from, to }) => ({ from, to, fault: ISOLATED })),
+  ]
+    .filter(({ from, to }) => to > from)
+    .flatMap(({ from, to, fault }) => [
+      { at: from, fault, change: 1 },
+      { at: to, fault, change: -1 },
+    ])
+    .sort((one, other) => one.at - other.at || 0); // Infinity - Infinity is NaN.
+  const active = new Map();
+  const found = [];
+  edges.forEach(({ at, fault, change }, index) => {
+    active.set(fault, (active.get(fault) ?? 0) + change);
+    if (!active.get(fault)) active.delete(fault);
+    const to = edges[index + 1]?.at;
+    if (active.size && to > at) found.push({ from: at, to, faults: distinct(active.keys()) });
+  });
+  return found;
+}
+
+/** Return whether a fault singled out this node, as opposed to hitting the whole cluster. */
+export const isTargeted = (node) =>
+  node.states.some(({ state }) => state !== "running") ||
+  node.cuts.some(({ state }) => state) ||
+  node.faults.some(({ isClusterWide }) => !isClusterWide);

@@ -1,0 +1,102 @@
+// Flaps: episodes in which a node whose process exists was marked failed by at least one peer.
+
+import { FAULTS } from "./conditions.js";
+import { html } from "./draw.js";
+import { makeLongTable, momentLink } from "./long_table.js";
+import { conditionAt, stateAt, visible } from "./record.js";
+import { clock, count, span } from "./words.js";
+
+const HEADINGS = ["Node", "Start", "Duration", "Marked failed by", "First by", "Fault"];
+const OTHER_FAULTS = new Map([
+  ["pause", "paused"],
+  ["kill", "killed"],
+  ["leave", "leaving"],
+  ["network", "the network's packet loss"],
+]);
+
+/**
+ * Return [{ name, from, to, by, first, fault, isAcrossPartition }]; `to` is null if it never ended.
+ * They come from the result. A record without them has them reconstructed from its views.
+ */
+export function findFlaps(run) {
+  const listed = run.result?.flap_episodes;
+  if (!listed) return reconstruct(run);
+  return listed.map((one) => ({
+    name: visible(one.node),
+    from: one.start_s,
+    to: one.end_s,
+    by: `${one.observers} of ${count(one.peers, "peer")}`,
+    first: visible(one.first_observer),
+    fault: describeFault(one),
+    isAcrossPartition: one.across_partition,
+  }));
+}
+
+function describeFault({ node, fault, fault_node: faulty, fault_had_ended: hadEnded }) {
+  if (!fault) return "";
+  const label = FAULTS.get(fault)?.label ?? OTHER_FAULTS.get(fault) ?? visible(fault);
+  const where = faulty && faulty !== node ? `${visible(faulty)}, the accuser: ` : "";
+  return `${where}${label}${hadEnded ? " shortly before" : ""}`;
+}
+
+function reconstruct(run) {
+  const found = [];
+  const open = new Map(); // node number -> its latest flap
+  for (const { kind, state, at, observer, subject } of run.changes) {
+    if (kind !== "sees" || state !== "failed" || observer === subject) continue;
+    const node = run.nodes[subject];
+    if (stateAt(node, at) === "killed") continue;
+    if (!open.has(subject) || (open.get(subject).to ?? Infinity) < at) {
+      const flap = {
+        name: node.short,
+        from: at,
+        to: node.doubts.find((one) => one.at >= at && !one.failed)?.at ?? null,
+        peers: new Set(),
+        first: run.nodes[observer].short,
+        fault: conditionAt(node, at).replace(/^running(, )?/, ""),
+        isAcrossPartition: areSeparated(node, run.nodes[observer], at),
+      };
+      open.set(subject, flap);
+      found.push(flap);
+    }
+    open.get(subject).peers.add(observer);
+  }
+  return found.map(({ peers, ...flap }) => ({ ...flap, by: count(peers.size, "peer") }));
+}
+
+/** Return whether an active partition has only one of two nodes on its named side. */
+const areSeparated = (one, other, at) =>
+  [...one.faults, ...other.faults].some(
+    (step) =>
+      step.word === "partition" &&
+      step.at <= at &&
+      at <= step.end &&
+      step.nodes.includes(one.number) !== step.nodes.includes(other.number),
+  );
+
+/** Return the tables of flaps; `select(at)` moves the cursor. */
+export function drawFlaps(flaps, select) {
+  const table = (rows) =>
+    makeLongTable(HEADINGS, rows, ({ name, from, to, by, first, fault }) => ({
+      cells: [
+        momentLink(name, () => select(from)),
+        clock(from),
+        to === null ? "until the end" : span(to - from),
+        by,
+        first,
+        fault || "none",
+      ],
+    }));
+  const own = flaps.filter(({ isAcrossPartition }) => !isAcrossPartition);
+  const expected = flaps.filter(({ isAcrossPartition }) => isAcrossPartition);
+  return html(
+    "div",
+    {},
+    own.length ? table(own) : html("p", {}, "No node flapped."),
+    expected.length > 0 && [
+      html("h3", {}, `Marked failed across a partition: ${expected.length}`),
+      html("p", { class: "faint" }, "These are expected, and do not count as flaps."),
+      table(expected),
+    ],
+  );
+}

@@ -11,7 +11,7 @@ import swimnomad
 SIMULATION_PARTS = (
     *("api", "config", "journal", "nomad", "raft", "scenario", "serf", "sim", "swim", "wire"),
     *("scale", "durations", "errors", "faults", "names", "overlay", "suggestions", "texts"),
-    *("inputs", "native", "live/hosts/cpu_groups"),
+    *("incremental", "inputs", "native", "live/hosts/cpu_groups"),
 )
 """What a simulated run imports from the package: folders, and files without their ending."""
 

@@ -67,10 +67,14 @@ def connected(address: str, tell: Tell) -> Iterator[Client]:
     except Exception:  # Dask raises what the other side's bytes make of it
         raise _no_scheduler(address) from None
     with client:
+        # An adaptive cluster with `minimum=0` starts a worker only for a task. Holding the result
+        # also keeps that worker between two batches of jobs.
+        placeholder = client.submit(int, pure=False)
         _wait_for_workers(client, address, tell)
         check_versions(client.get_versions(packages=["swimnomad"]))
         check_code(client.run(program_code, on_error="return"))
         yield client
+        placeholder.release()
 
 
 def no_workers(address: str) -> OperationError:

@@ -1,13 +1,16 @@
 """Jobs on the workers of a Dask cluster.
 
-Each worker has one piece of work at a time: a job, or several if they are short. A worker that dies
-costs its piece, which Dask gives to another one, up to four times. What all four died of may have
-been another piece that waited there. So the jobs of such a piece are done again one by one, while
-nothing else is under way, and the one that still ends its workers is the one to name.
+A piece of work is one job, or several short ones. Pieces queue on the scheduler, because an
+adaptive cluster sizes itself by that backlog.
+
+When a worker dies, Dask retries its pieces on other workers, up to four times. A piece that fails
+all four may only have been waiting next to the fatal one. Its jobs are therefore retried one by one
+with nothing else running, and the job that still kills its workers is reported.
 """
 
 from __future__ import annotations
 
+import math
 import pickle
 import time
 import uuid
@@ -26,6 +29,7 @@ from swimnomad.engines.engine import Answer, Job, JobFailure, WorkerDied
 from swimnomad.errors import OperationError, UsageError
 
 if TYPE_CHECKING:
+    from dask.typing import Key
     from distributed import Client, Future
 
 CHECK_INTERVAL = 2.0
@@ -33,6 +37,11 @@ CHECK_INTERVAL = 2.0
 PIECE_SECONDS = 0.5
 """How long a piece of several short jobs should take: much more than the 20 ms between two."""
 PIECE_JOBS_MAX = 256
+BACKLOG_SECONDS = 10.0
+"""Work to keep submitted for each worker thread. An adaptive cluster asks for one thread per
+`distributed.adaptive.target-duration` (5 s) of backlog, so it doubles while jobs remain."""
+BACKLOG_PIECES_MIN = 2
+"""Minimum pieces per thread: Dask never asks for more threads than it has tasks."""
 
 Numbered = list[tuple[int, Any]]
 """Jobs with their numbers."""
@@ -49,7 +58,8 @@ class DaskEngine:
         self._tell = tell
         self._looked = time.monotonic()
         self._missing_since: float | None = None
-        self.workers = max(self._count(), 1)
+        self.workers = self._threads = 1
+        self._count()
 
     def run(
         self, work: Callable[[Job], Answer], jobs: Iterable[Job]
@@ -57,7 +67,7 @@ class DaskEngine:
         """Do `work` for each job; see `Engine`."""
         run = _Run(self._client, work, jobs)
         try:
-            while run.hand_out(self.workers):
+            while run.hand_out(self.workers, self._threads):
                 future = self._next(run.ended)
                 try:
                     yield from run.take(future)
@@ -79,7 +89,6 @@ class DaskEngine:
         count = self._count()
         self._looked = now = time.monotonic()
         if count:
-            self.workers = count
             self._missing_since = None
         elif self._missing_since is None:
             self._missing_since = now
@@ -89,10 +98,14 @@ class DaskEngine:
             raise no_workers(self._address)
 
     def _count(self) -> int:
+        """Return the number of workers, and update the cluster's size unless there are none."""
         try:
-            return len(self._client.nthreads())
+            threads = self._client.nthreads()
         except Exception:  # errors of a broken connection are of many kinds
             raise self._lost() from None
+        if threads:
+            self.workers, self._threads = len(threads), sum(threads.values())
+        return len(threads)
 
     def _lost(self) -> OperationError:
         text = f"the connection to the Dask scheduler at {self._address} was lost"
@@ -114,26 +127,32 @@ class _Run:
         self._taken = 0
         self._size = 1
         """Jobs in a piece."""
-        self._pending: dict[str, tuple[Future, Numbered]] = {}
+        self._backlog = BACKLOG_PIECES_MIN
+        """Pieces to keep submitted for each worker thread."""
+        self._submitted = 0
+        self._pending: dict[Key, tuple[Future, Numbered]] = {}
         """By the key of their future."""
         self._suspects: deque[Numbered] = deque()
         """Jobs that workers may have died of, one a piece."""
-        self._alone = ""
+        self._alone: Key | None = None
         """The key of the last one that was tried."""
 
-    def hand_out(self, workers: int) -> bool:
-        """Give each free worker a piece; return whether there is anything left to wait for."""
+    def hand_out(self, workers: int, threads: int) -> bool:
+        """Refill the backlog; return whether any piece is still pending."""
         if self._suspects or self._alone in self._pending:
             if not self._pending:
                 self._alone = self._submit(self._suspects.popleft())
             return True
-        while len(self._pending) < workers and (piece := self._next_piece(workers)):
+        while len(self._pending) < threads * self._backlog and (piece := self._next_piece(workers)):
             self._submit(piece)
         return bool(self._pending)
 
-    def _submit(self, piece: Numbered) -> str:
+    def _submit(self, piece: Numbered) -> Key:
         data = pickle.dumps(Piece(self._work, [job for _, job in piece]))
-        key = f"swimnomad-{uuid.uuid4().hex}"
+        self._submitted += 1
+        # Keys with the same first element form a task group. The scheduler holds back the tasks of
+        # a large group until a worker is free, so workers that join later get their part.
+        key = f"swimnomad-{self._id}", self._submitted
         future = self._client.submit(do_piece, self._id, program_code(), data, key=key, pure=False)
         self._pending[key] = future, piece
         future.add_done_callback(self.ended.put)
@@ -182,6 +201,8 @@ class _Run:
             yield number, answer
         fitting = PIECE_SECONDS * len(piece) / max(done.seconds, 1e-6)
         self._size = max(1, min(int(fitting), 2 * self._size, PIECE_JOBS_MAX))
+        seconds = max(done.seconds, PIECE_SECONDS / 2)
+        self._backlog = max(BACKLOG_PIECES_MIN, math.ceil(BACKLOG_SECONDS / seconds))
 
     def stop(self) -> None:
         """End what still runs."""

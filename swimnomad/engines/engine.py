@@ -34,9 +34,9 @@ class Engine(Protocol):
     ) -> Generator[tuple[int, Answer]]:
         """Do `work` for each job; yield the job's number, from 0, and the answer once it is there.
 
-        A job is taken from `jobs` only when a worker is free for it, after the caller has seen the
-        answers so far. So there may be endlessly many, and they may depend on earlier answers.
-        Closing the generator ends what runs.
+        Jobs are taken from `jobs` lazily, so it may be endless. A local engine takes one only when
+        a worker is free and the caller has seen the answers so far; a Dask cluster reads several
+        seconds of work ahead. Closing the generator stops the running jobs.
 
         Args:
             work: A function of a module, or a `functools.partial` of one.

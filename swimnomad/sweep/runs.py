@@ -27,8 +27,7 @@ def run_all(
 ) -> Generator[tuple[int, Result]]:
     """Run what is asked for; yield the number of each request, from 0, and its result.
 
-    Results come as soon as they are there, in any order. Requests are taken only when a worker is
-    free for them, so they may depend on earlier results and need not end.
+    Results arrive in any order. Requests are taken lazily, as `Engine.run` takes jobs.
 
     Args:
         engine: Where the runs take place.
@@ -36,7 +35,6 @@ def run_all(
         store: Results in it are not computed again, and new ones are kept there.
 
     Raises:
-        OperationError: If the store cannot be read or written.
         JobCrashed: If a run was stopped by a mistake of ours; it has the request's number.
         WorkerDied: If the process that did a run ended; so has that.
     """

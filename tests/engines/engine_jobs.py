@@ -53,3 +53,9 @@ def die_or_square(number: int) -> int:
     if number == 7:
         os.kill(os.getpid(), signal.SIGKILL)
     return number * number
+
+
+def slow_process_of(seconds: float) -> int:
+    """Simulate a job of this length without using the CPU; return the worker's process ID."""
+    time.sleep(seconds)
+    return os.getpid()

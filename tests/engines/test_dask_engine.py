@@ -7,7 +7,10 @@ import pickle
 import socket
 import sys
 import threading
+import time
+from contextlib import closing
 from functools import partial
+from itertools import repeat
 from pathlib import Path
 from typing import Any
 
@@ -24,7 +27,7 @@ from swimnomad.scenario.many import Job
 from swimnomad.scenario.result import Result
 from tests.cli.cli_support import CommandLine
 from tests.engines.dask_cluster import HOST, DaskCluster, dask_cluster
-from tests.engines.engine_jobs import die_or_square, fail, note_and_stay, square
+from tests.engines.engine_jobs import die_or_square, fail, note_and_stay, slow_process_of, square
 from tests.engines.fatal_run import run_or_die_once
 from tests.engines.test_local_engine import interrupt_once_begun
 
@@ -115,6 +118,39 @@ def test_a_job_that_ends_its_workers_is_named_and_so_is_a_cluster_without_any(
         ):
             pass
         assert "has no workers yet" in told[-1]
+
+
+@pytest.mark.live
+@pytest.mark.needs("time")
+@pytest.mark.parametrize("seconds", [0.05, 3.0], ids=["short jobs", "long jobs"])
+def test_an_adaptive_cluster_grows_from_zero(tmp_path, seconds):
+    """Act as `distributed.Adaptive` does: start the workers that the scheduler asks for."""
+    from distributed import Client
+
+    finished = threading.Event()
+
+    def adapt():
+        with Client(cluster.address, set_as_default=False) as client:
+            while not finished.wait(0.2):
+                target = min(client.sync(client.scheduler.adaptive_target), 3)
+                while len(cluster.workers) < target:
+                    cluster.add_worker()
+
+    processes, deadline = set(), time.monotonic() + 120
+    with dask_cluster(tmp_path, workers=0, deaths_max=3) as cluster:
+        adapter = threading.Thread(target=adapt)
+        adapter.start()
+        try:
+            with (
+                open_engine(cluster=cluster.address) as engine,
+                closing(engine.run(slow_process_of, repeat(seconds))) as answers,
+            ):
+                while len(processes) < 3 and time.monotonic() < deadline:
+                    processes.add(next(answers)[1])
+        finally:
+            finished.set()
+            adapter.join()
+    assert len(processes) == 3
 
 
 def test_what_is_no_scheduler_is_said_at_once(monkeypatch: pytest.MonkeyPatch) -> None:

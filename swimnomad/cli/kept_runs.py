@@ -27,22 +27,25 @@ def keep_option(command: Callable[..., object]) -> Callable[..., object]:
 
 
 def open_store(folder: Path | None, command: str) -> RunStore | None:
-    """The store of results; None if the default folder cannot be written, which is said.
+    """Open the result cache, or warn and return None if the command has to run without it.
 
     Args:
-        folder: As `--keep` names it; None: the default.
-        command: Who says so, as `sweep`.
+        folder: The value of `--keep`; None for the default directory.
+        command: The command's name, for warnings.
 
     Raises:
-        UsageError: If a folder that was named cannot be written.
+        UsageError: If the directory named by `--keep` is unusable, except for a full disk.
     """
     from swimnomad.errors import UsageError
-    from swimnomad.sweep.store import RunStore, default_folder
+    from swimnomad.sweep.store import CacheUnavailable, RunStore, default_folder
 
-    if folder is not None:
-        return RunStore(folder)
+    def warn(text: str) -> None:
+        click.echo(f"swimnomad {command}: warning: {text}", err=True)
+
     try:
-        return RunStore(default_folder())
-    except UsageError as error:  # a home that cannot be written is no reason to do nothing
-        click.echo(f"swimnomad {command}: {error}; --keep DIR names another folder", err=True)
+        return RunStore(folder or default_folder(), warn)
+    except UsageError as error:
+        if folder is not None and not isinstance(error, CacheUnavailable):
+            raise
+        warn(f"{error}; continuing without a cache (--keep DIR names another folder)")
         return None

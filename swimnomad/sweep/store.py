@@ -7,18 +7,19 @@ changed program never gets results of the old one.
 
 from __future__ import annotations
 
+import errno
 import hashlib
 import os
 import sqlite3
-from collections.abc import Iterator
-from contextlib import contextmanager
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Self
 
 import msgspec
 
 from swimnomad.engines.simulation_code import simulation_version
-from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.errors import UsageError, error_text
 from swimnomad.scenario.model import Scenario
 from swimnomad.scenario.result import Result
 
@@ -30,6 +31,9 @@ RESULTS_MAX = 2_000_000
 BUSY_SECONDS = 60.0
 """How long to wait for another process that writes to the same folder."""
 
+_DISK_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
+_DISK_CODES = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR)
+"""SQLite reports a full disk as an I/O error when it cannot extend its shared-memory file."""
 _NOW = "cast(strftime('%s', 'now') as integer)"
 _SCHEMA = """
 create table if not exists runs (
@@ -44,24 +48,38 @@ def default_folder() -> Path:
     return Path(base) / "swimnomad" / "runs"
 
 
+class CacheUnavailable(UsageError):
+    """The cache's disk is full or failing. Unlike a wrong path, this is not the user's mistake."""
+
+
 class RunStore:
-    """A folder of results; several processes may use it at the same time.
+    """A directory of cached results, which several processes may use at the same time.
+
+    Once it is open, a failed read is a cache miss and a failed write loses only the cache entry.
 
     Args:
-        folder: Is made if it is not there.
+        folder: The directory; created if it is missing.
+        warn: Called with a message for the first failed read and the first failed write.
 
     Raises:
-        UsageError: If it cannot be written or holds something else under the store's name.
+        CacheUnavailable: If the disk is full.
+        UsageError: If the directory is not writable, or its cache file is not a database.
     """
 
-    def __init__(self, folder: Path) -> None:
+    def __init__(self, folder: Path, warn: Callable[[str], None] = lambda text: None) -> None:
         self.path = folder / FILE_NAME
         self._version = simulation_version()
+        self._warn = warn
+        self._can_read = self._can_write = True
         try:
             folder.mkdir(parents=True, exist_ok=True)
+            # SQLite does not say why it cannot create a file.
+            if not self.path.exists():
+                self.path.touch()
             self._database = sqlite3.connect(self.path, BUSY_SECONDS, isolation_level=None)
         except OSError as error:
-            raise UsageError(f"{folder} cannot keep results: {error_text(error)}") from None
+            kind = CacheUnavailable if error.errno in _DISK_ERRNOS else UsageError
+            raise kind(f"{folder} cannot keep results: {error_text(error)}") from None
         except sqlite3.Error as error:
             raise UsageError(f"{self.path} cannot be opened: {error}") from None
         try:
@@ -69,11 +87,15 @@ class RunStore:
             self._database.execute("pragma journal_mode = wal")
             self._database.execute("pragma synchronous = normal")
             self._database.execute(_SCHEMA)
-            self._delete_old()
         except sqlite3.Error as error:
             self._database.close()
-            text = f"{self.path} cannot keep results: {error}; delete it or name another folder"
-            raise UsageError(text) from None
+            text = f"{self.path} cannot keep results: {error}"
+            if error.sqlite_errorcode & 0xFF in _DISK_CODES:  # the low byte is the primary code
+                raise CacheUnavailable(text) from None
+            raise UsageError(f"{text}; delete it or name another folder") from None
+        # Deleting needs disk space too. If there is none, the first write reports it.
+        with suppress(sqlite3.Error):
+            self._delete_old()
 
     def __enter__(self) -> Self:
         """The open store."""
@@ -88,33 +110,39 @@ class RunStore:
         self._database.close()
 
     def get(self, scenario: Scenario, seed: int, on: str = "sim") -> Result | None:
-        """The result of a run, or None if it is not here.
-
-        Raises:
-            OperationError: If the file cannot be read.
-        """
-        with self._errors():
+        """Return the cached result of a run, or None if it is missing or unreadable."""
+        if not self._can_read:
+            return None
+        try:
             row = self._database.execute(
                 "select result from runs where key = ?", (run_digest(scenario, seed, on),)
             ).fetchone()
-        if row is None:
+            if row is None:
+                return None
+            result = msgspec.json.decode(row[0], type=Result)
+        except msgspec.DecodeError:
+            return None  # The new result replaces the damaged one.
+        except sqlite3.Error as error:
+            self._can_read = False
+            self._warn(f"cannot read {self.path}: {error}; continuing without cached results")
             return None
-        result = msgspec.json.decode(row[0], type=Result)
         # Equal scenarios may have different names.
         return msgspec.structs.replace(result, scenario=scenario.name)
 
     def put(self, scenario: Scenario, result: Result) -> None:
-        """Keep the result of a run of this scenario.
-
-        Raises:
-            OperationError: If the file cannot be written.
-        """
+        """Cache the result of a run, unless an earlier write failed."""
+        if not self._can_write:
+            return
         key = run_digest(scenario, result.seed, result.backend)
-        with self._errors():
+        try:
             self._database.execute(
                 f"insert or replace into runs values (?, ?, {_NOW}, ?)",
                 (key, self._version, result.to_json().decode()),
             )
+        except sqlite3.Error as error:
+            # No retries: with a locked database, each would wait for `BUSY_SECONDS`.
+            self._can_write = False
+            self._warn(f"cannot write {self.path}: {error}; continuing without caching new results")
 
     def _delete_old(self) -> None:
         self._database.execute(
@@ -127,14 +155,6 @@ class RunStore:
                 "delete from runs where key in (select key from runs order by written limit ?)",
                 (count - RESULTS_MAX,),
             )
-
-    @contextmanager
-    def _errors(self) -> Iterator[None]:
-        try:
-            yield
-        except sqlite3.Error as error:
-            text = f"{self.path} cannot keep results: {error}"
-            raise OperationError(text, may_have_happened=False) from None
 
 
 def run_digest(scenario: Scenario, seed: int, on: str = "sim") -> bytes:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import sqlite3
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import closing
 from itertools import count
 from pathlib import Path
 
@@ -84,6 +86,21 @@ def test_what_decides_a_run_decides_where_its_result_is_found(
     monkeypatch.setattr(store_module, "simulation_version", lambda: b"another program")
     with RunStore(tmp_path) as store:
         assert store.get(scenario, 1) is None
+
+
+@pytest.mark.parametrize(
+    ("damage", "warnings"), [("update runs set result = '{'", 0), ("drop table runs", 2)]
+)
+def test_runs_are_repeated_if_the_cache_is_damaged(tmp_path, damage, warnings):
+    warned = []
+    with RunStore(tmp_path, warned.append) as store:
+        list(run_all(CountingEngine(), requests(1, 2), store))
+        with closing(sqlite3.connect(store.path, isolation_level=None)) as other:
+            other.execute(damage)
+        engine = CountingEngine()
+        list(run_all(engine, requests(1, 2), store))
+    assert engine.seeds == [1, 2]
+    assert len(warned) == warnings
 
 
 def test_names_do_not_count() -> None:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import csv
 import io
 import json
+import sqlite3
 from pathlib import Path
 
 import pytest
@@ -156,3 +157,21 @@ def test_a_cache_that_cannot_be_written_is_no_reason_to_stop(
     found = swimnomad("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..1", "--jobs", "1")
     assert found.status == 0
     assert "--keep DIR names another folder" in found.err
+
+
+@pytest.mark.parametrize("pages", [1, 2], ids=["full at the start", "fills up"])
+def test_a_full_cache_disk_causes_one_warning(swimnomad, monkeypatch, pages):
+    connect = sqlite3.connect
+
+    def connect_with_quota(*args, **options):
+        database = connect(*args, **options)
+        database.execute(f"pragma max_page_count = {pages}")
+        return database
+
+    monkeypatch.setattr(sqlite3, "connect", connect_with_quota)
+    words = ("--set", PROBES, "--seeds", "1..8", "--jobs", "1", "--keep", "full")
+    found = swimnomad("sweep", "lab.yaml", *words, "--each-run", "--csv", "-")
+    assert found.status == 0
+    assert len(list(csv.DictReader(io.StringIO(found.out)))) == 16
+    (warning,) = [line for line in found.err.splitlines() if "warning" in line]
+    assert "disk is full; continuing without" in warning

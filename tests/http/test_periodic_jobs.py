@@ -47,6 +47,52 @@ def test_cron_expressions_are_read_as_nomad_reads_them(spec, zone, expected):
     assert next_launch(Periodic(spec=spec, time_zone=zone), now) == due
 
 
+def launches(spec, zone, after, count):
+    """Return the next launches as wall-clock times with their UTC offset."""
+    now = int(datetime.datetime.fromisoformat(after).timestamp()) * NANOSECONDS
+    found = []
+    for _ in range(count):
+        now = next_launch(Periodic(spec=spec, time_zone=zone), now)
+        clock = zoneinfo.ZoneInfo(zone) if zone else datetime.UTC
+        found.append(f"{datetime.datetime.fromtimestamp(now // NANOSECONDS, clock):%d %H:%M%z}")
+    return found
+
+
+# The expected values of the next two tests are those of hashicorp/cronexpr v1.1.1.
+@WITH_ZONES
+@pytest.mark.parametrize(
+    ("spec", "zone", "after", "expected"),
+    [
+        ("30 2 * * *", "America/New_York", "03-13T00", ["13 02:30-0500", "15 02:30-0400"]),
+        ("30 1 * * *", "America/New_York", "11-07T00", ["07 01:30-0400", "07 01:30-0500"]),
+        ("45 * * * *", "Europe/Berlin", "10-31T00", ["31 02:45+0200", "31 02:45+0100"]),
+        ("30 2 31 10 *", "Europe/Berlin", "01-01T00", ["31 02:30+0200", "31 02:30+0100"]),
+        ("0 0 * * SUN", "America/Santiago", "09-01T00", ["12 00:00-0300", "19 00:00-0300"]),
+        ("0 2 * * *", "Australia/Lord_Howe", "04-03T00", ["04 02:00+1030", "05 02:00+1030"]),
+    ],
+)
+def test_daylight_saving_skips_and_repeats_launches(spec, zone, after, expected):
+    assert launches(spec, zone, f"2027-{after}:00Z", 2) == expected
+
+
+@pytest.mark.parametrize(
+    ("day", "weekday", "expected"),
+    [
+        ("10", "MON", [8, 10, 15, 22]),
+        ("*/10", "MON", [8, 11, 15, 21]),
+        ("10", "*/6", [6, 7, 10, 13]),
+        ("*,3", "Monday", [8, 15, 22, 29]),
+        ("?", "1/3", [4, 8, 11, 15]),
+        ("?", "5-7", [5, 6, 12, 13]),
+        ("?", "FRI-SUN", [5, 6, 12, 13]),
+        ("?", "SUN#2,friL", [14, 26, 11, 30]),
+    ],
+)
+def test_day_fields_follow_nomad(day, weekday, expected):
+    found = launches(f"0 0 {day} * {weekday}", "", "2027-03-01T12:00Z", 4)  # a Monday
+    assert [int(launch[:2]) for launch in found] == expected
+
+
 async def test_a_child_is_launched_each_time_and_the_parent_never_runs():
     one = JobSite()
     assert (await one.write("jobs", periodic()))["EvalID"] == ""

@@ -1,13 +1,15 @@
 """When a periodic job is due.
 
-Source: nomad v1.0.4, nomad/structs/structs.go, PeriodicConfig; hashicorp/cronexpr, README.md.
+Source: nomad v1.0.4, nomad/structs/structs.go, PeriodicConfig; hashicorp/cronexpr v1.1.1,
+cronexpr.go, Next, and cronexpr_parse.go.
 """
 
 from __future__ import annotations
 
 import datetime
+import re
 import zoneinfo
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import lru_cache
 from typing import Final
 
@@ -27,6 +29,12 @@ _MACROS: Final = {
     "@daily": "0 0 * * *",
     "@hourly": "0 * * * *",
 }
+_EPOCH: Final = datetime.datetime.fromtimestamp(0, datetime.UTC)
+_FULL_NAME: Final = re.compile(
+    "JANUARY|FEBRUARY|MARCH|APRIL|JUNE|JULY|AUGUST|SEPTEMBER|OCTOBER|NOVEMBER|DECEMBER"
+    "|(SUN|MON|TUES|WEDNES|THURS|FRI|SATUR)DAY"
+)
+_WEEKDAYS: Final = ("SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT")
 
 
 class Periodic(Value, frozen=True, rename="pascal"):
@@ -65,19 +73,39 @@ def periodic_flaws(job: NomadJob) -> Iterator[str]:
         yield f'Unknown periodic specification type "{periodic.spec_type}"'
     else:
         try:
-            _times(periodic.spec, datetime.datetime.fromtimestamp(0, datetime.UTC))
+            _times(periodic.spec, _EPOCH)
         except (CronSimError, ValueError) as error:
             yield f'Invalid cron spec "{periodic.spec[:SPEC_CHARS_MAX]}": {error}'
 
 
 @lru_cache(maxsize=1024)
 def next_launch(periodic: Periodic | None, after: int) -> int:
-    """The first launch after a time, in nanoseconds since the epoch; 0 if there is none."""
+    """Return the first launch after a time, in nanoseconds since the epoch; 0 if there is none.
+
+    As in Nomad, the expression matches the wall clock: a time that daylight saving skips is not
+    launched, and a time that it repeats is launched twice.
+    """
     if periodic is None or not periodic.enabled:
         return 0
-    start = datetime.datetime.fromtimestamp(after // NANOSECONDS, _zone(periodic.time_zone))
-    found = next(_times(periodic.spec, start), None)
-    return 0 if found is None else int(found.timestamp()) * NANOSECONDS
+    now, zone = after // NANOSECONDS, _zone(periodic.time_zone)
+    clock = datetime.datetime.fromtimestamp(now, zone)
+    # If the clock is about to be set back, readings that have passed will occur again.
+    setback = datetime.timedelta(seconds=clock.replace(fold=1).timestamp() - now)
+    due: list[int] = []
+    # The search treats the readings as UTC, because cronsim has other rules for daylight saving.
+    for reading in _times(periodic.spec, clock.replace(tzinfo=datetime.UTC) - setback):
+        instants = _instants(reading, zone)
+        due += [one for one in instants if one > now]
+        if instants and instants[0] > now:
+            break
+    return min(due, default=0) * NANOSECONDS
+
+
+def _instants(reading: datetime.datetime, zone: datetime.tzinfo) -> list[int]:
+    """Return the Unix times at which the zone's clock shows this reading: none, one or two."""
+    first, second = (int(reading.replace(tzinfo=zone, fold=fold).timestamp()) for fold in (0, 1))
+    # In a gap the two are reversed (PEP 495).
+    return sorted({first, second}) if first <= second else []
 
 
 def _zone(name: str) -> datetime.tzinfo:
@@ -86,10 +114,42 @@ def _zone(name: str) -> datetime.tzinfo:
 
 
 def _times(spec: str, start: datetime.datetime) -> CronSim:
-    """In Nomad a sixth field is the year, and only a seventh puts seconds in front."""
+    """Return the matching times after `start`.
+
+    cronsim follows Debian's cron, so Nomad's dialect is translated first.
+    """
     if len(spec) > SPEC_CHARS_MAX:
         raise ValueError(f"more than {SPEC_CHARS_MAX} characters")
-    fields = _MACROS.get(spec, spec).replace("?", "*").split()
-    if len(fields) in (6, 7) and fields.pop() != "*":
+    text = _MACROS.get(spec.strip(), spec).upper().replace("?", "*")
+    fields = _FULL_NAME.sub(lambda name: name[0][:3], text).split()
+    if not 5 <= len(fields) <= 7:
+        raise ValueError(f"expected 5 to 7 fields, got {len(fields)}")
+    # In Nomad the sixth field is the year, and only a seventh adds seconds in front.
+    if len(fields) > 5 and fields.pop() != "*":
         raise ValueError("the year of a fake job must be *")
-    return CronSim(" ".join(fields), start)
+    second, minute, hour, day, month, weekday = ["0", *fields][-6:]
+    day = _day_field(day, lambda term: term.replace("*", "1-31"))
+    weekday = _day_field(weekday, _weekday_term)
+    return CronSim(f"{second} {minute} {hour} {day} {month} {weekday}", start)
+
+
+def _day_field(field: str, translate: Callable[[str], str]) -> str:
+    """Translate a day field so that it starts with `*` only if it is unrestricted.
+
+    If both day fields are restricted, a day that matches either one is due. Nomad counts `*/2` as
+    restricted; cronsim does not.
+    """
+    terms = field.split(",")
+    return "*" if "*" in terms else ",".join(map(translate, terms))
+
+
+def _weekday_term(term: str) -> str:
+    """Translate one term of the day-of-week field. Nomad's ranges never go past Saturday."""
+    for number, name in enumerate(_WEEKDAYS):
+        term = term.replace(name, str(number))
+    span, slash, step = term.replace("*", "0").partition("/")
+    first, dash, last = span.partition("-")
+    if not (slash or dash):
+        return term
+    is_open = last in ("0", "7") if dash else True
+    return f"{'0' if first == '7' else first}-{'6' if is_open else last}{slash}{step}"

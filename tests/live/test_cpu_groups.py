@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import errno
 import os
 import subprocess
 import sys
@@ -12,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.live.hosts import cpu_groups
 from swimnomad.live.hosts.cpu_groups import CpuGroup, group_folder, quota_of
 
 BUSY = "while True: pass"
@@ -51,8 +53,67 @@ def test_a_machine_without_such_groups_is_told_so(tmp_path: Path) -> None:
     ):
         pass
     mounts.write_text(f"30 23 0:26 / {tmp_path}/no rw - cgroup cgroup rw,cpu,cpuacct\n")
-    with pytest.raises(UsageError, match=r"allows no .*: No such file"), group_folder(mounts):
+    with pytest.raises(UsageError, match=r"cannot create .*: No such file"), group_folder(mounts):
         pass
+
+
+@pytest.fixture
+def container(tmp_path, monkeypatch):
+    """Return the cgroup v2 root of a container: an ordinary group that has processes.
+
+    It applies the rules in the section "Threads" of the kernel's cgroup-v2.rst.
+    """
+    mkdir, rmdir, write = Path.mkdir, Path.rmdir, Path.write_text
+
+    def make_group(path, *, exist_ok=False):
+        if exist_ok and path.exists():
+            return
+        mkdir(path)
+        is_threaded = path != root and "threaded" in (path.parent / "cgroup.type").read_text()
+        write(path / "cgroup.type", "domain invalid" if is_threaded else "domain")
+        for name in ("cgroup.subtree_control", "cpu.max"):
+            write(path / name, "")
+
+    def remove_group(path):
+        for file in path.iterdir():
+            file.unlink()
+        rmdir(path)
+
+    def write_file(path, text):
+        is_invalid = (path.parent / "cgroup.type").read_text() == "domain invalid"
+        if is_invalid and path.name in ("cgroup.procs", "cgroup.subtree_control"):
+            raise OSError(errno.EOPNOTSUPP, "Operation not supported")
+        if path == root / "cgroup.subtree_control":
+            write(root / "cgroup.type", "domain threaded" if text == "+cpu" else "domain")
+        write(path, text)
+
+    root = tmp_path / "cgroup"
+    make_group(root)
+    monkeypatch.setattr(Path, "mkdir", make_group)
+    monkeypatch.setattr(Path, "rmdir", remove_group)
+    monkeypatch.setattr(Path, "write_text", write_file)
+    return root
+
+
+def test_groups_in_a_container_are_threaded_until_the_last_run_ends(container):
+    for run in ("one", "other"):
+        cpu_groups._make(container / run)
+        group = CpuGroup(container / run / "host")
+        group.add(1)
+        group.limit(0.05)
+        assert (container / run / "host" / "cpu.max").read_text() == "5000 100000"
+    cpu_groups.remove_folder(container / "one")
+    assert (container / "cgroup.type").read_text() == "domain threaded"
+    cpu_groups.remove_folder(container / "other")
+    assert (container / "cgroup.type").read_text() == "domain"
+
+
+def test_a_version_1_group_is_found_below_the_mounted_subtree(tmp_path, monkeypatch):
+    (tmp_path / "job").mkdir()
+    (tmp_path / "own").write_text("3:cpu,cpuacct:/docker/abc/job\n")
+    (tmp_path / "mounts").write_text(f"30 23 0:26 /docker/abc {tmp_path} rw - cgroup cgroup rw,cpu")
+    monkeypatch.setattr(cpu_groups, "_OWN_GROUPS", tmp_path / "own")
+    assert cpu_groups._parent(tmp_path / "mounts") == tmp_path / "job"
 
 
 @pytest.mark.live

@@ -3,6 +3,10 @@
 The kernel lets the processes of a group run for `share` of each period and then stops them until
 the next one begins. Version 1 of control groups and version 2 say the same in different files.
 
+In a container, the root of the version 2 mount is an ordinary group with processes of its own.
+Enabling the CPU controller there makes it the root of a threaded subtree, whose groups are unusable
+until they are marked as threaded (Linux, Documentation/admin-guide/cgroup-v2.rst, "Threads").
+
 A group outlives its processes, so the command that makes the folder of a run's groups starts a
 cleaner first: a process that waits until the command has ended, in whatever way, and then removes
 the folder.
@@ -10,6 +14,7 @@ the folder.
 
 from __future__ import annotations
 
+import errno
 import os
 import secrets
 import subprocess
@@ -17,7 +22,7 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from pathlib import Path
+from pathlib import Path, PurePosixPath
 
 from swimnomad.errors import OperationError, UsageError
 
@@ -27,8 +32,14 @@ QUOTA_MIN, PERIOD_MAX = 1_000, 1_000_000
 """Microseconds: the least that the kernel lets a group run in a period, and the longest period."""
 SHARE_MIN = QUOTA_MIN / PERIOD_MAX
 """The smallest share of a processor that a group can have."""
+_OWN_GROUPS = Path("/proc/self/cgroup")
 _REMOVAL_TIME = 30.0
 _POLL = 0.05
+_REMEDIES = {
+    errno.EROFS: "in a container, use --privileged to mount the cgroups writable",
+    errno.EACCES: "run as root",
+    errno.EBUSY: "move the processes of the container's root cgroup into a child cgroup",
+}
 
 
 def quota_of(share: float) -> tuple[int, int]:
@@ -53,7 +64,7 @@ class CpuGroup:
     def __init__(self, folder: Path) -> None:
         self._folder = folder
         with _explained("make"):
-            folder.mkdir(exist_ok=True)
+            _make_group(folder)
 
     def add(self, pid: int) -> None:
         """Put a process in, with all its threads; what it starts later belongs to it as well."""
@@ -87,7 +98,9 @@ def group_folder(mounts: Path = Path("/proc/self/mountinfo")) -> Iterator[Path]:
     except (OSError, OperationError) as error:
         remove_folder(folder, 0.0)
         why = error.strerror if isinstance(error, OSError) else error
-        raise UsageError(f"this machine allows no control groups for processors: {why}") from None
+        if isinstance(error, OSError) and error.errno in _REMEDIES:
+            why = f"{why}; {_REMEDIES[error.errno]}"
+        raise UsageError(f"cannot create CPU cgroups in {folder.parent}: {why}") from None
     # A session of its own, so that Ctrl-C does not reach it.
     command = [sys.executable, "-m", "swimnomad.live.hosts.cpu_groups", str(folder)]
     cleaner = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)
@@ -107,19 +120,43 @@ def remove_folder(folder: Path, patience: float = _REMOVAL_TIME) -> None:
             for group in [one for one in folder.iterdir() if one.is_dir()]:
                 group.rmdir()
             folder.rmdir()
-        if time.monotonic() >= deadline:
-            return
+        if not folder.exists() or time.monotonic() >= deadline:
+            break
         time.sleep(_POLL)
+    with suppress(OSError):
+        _end_thread_mode(folder.parent)
+
+
+def _end_thread_mode(parent: Path) -> None:
+    """Restore a container's root group, so that other programs can create ordinary groups in it."""
+    is_unused = not any(one.is_dir() for one in parent.iterdir())
+    if is_unused and _type_of(parent) == "domain threaded":
+        (parent / "cgroup.subtree_control").write_text("-cpu")
+
+
+def _make_group(folder: Path) -> None:
+    """Create a group that can hold processes, unless it exists."""
+    folder.mkdir(exist_ok=True)
+    if _type_of(folder) == "domain invalid":
+        (folder / "cgroup.type").write_text("threaded")
+
+
+def _type_of(folder: Path) -> str:
+    """Return a group's type; empty in version 1 and for the real root of version 2."""
+    path = folder / "cgroup.type"
+    return path.read_text().strip() if path.exists() else ""
 
 
 def _make(folder: Path) -> None:
-    """Make the folder, and see whether a group in it can be limited."""
-    folder.mkdir()
-    if (folder / "cgroup.subtree_control").exists():
-        # Version 2 shares out processor time only where every folder above says so. It stays said
-        # in the topmost one: somebody else may rely on it by the time we are done.
-        for place in (folder.parent, folder):
-            (place / "cgroup.subtree_control").write_text("+cpu")
+    """Create the directory, and check that a group in it can be limited."""
+    # Version 2 needs the controller enabled in every ancestor. It stays enabled in the machine's
+    # root group, because another program may rely on it by the time this one ends.
+    is_version_2 = (folder.parent / "cgroup.subtree_control").exists()
+    if is_version_2:
+        (folder.parent / "cgroup.subtree_control").write_text("+cpu")
+    _make_group(folder)
+    if is_version_2:
+        (folder / "cgroup.subtree_control").write_text("+cpu")
     CpuGroup(folder / "test").limit(0.5)
     (folder / "test").rmdir()
 
@@ -133,24 +170,28 @@ def _parent(mounts: Path) -> Path:
     places = []
     for line in mounts.read_text().splitlines():
         fields, _, rest = line.partition(" - ")
-        kind, place = rest.split(" ")[0], Path(fields.split(" ")[4])
+        kind, (root, mount_point) = rest.split(" ")[0], fields.split(" ")[3:5]
+        place = Path(mount_point)
         if kind == "cgroup" and "cpu" in rest.split(" ")[-1].split(","):
             # Inside of our own group, so that a limit on this command holds for its hosts as well.
-            own = place / _own_group()
+            own = place / _own_group(root)
             return own if own.exists() else place
         if kind == "cgroup2" and "cpu" in (place / "cgroup.controllers").read_text().split():
-            places.append(place)  # version 2 allows no groups beside processes, except here
+            places.append(place)
     if not places:
         raise UsageError("this machine has no control groups for processors: see cgroups(7)")
     return places[0]
 
 
-def _own_group() -> str:
-    """The path of this process' group in version 1, below the place where groups are mounted."""
-    for line in Path("/proc/self/cgroup").read_text().splitlines():
+def _own_group(root: str) -> str:
+    """Return this process's version 1 group, relative to the group `root` that is mounted.
+
+    A container without a cgroup namespace mounts only its own subtree, but sees full paths.
+    """
+    for line in _OWN_GROUPS.read_text().splitlines():
         _, controllers, path = line.split(":", 2)
-        if "cpu" in controllers.split(","):
-            return path.lstrip("/")
+        if "cpu" in controllers.split(",") and PurePosixPath(path).is_relative_to(root):
+            return str(PurePosixPath(path).relative_to(root))
     return ""
 
 

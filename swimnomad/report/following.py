@@ -12,7 +12,7 @@ from __future__ import annotations
 import time  # noqa: TID251 - real agents live in real time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from typing import Protocol
 
@@ -23,6 +23,7 @@ from swimnomad import __version__
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.nurseries import plain_nursery
 from swimnomad.names import Value
+from swimnomad.report.log_events import longest_suspicion
 from swimnomad.report.record import VERSION, Header
 from swimnomad.scenario.agent_reports import SEEN_BY_EVENT, AgentEvent, EventTeller
 from swimnomad.scenario.agent_reports import SentByKind as Traffic
@@ -136,6 +137,8 @@ class _Agent:
     clock_ahead: float = 0.0
     trouble: str = ""
     """Why it could not be followed, as last reported."""
+    suspected: dict[str, float] = field(default_factory=dict)
+    """When its log last showed a suspicion of each member. Empty if it reports recoveries."""
 
 
 def describe_recording(first: str, nodes: int) -> Header:
@@ -270,6 +273,7 @@ class Following:
             if agent.life in ("running", "paused"):  # so quickly that nobody missed it
                 self._set_life(agent, agent.heard, "killed")
             self._views.pop(agent.name, None)
+            agent.suspected.clear()
             counted = look.counters if agent.process is None else {}
             self._traffic.begin(agent.name, counted)
         agent.process = look.process
@@ -301,8 +305,12 @@ class Following:
         """Tell what is different from what is known of an agent."""
         now, name = agent.heard, agent.name
         for member in look.members:
-            is_suspect = member.name in look.suspects
+            # HashiCorp's agents list a suspect as alive.
+            is_logged = member.name in agent.suspected and member.status == "alive"
+            is_suspect = is_logged or member.name in look.suspects
             seen = "suspect" if is_suspect else _SEEN_BY_STATUS.get(member.status, "none")
+            if not is_logged:
+                agent.suspected.pop(member.name, None)
             if self._sees(name, member.name, seen):
                 incarnation = look.suspects.get(member.name)
                 self._watcher.saw(now, name, member.name, seen, incarnation)
@@ -322,9 +330,20 @@ class Following:
         if agent.life == "paused":
             self._tell(f"{agent.name} answers again")
             self._set_life(agent, agent.heard, "running")
+            # Its timers did not fire during the pause, so the deadlines start again.
+            agent.suspected = dict.fromkeys(agent.suspected, agent.heard)
             self._take_views(agent, await agent.source.look())
         if event is None:
+            self._expire_suspicions(agent)
             return
+        if event.event == "node-suspected" and not agent.source.tells_all:
+            view = self._views.get(agent.name, {}).get(event.node)
+            if view in ("failed", "left") or event.node not in self._regions:
+                return  # A probe that was already running ends after the member is gone.
+            # A repeated line may be a new suspicion after a refutation that was not logged.
+            agent.suspected[event.node] = agent.heard
+            if view == "suspect":
+                return
         is_join = event.event == "member-joined"
         if event.event == "events-lost" or (is_join and event.node not in self._regions):
             look = await agent.source.look()
@@ -337,18 +356,31 @@ class Following:
             self._departed.add(event.node)
         if seen := SEEN_BY_EVENT.get(event.event):
             self._sees(agent.name, event.node, seen)
+            if seen != "suspect":
+                agent.suspected.pop(event.node, None)
         at = max(event.time - agent.clock_ahead - self._zero, 0.0)
         self._teller.note(at, agent.name, event)
         if event.event == "self-refuted":
             self._clear(at, agent.name)
 
     def _clear(self, now: float, subject: str) -> None:
-        """A member refuted: those who would not say so no longer suspect it."""
+        """End the logged suspicions of a member that has refuted."""
         for agent in self._agents.values():
-            views = self._views.get(agent.name, {})
-            if not agent.source.tells_all and views.get(subject) == "suspect":
-                views[subject] = "alive"
-                self._watcher.saw(now, agent.name, subject, "alive")
+            if subject in agent.suspected:
+                self._recover(now, agent, subject)
+
+    def _expire_suspicions(self, agent: _Agent) -> None:
+        """End the logged suspicions that would have led to a failure event by now."""
+        # The margin lets the failure's log line arrive first.
+        limit = longest_suspicion(len(self._regions)) + SILENCE_MAX
+        for subject, since in list(agent.suspected.items()):
+            if agent.heard - since > limit:
+                self._recover(agent.heard, agent, subject)
+
+    def _recover(self, now: float, agent: _Agent, subject: str) -> None:
+        del agent.suspected[subject]
+        if self._sees(agent.name, subject, "alive"):
+            self._watcher.saw(now, agent.name, subject, "alive")
 
     def _sees(self, observer: str, subject: str, seen: str) -> bool:
         """Remember a view; tell whether it is news."""

@@ -1,13 +1,12 @@
 """What the log of an agent of HashiCorp tells: Serf's own, or that of a Nomad server.
 
-It reports at once, and includes the agent's own suspicions. It has neither those that the agent
-heard of from others nor their end: a suspected member counts as alive again when it refutes, or
-when the longest suspicion would be over. Written for Serf 0.8 and Nomad 1.0, and later.
+The log shows the suspicions that the agent raises itself, but neither those it hears from peers nor
+their refutation. `longest_suspicion` bounds when one must have ended. Written for Serf 0.8 and
+Nomad 1.0, and later.
 """
 
 from __future__ import annotations
 
-import math
 import re
 import time  # noqa: TID251 - lines are from when they come: their own times may be whole seconds
 from typing import Final
@@ -15,10 +14,11 @@ from typing import Final
 import msgspec
 
 from swimnomad.scenario.agent_reports import AgentEvent
+from swimnomad.swim.config import SwimConfig, profile_settings
+from swimnomad.swim.suspicion import suspicion_timeout_min
 
-SUSPICION_MAX: Final = 24.0
-"""Longest suspicion in a small pool with Serf's profile `lan`, in seconds; it grows with the
-logarithm of the number of members."""
+_SLOWEST: Final = msgspec.structs.replace(SwimConfig(name=""), **profile_settings("wan"))
+"""Nomad always uses the WAN profile. A Serf agent may, and its RPC does not say."""
 
 _MEMBER = re.compile(r"serf: EventMember(Join|Leave|Failed|Reap)( \(forced\))?: (\S+)")
 _MEMBER_WORDS: Final = {
@@ -50,41 +50,12 @@ def read_line(line: str, agent: str) -> AgentEvent | None:
     return None
 
 
-class HeardNotes:
-    """What an agent was heard to believe, to tell what its log leaves out."""
+def stamped(event: AgentEvent) -> AgentEvent:
+    """Return the event with the current time."""
+    return msgspec.structs.replace(event, time=time.time())
 
-    def __init__(self) -> None:
-        self._suspected: dict[str, float] = {}
-        """The members that it suspects, and since when."""
-        self._gone: set[str] = set()
-        """The members that it considers failed or left."""
-        self._health = 0
 
-    def is_news(self, event: AgentEvent) -> bool:
-        """Whether an event changes anything: probes under way end after the member's death, too."""
-        if event.event != "node-suspected":
-            return True
-        return event.node not in self._gone and event.node not in self._suspected
-
-    def take(self, event: AgentEvent) -> AgentEvent:
-        """Remember an event of now, and give it that time."""
-        now = time.time()
-        if event.event in ("member-failed", "member-left"):
-            self._gone.add(event.node)
-        elif event.event == "member-joined":
-            self._gone.discard(event.node)
-        if event.event == "node-suspected":
-            self._suspected[event.node] = now
-        elif event.event != "health-changed":
-            self._suspected.pop(event.node, None)
-        return msgspec.structs.replace(event, time=now)
-
-    def look(self, health: int, members: int) -> list[AgentEvent]:
-        """What must have happened meanwhile; without a name it is about the agent itself."""
-        events = []
-        if health != self._health:
-            self._health = health
-            events.append(AgentEvent("health-changed", score=health))
-        longest = SUSPICION_MAX * max(1.0, math.log10(members))
-        over = [name for name, at in self._suspected.items() if time.time() - at > longest]
-        return [*events, *(AgentEvent("node-recovered", node=name) for name in over)]
+def longest_suspicion(members: int) -> float:
+    """Return the seconds after which a suspect has either refuted or been marked failed."""
+    shortest = suspicion_timeout_min(members, _SLOWEST.probe_interval, _SLOWEST.suspicion_mult)
+    return shortest * _SLOWEST.suspicion_max_timeout_mult

@@ -12,7 +12,7 @@ from swimnomad.api.answers import Self
 from swimnomad.api.reading import LogFrames
 from swimnomad.report.agent_source import LINE_BYTES_MAX, AgentSource, figure, leader_of, no_agent
 from swimnomad.report.following import Look, NotThere
-from swimnomad.report.log_events import HeardNotes, read_line
+from swimnomad.report.log_events import read_line, stamped
 from swimnomad.scenario.agent_reports import AgentEvent
 
 
@@ -24,7 +24,6 @@ class NomadSource(AgentSource):
     def __init__(self, http: httpx.AsyncClient, address: str) -> None:
         super().__init__(http, address)
         self._name = ""
-        self._pool_size = 1
 
     @asynccontextmanager
     async def events(self) -> AsyncIterator[AsyncIterator[AgentEvent | None]]:
@@ -33,7 +32,7 @@ class NomadSource(AgentSource):
             yield self._events_in(answer)
 
     async def _events_in(self, answer: httpx.Response) -> AsyncIterator[AgentEvent | None]:
-        notes, frames, line = HeardNotes(), LogFrames(), b""
+        frames, line = LogFrames(), b""
         async for chunk in answer.aiter_bytes():
             yield None
             try:
@@ -41,19 +40,16 @@ class NomadSource(AgentSource):
             except msgspec.DecodeError as error:
                 raise no_agent(error) from None
             for text in lines:
-                event = read_line(text.decode("utf-8", "replace"), self._name)
-                if event and notes.is_news(event):
-                    yield notes.take(event)
+                if event := read_line(text.decode("utf-8", "replace"), self._name):
+                    yield stamped(event)
             if len(frames.rest) + len(line) > LINE_BYTES_MAX:
                 raise NotThere("its log has no lines: is it an agent?")
-            for event in notes.look(0, self._pool_size):
-                yield notes.take(event)
 
     async def look(self) -> Look:
         """Ask for its members and its leader."""
         members = await self._members()
         own = await self._get("/v1/agent/self", Self)
-        self._name, self._pool_size = own.member.get("Name", ""), max(len(members), 1)
+        self._name = own.member.get("Name", "")
         if not members or self._name not in [member.name for member in members]:
             raise NotThere("it is no server, and does not gossip")
         return Look(

@@ -11,7 +11,6 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, cast
 
-import msgspec
 import trio  # noqa: TID251 - real agents live in real time
 
 from swimnomad.errors import MalformedMessage
@@ -19,7 +18,7 @@ from swimnomad.ipc.codec import pack
 from swimnomad.live.nurseries import plain_nursery
 from swimnomad.names import Address, host_of_ip
 from swimnomad.report.following import ListedMember, Look, NotThere
-from swimnomad.report.log_events import HeardNotes, read_line
+from swimnomad.report.log_events import read_line, stamped
 from swimnomad.scenario.agent_reports import AgentEvent
 from swimnomad.wire.dialect import load_untrusted
 from swimnomad.wire.objects import ObjectSplitter
@@ -85,10 +84,14 @@ class _Connection:
     async def ask(
         self, command: str, seq: int = _QUESTION, *, has_body: bool = True, **body: object
     ) -> Any:  # noqa: ANN401 - as `read`
-        """Ask, and read the answer: nothing else may be on its way."""
-        await self.send(command, seq, **body)
-        await self.read_header()
-        return await self.read() if has_body else None
+        """Send a request and return its response; no other response may be outstanding."""
+        with trio.move_on_after(ANSWER_TIME):
+            await self.send(command, seq, **body)
+            await self.read_header()
+            return await self.read() if has_body else None
+        # An HTTP server accepts the connection, then waits for the end of a request line.
+        hint = f"; is this Serf's RPC port ({PORT} by default)?" if command == "handshake" else ""
+        raise NotThere(f"no response to Serf's {command} request in {ANSWER_TIME:g} s{hint}")
 
 
 class SerfSource:
@@ -106,7 +109,6 @@ class SerfSource:
         self._place = place
         self._key = key
         self._name = ""
-        self._members = 1
 
     @asynccontextmanager
     async def events(self) -> AsyncIterator[AsyncIterator[AgentEvent | None]]:
@@ -119,18 +121,15 @@ class SerfSource:
 
     async def look(self) -> Look:
         """Ask for its members and figures."""
-        with trio.move_on_after(ANSWER_TIME):
-            async with self._connected() as connection:
-                listed = await connection.ask("members")
-                stats = await connection.ask("stats")
-            try:
-                members = tuple(map(_read_member, listed[b"Members"] or ()))
-                self._name = _text(stats[b"agent"][b"name"])
-            except (TypeError, KeyError, AttributeError):
-                raise NotThere("it answers what no Serf agent does") from None
-            self._members = len(members)
-            return Look(self._name, members, health=_health_in(stats))
-        raise NotThere("it does not answer")
+        async with self._connected() as connection:
+            listed = await connection.ask("members")
+            stats = await connection.ask("stats")
+        try:
+            members = tuple(map(_read_member, listed[b"Members"] or ()))
+            self._name = _text(stats[b"agent"][b"name"])
+        except (TypeError, KeyError, AttributeError):
+            raise NotThere("it answers what no Serf agent does") from None
+        return Look(self._name, members, health=_health_in(stats))
 
     async def counters(self) -> Mapping[str, int]:
         """Serf does not tell."""
@@ -159,14 +158,14 @@ class SerfSource:
     async def _events_in(self, connection: _Connection) -> AsyncIterator[AgentEvent | None]:
         """Events, and a sign of life a second; nothing before the old lines are over."""
         arrival, is_new, signs = _CONNECTED + connection.own_address, False, 0
-        notes = HeardNotes()
+        health = 0
         while True:
             number, record = await connection.read_header(), await connection.read()
             if number == _MONITOR:
                 line = _text(record.get(b"Log")) if isinstance(record, dict) else ""
                 if is_new:
-                    if (event := read_line(line, self._name)) and notes.is_news(event):
-                        yield notes.take(event)
+                    if event := read_line(line, self._name):
+                        yield stamped(event)
                 elif arrival in line:
                     is_new = True
                     yield None
@@ -176,8 +175,9 @@ class SerfSource:
             is_new = is_new or signs > 1
             if is_new:
                 yield None
-                for event in notes.look(_health_in(record), self._members):
-                    yield notes.take(msgspec.structs.replace(event, node=event.node or self._name))
+                if (score := _health_in(record)) != health:
+                    health = score
+                    yield stamped(AgentEvent("health-changed", node=self._name, score=score))
 
 
 async def _keep_asking(connection: _Connection) -> None:

@@ -7,9 +7,12 @@ from typing import Any
 
 import httpx
 import pytest
+import trio
+import trio.testing
 
 from swimnomad.errors import UsageError
 from swimnomad.faults import Latency
+from swimnomad.ipc.codec import pack
 from swimnomad.measure import agents
 from swimnomad.measure.agents import AgentEstimates, Estimates, SerfEstimates, describe_estimates
 from swimnomad.measure.finding import Finding, combine
@@ -155,6 +158,28 @@ async def test_a_real_serf_agent_is_asked_for_the_coordinate_of_each_living_memb
     assert found.trips == {("a", "b"): pytest.approx(0.0202)}
     with pytest.raises(NotThere, match="no Serf agent"):
         await AskedSerf([{b"Members": [{}]}]).estimate()
+
+
+@pytest.mark.parametrize(
+    ("responses", "message"),
+    [
+        (0, r"handshake request in 10 s; is this Serf's RPC port \(7373 by default\)\?"),
+        (1, "auth request in 10 s$"),
+        (2, "members request in 10 s$"),
+    ],
+)
+async def test_a_server_that_stops_responding_times_out(
+    responses, message, monkeypatch, autojump_clock
+):
+    ours, theirs = trio.testing.memory_stream_pair()
+    await theirs.send_all(pack({"Seq": 0, "Error": ""}) * responses)
+
+    async def connect(host, port):
+        return ours
+
+    monkeypatch.setattr(trio, "open_tcp_stream", connect)
+    with trio.fail_after(11), pytest.raises(NotThere, match=message):
+        await SerfEstimates(Address("127.0.0.1", 8500), "key").estimate()
 
 
 def test_of_several_sources_each_says_what_it_knows_best() -> None:

@@ -140,8 +140,9 @@ def of(kind: type[T], lines: list[RecordLine]) -> list[T]:
     return [line for line in lines if isinstance(line, kind)]
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_a_suspicion_and_its_refutation_are_recorded_as_in_a_run(tmp_path: Path) -> None:
+async def test_a_suspicion_and_its_refutation_are_recorded_as_in_a_run(
+    tmp_path, autojump_clock
+) -> None:
     async def story(world: World) -> None:
         a, b = world.agents["a"], world.agents["b"]
         a.say("node-suspected", node="b", incarnation=1, accuser="c")
@@ -175,9 +176,9 @@ async def test_a_suspicion_and_its_refutation_are_recorded_as_in_a_run(tmp_path:
     assert (health.node, health.score) == (1, 1)
 
 
-@pytest.mark.usefixtures("autojump_clock")
-@pytest.mark.long
-async def test_an_agent_that_goes_away_is_an_event_and_is_followed_again(tmp_path: Path) -> None:
+async def test_an_agent_that_goes_away_is_an_event_and_is_followed_again(
+    tmp_path, autojump_clock
+) -> None:
     async def story(world: World) -> None:
         a, b, c = world.agents.values()
         b.end()
@@ -208,8 +209,7 @@ async def test_an_agent_that_goes_away_is_an_event_and_is_followed_again(tmp_pat
     )  # when the connection ended, not when it was noticed
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_a_restart_between_two_looks_is_seen(tmp_path: Path) -> None:
+async def test_a_restart_between_two_looks_is_seen(tmp_path, autojump_clock) -> None:
     async def story(world: World) -> None:
         world.agents["b"].end()
         world.agents["b"].start()
@@ -220,8 +220,7 @@ async def test_a_restart_between_two_looks_is_seen(tmp_path: Path) -> None:
     assert lives == ["running", "killed", "running"]
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_traffic_is_what_was_sent_meanwhile(tmp_path: Path) -> None:
+async def test_traffic_is_what_was_sent_meanwhile(tmp_path, autojump_clock) -> None:
     async def story(world: World) -> None:
         for agent in world.agents.values():
             agent.sent += 7
@@ -233,8 +232,7 @@ async def test_traffic_is_what_was_sent_meanwhile(tmp_path: Path) -> None:
     assert [line.kinds for line in of(SentLine, lines)] == [{"ping": (21, 210)}]
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_who_refutes_is_well_for_agents_that_do_not_say_so(tmp_path: Path) -> None:
+async def test_who_refutes_is_well_for_agents_that_do_not_say_so(tmp_path, autojump_clock) -> None:
     async def story(world: World) -> None:
         world.agents["a"].say("node-suspected", node="b", accuser="a")
         await trio.sleep(0.5)
@@ -248,11 +246,63 @@ async def test_who_refutes_is_well_for_agents_that_do_not_say_so(tmp_path: Path)
     assert (last.observer, last.subjects) == (0, (1,))
 
 
-@pytest.mark.usefixtures("autojump_clock")
-async def test_agents_that_do_not_tell_who_leads_are_asked(tmp_path: Path) -> None:
+async def test_agents_that_do_not_tell_who_leads_are_asked(tmp_path, autojump_clock) -> None:
     async def story(world: World) -> None:
         world.leader, world.term = "b:4647", 3
         await trio.sleep(2 * TRAFFIC_INTERVAL)
 
     lines = await record(tmp_path / "record.jsonl", story, World(tells_all=False))
     assert [(line.node, line.term) for line in of(LeadsLine, lines)] == [(0, 2), (1, 3)]
+
+
+async def views_from_log(tmp_path, story):
+    """Return how agent a's view of b changed: seconds since the first change, and the status."""
+    views = []
+    for line in await record(tmp_path / "record.jsonl", story, World(tells_all=False)):
+        if isinstance(line, SeesLine) and (line.observer, line.subject) == (0, 1):
+            views.append((line.time, line.seen))
+        elif views and isinstance(line, MeetsLine) and (line.observer, line.subjects) == (0, (1,)):
+            views.append((line.time, "alive"))
+    return [(round(time - views[0][0]), seen) for time, seen in views]
+
+
+async def test_a_long_suspicion_ends_in_failure_without_a_recovery(tmp_path, autojump_clock):
+    async def story(world):
+        a = world.agents["a"]
+        for event, wait in [("node-suspected", 5), ("node-suspected", 175), ("member-failed", 1)]:
+            a.say(event, node="b")
+            await trio.sleep(wait)
+        a.say("node-suspected", node="b")  # from a probe that started before the failure
+        await trio.sleep(190)
+
+    assert await views_from_log(tmp_path, story) == [(0, "suspect"), (180, "failed")]
+
+
+async def test_a_suspicion_after_a_refutation_has_its_own_deadline(tmp_path, autojump_clock):
+    async def story(world):
+        a, b = world.agents["a"], world.agents["b"]
+        a.say("node-suspected", node="b")
+        await trio.sleep(2)
+        b.say("self-refuted", node="b", claim="suspect", accuser="a")
+        await trio.sleep(18)
+        a.say("node-suspected", node="b")
+        await trio.sleep(190)
+
+    *before, (expired, seen) = await views_from_log(tmp_path, story)
+    assert before == [(0, "suspect"), (2, "alive"), (20, "suspect")]
+    assert seen == "alive"
+    assert 200 <= expired <= 205
+
+
+async def test_a_paused_observer_keeps_its_suspicions(tmp_path, autojump_clock):
+    async def story(world):
+        a = world.agents["a"]
+        a.say("node-suspected", node="b")
+        a.is_frozen = True
+        await trio.sleep(190)
+        a.is_frozen = False
+        await trio.sleep(3)
+        a.say("member-failed", node="b")
+        await trio.sleep(1)
+
+    assert await views_from_log(tmp_path, story) == [(0, "suspect"), (193, "failed")]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.report.log_events import HeardNotes, read_line
+from swimnomad.report.log_events import longest_suspicion, read_line
 from swimnomad.scenario.agent_reports import AgentEvent
 
 NOW = "2026/12/22 10:00:00"
@@ -45,26 +45,6 @@ def test_lines_of_the_log_are_events(line: str, event: AgentEvent | None) -> Non
     assert read_line(f"{NOW} {line}", "a") == event
 
 
-def test_a_probe_that_ends_after_the_verdict_raises_no_suspicion() -> None:
-    notes, told = HeardNotes(), []
-    for line in (
-        "Suspect b has failed, no acks received",
-        "Suspect b has failed, no acks received",
-        "Marking b as failed, suspect timeout reached (0 peer confirmations)",
-        "EventMemberFailed: b 10.0.0.2",
-        "Suspect b has failed, no acks received",
-        "EventMemberJoin: b 10.0.0.2",
-        "Suspect b has failed, no acks received",
-    ):
-        layer = "serf" if line.startswith("Event") else "memberlist"
-        event = read_line(f"{NOW} [INFO] {layer}: {line}", "a")
-        assert event is not None
-        if notes.is_news(event):
-            told.append(notes.take(event).event)
-    assert told == [
-        "node-suspected",
-        "suspicion-ended",
-        "member-failed",
-        "member-joined",
-        "node-suspected",
-    ]
+@pytest.mark.parametrize(("members", "seconds"), [(3, 180), (10, 180), (100, 360)])
+def test_longest_suspicion_is_that_of_the_wan_profile(members, seconds):
+    assert longest_suspicion(members) == seconds

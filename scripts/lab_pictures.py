@@ -1,78 +1,78 @@
-"""Writes the images of docs/lab.md: the lab's page in Chromium, while somebody plays with it.
+"""Write the images of docs/lab.md: screenshots of the lab in Chromium.
 
     python scripts/lab_pictures.py
 
-The clusters are simulated, so the same program draws the same nodes and lanes. In the overview time
-runs slowly, and datagrams may be elsewhere.
+The clusters are simulated and the clock is stopped, so every run gives the same states.
 """
 
 from __future__ import annotations
 
-import base64
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
 import trio  # noqa: TID251 - trio controls the browser
-from report_images import FLAGS, FOLDER, take_picture
+from report_images import FLAGS, FOLDER
 
+from swimnomad.lab.lessons import LessonStep, find_lesson
 from tests.lab.page_support import LabTab, open_lab
-from tests.lab.student import Student
+from tests.lab.student import fill_in_settings, reach
 
 LIMIT = 180.0
-"""Seconds for all pictures."""
+"""Seconds for all images."""
 NODES = 20
-WINDOW = "--window-size=1300,1080"
-DETAILS = "document.getElementById('chosen').innerText"
-SETTLED = 1.0
-"""Seconds until the larger pictures of the page are drawn anew, which happens twice a second."""
+FADE_OUT = 3.0
+"""Seconds for the packets in flight to land and fade."""
 
 
 def main() -> None:
-    """Draw all of them."""
+    """Write all images."""
     FOLDER.mkdir(exist_ok=True)
-    with TemporaryDirectory() as directory:
-        trio.run(_draw, Path(directory))
+    with TemporaryDirectory(ignore_cleanup_errors=True) as directory:
+        trio.run(_write_all, Path(directory))
 
 
-async def _draw(directory: Path) -> None:
+async def _write_all(directory: Path) -> None:
     with trio.fail_after(LIMIT):
-        async with open_lab(NODES, directory, *FLAGS, WINDOW) as lab:
-            student = Student(lab)
-            await _break_two_nodes(lab, student)
-            await lab.tab.evaluate("scrollTo(0, 0)")
-            found = await lab.tab.call("Page.captureScreenshot", format="png")
-            _write("overview", base64.b64decode(found["data"]))
-            await student.begins("lifeguard")
-            await _save(lab, "lesson", "#lesson")
-            await student.waits(50)
-            await student.turns_lifeguard_off()
-            await _save(lab, "compared", "#outcome .pair")
+        async with open_lab(NODES, directory, *FLAGS) as lab:
+            await _inject_faults(lab)
+            await _write(lab, "overview")
+
+            await lab.post("/api/reset", {})
+            await lab.reads("#history", "None")
+            await _follow_lesson(lab, "partition", 4)
+            await _write(lab, "lesson")
+
+            step = await _follow_lesson(lab, "lifeguard", 4)
+            await fill_in_settings(lab, step.settings or {})
+            await lab.click_button("Compare")
+            await lab.reads("#outcome", "New settings")
+            await _write(lab, "compared")
 
 
-async def _break_two_nodes(lab: LabTab, student: Student) -> None:
-    """One is declared failed, another suspected; then time runs slowly, or no datagram is seen."""
-    await lab.click_node("node-7")
-    await student.presses("Kill")
-    await student.waits(3.5)
-    await lab.click_node("node-4")
-    await student.presses("Freeze")
-    await student.waits(2.5)
-    await lab.click_node("node-1")
-    await student.reads(DETAILS, "suspects node-4")
-    await lab.set_pace(0.1)
-    await student.presses("▶ Play")
-    await trio.sleep(2 * SETTLED)
+async def _inject_faults(lab: LabTab) -> None:
+    await lab.post("/api/pause", {"paused": True})
+    await lab.post("/api/back", {"to": 2})
+    await lab.post("/api/do", {"step": {"kill": "node-7"}})
+    await lab.advance(8)
+    await lab.post("/api/do", {"step": {"partition": {"side": ["node-18", "node-19", "node-20"]}}})
+    await lab.advance(14)
+    await lab.click_node("node-19")
 
 
-async def _save(lab: LabTab, name: str, selector: str) -> None:
-    await trio.sleep(SETTLED)
-    _write(name, await take_picture(lab.tab, selector))
+async def _follow_lesson(lab: LabTab, name: str, steps: int) -> LessonStep:
+    lesson = find_lesson(name)
+    for number in range(steps):
+        await reach(lab, lesson, number)
+    await lab.set_pace(1)
+    return lesson.steps[steps - 1]
 
 
-def _write(name: str, picture: bytes) -> None:
+async def _write(lab: LabTab, name: str) -> None:
+    await trio.sleep(FADE_OUT)
+    image = await lab.screenshot()
     target = FOLDER / f"lab-{name}.png"
-    target.write_bytes(picture)
-    print(f"{target.name}: {len(picture)} bytes")
+    target.write_bytes(image)
+    print(f"{target.name}: {len(image)} bytes")
 
 
 if __name__ == "__main__":

@@ -21,14 +21,20 @@ PROFILES = ("lan", "wan", "local", "nomad", "paper")
 
 @click.command("lab")
 @click.argument("file", metavar="[SCENARIO]", type=ScenarioType(), required=False)
-@option("-n", "--nodes", type=click.IntRange(1), metavar="N", help=f"How many. [default: {NODES}]")
+@option(
+    "-n",
+    "--nodes",
+    type=click.IntRange(1),
+    metavar="N",
+    help=f"Number of nodes. [default: {NODES}]",
+)
 @option(
     "--on",
     "backend",
     type=click.Choice(["sim", "live"]),
     default="sim",
     show_default=True,
-    help="A simulated cluster, or agents on this machine.",
+    help="Backend: the simulator, or real agents on this machine.",
 )
 @option(
     "--seed",
@@ -36,25 +42,25 @@ PROFILES = ("lan", "wan", "local", "nomad", "paper")
     default=1,
     show_default=True,
     metavar="N",
-    help="What chance is drawn from; on sim it decides everything.",
+    help="Random seed.",
 )
-@option("--profile", type=click.Choice(PROFILES), help="Timings of the nodes. [default: local]")
+@option("--profile", type=click.Choice(PROFILES), help="Gossip timing profile. [default: local]")
 @option(
     "--port",
     type=click.IntRange(0, PORT_MAX),
     default=PORT,
     show_default=True,
     metavar="N",
-    help="Where the page is served; 0 for any.",
+    help="HTTP port; 0 picks a free one.",
 )
 @option(
     "--bind",
     default="127.0.0.1",
     show_default=True,
     metavar="IP",
-    help="The address for it; nobody but this machine reaches 127.0.0.1.",
+    help="Address to listen on.",
 )
-@option("--open/--no-open", "is_opened", default=True, help="Show the page in a browser.")
+@option("--open/--no-open", "is_opened", default=True, help="Open the page in a browser.")
 def command(
     *,
     file: ScenarioFile | None,
@@ -66,11 +72,11 @@ def command(
     bind: str,
     is_opened: bool,
 ) -> None:
-    """Break a cluster with the mouse, and watch gossip deal with it.
+    """Inject faults in the browser and watch the cluster react.
 
-    SCENARIO is a file or a name that `swimnomad scenarios` lists: its steps are done by themselves,
-    and you may interfere. Without one, the nodes know each other and nothing is planned. Ctrl-C
-    ends everything.
+    SCENARIO is a file, or a name listed by `swimnomad scenarios`. Its steps run automatically, and
+    you can add your own faults. Without it, the lab starts with a healthy cluster. Press Ctrl-C to
+    stop.
     """
     import trio
 
@@ -83,9 +89,9 @@ def command(
     scenario = _scenario(file, nodes, profile, backend)
 
     async def show(url: str) -> None:
-        click.echo(f"The lab is at {url}\nCtrl-C ends it.")
+        click.echo(f"The lab is at {url}\nPress Ctrl-C to stop it.")
         if backend == "live":
-            click.echo("Real agents: time cannot be stopped or repeated, and no packets are shown.")
+            click.echo("Real agents: time cannot be paused or rewound, and packets are not shown.")
         if is_opened:  # which may take seconds, in which the page must be served
             await trio.to_thread.run_sync(open_address, url, "it", abandon_on_cancel=True)
 
@@ -112,5 +118,7 @@ def _scenario(
     if file is None:
         return plain_scenario(nodes or NODES, profile, backend)
     if nodes is not None or profile is not None:
-        raise UsageError("the scenario says how many nodes there are and what profile they have")
+        raise UsageError(
+            "--nodes and --profile cannot be combined with a scenario, which sets both"
+        )
     return load_scenario(file.path, backend)

@@ -18,7 +18,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "agent": "Run one agent until it is told to stop.",
         "cluster": "Start, show and stop a cluster of agents on this machine.",
         "demo": "Watch five agents notice a crash, a leave and a return.",
-        "lab": "Break a cluster with the mouse, and watch gossip deal with it.",
+        "lab": "Inject faults in the browser and watch the cluster react.",
         "run": "Run a scenario file and judge it by its checks.",
         "scenarios": "List, show and copy the scenarios that come along.",
         "compare": "Run one scenario on several backends side by side.",

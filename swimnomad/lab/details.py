@@ -95,6 +95,15 @@ def look_into(sim: SimBackend, name: str, life: str, record: RecordView) -> Node
     return NodeDetails(name, life, table, suspicions, *counts, log)
 
 
+def suspects_of(sim: SimBackend, name: str) -> set[str]:
+    """Return the names of the nodes that a simulated node suspects."""
+    swim = find_gossip_node(sim.cluster.host(name).core)
+    if swim is None:
+        return set()
+    members = {entry.name for entry in swim.table if entry.state == NodeState.SUSPECT}
+    return {node for node, spec in sim.cluster.specs.items() if spec.member_name in members}
+
+
 async def ask_agent(agents: AgentsBackend, name: str, life: str, record: RecordView) -> NodeDetails:
     """A real agent, as it tells itself; it does not tell its Lamport time here.
 
@@ -163,19 +172,26 @@ def _tell(line: RecordLine, node: int | None, names: Mapping[int, str]) -> str:
             member = names.get(line.subject, "?")
             if line.seen == "suspect":
                 return f"suspects {member}, accused by {_called(line.accuser, names)}"
-            return f"sees {member} as {'gone' if line.seen == 'none' else line.seen}"
+            if line.seen == "none":
+                return f"removes {member} from its member list"
+            return f"marks {member} {line.seen}"
         case MeetsLine(observer=observer, subjects=subjects) if observer == node:
-            return f"meets {len(subjects)} nodes"
+            if len(subjects) == 1:
+                return f"marks {names.get(subjects[0], '?')} alive"
+            return f"marks {len(subjects)} members alive"
         case SuspicionLine(observer=observer, outcome="refuted") if observer == node:
-            return f"{names.get(line.subject)} refuted, {line.seconds_left:g} s before the end"
+            return f"{names.get(line.subject)} refuted with {line.seconds_left:.3g} s left"
         case RefutesLine(node=own) if own == node:
-            return f"refutes that it is {line.claim}, said by {_called(line.accuser, names)}"
+            if line.accuser == own:
+                return f"rejoins with incarnation {line.incarnation}"
+            accuser = _called(line.accuser, names)
+            return f"refutes a {line.claim} message from {accuser}"
         case HealthLine(node=own) if own == node:
-            return f"local health is {line.score}"
+            return f"health score is {line.score}"
         case LeadsLine(node=own) if own == node:
-            return f"leads, term {line.term}"
+            return f"becomes leader in term {line.term}"
         case LifeLine(node=own) if own == node:
-            return f"is {line.life}"
+            return "has left" if line.life == "left" else f"is {line.life}"
         case ErrorLine(node=own) if own == node:
             return line.text
     return ""
@@ -184,4 +200,4 @@ def _tell(line: RecordLine, node: int | None, names: Mapping[int, str]) -> str:
 def _called(accuser: int | str | None, names: Mapping[int, str]) -> str:
     if isinstance(accuser, int):
         return names.get(accuser, "?")
-    return accuser or "a full exchange"
+    return accuser or "a push/pull"

@@ -42,9 +42,7 @@ class Guard:
         """
         host = headers.get("host", "")
         if not self._is_own(host):
-            raise Forbidden(
-                f"this server is not {host or 'without a name'}: use the address it gave"
-            )
+            raise Forbidden(f"unexpected Host header {host!r}: open the URL that the lab printed")
 
     def check(self, headers: Mapping[str, str], *, writes: bool) -> None:
         """Refuse who does not know the token, and pages of other sites.
@@ -54,14 +52,14 @@ class Guard:
         """
         self.check_host(headers)
         if not secrets.compare_digest(headers.get(TOKEN_HEADER, "").encode(), self.token.encode()):
-            raise Forbidden("the token is missing or wrong: open the address that was printed")
+            raise Forbidden("missing or invalid token: open the URL that the lab printed")
         if not writes:
             return
         if headers.get("content-type", "").partition(";")[0].strip().lower() != JSON_TYPE:
-            raise Forbidden(f"a request that changes something needs Content-Type: {JSON_TYPE}")
+            raise Forbidden(f"POST requests need Content-Type: {JSON_TYPE}")
         origin = headers.get("origin")
         if origin is not None and not self._is_own(origin.removeprefix("http://")):
-            raise Forbidden("a page of another site may not change anything here")
+            raise Forbidden("cross-origin requests are not allowed")
 
     def _is_own(self, host: str) -> bool:
         """Whether a `Host` is one of ours; with `--bind`, any address may be, but no other name."""

@@ -62,7 +62,7 @@ class LiveSession(LabSession):
         stage = self.stage
         self._check_open()
         if name not in stage.facts.lives:
-            raise UsageError(f"there is no node {name}")
+            raise UsageError(f"unknown node {name!r}")
         record = RecordView(stage.lines, stage.record.numbers)
         return await ask_agent(self.agents, name, stage.facts.lives[name], record)
 

@@ -55,10 +55,12 @@ async def save(stage: Stage, name: str = "") -> str:
     if not kept:
         raise ConfigError("nothing can be checked at the end of this story: hardly a node runs")
     where = "" if stage.backend.name == "sim" else f" --on {stage.backend.name}"
-    comment = f"Played in `swimnomad lab`. Again: swimnomad run FILE{where} --seed {stage.seed}"
+    comment = (
+        f"Saved from `swimnomad lab`. To replay: swimnomad run FILE{where} --seed {stage.seed}"
+    )
     for deed in stage.deeds:
         if deed.problem and deed.ended > deed.at:  # it has tried, and a run would end here
-            comment += f"\nLeft out, since it failed: {printable(describe_step(deed.step))}"
+            comment += f"\nOmitted because it failed: {printable(describe_step(deed.step))}"
     return to_yaml(msgspec.structs.replace(story, expect=tuple(kept)), comment)
 
 

@@ -88,9 +88,9 @@ class PacketsWanted(msgspec.Struct):
 
 
 class LessonWanted(msgspec.Struct):
-    """`{name: crash}`."""
+    """`{name: crash}`; null for free play."""
 
-    name: str
+    name: str | None
 
 
 def create_lab(session: LabSession, guard: Guard) -> Starlette:
@@ -120,7 +120,10 @@ def create_lab(session: LabSession, guard: Guard) -> Starlette:
             post("/api/back", api.back),
             post("/api/again", api.again),
             post("/api/settings", api.settings),
+            post("/api/reset", api.reset),
             post("/api/lesson", api.lesson),
+            post("/api/lesson/continue", api.continue_lesson),
+            post("/api/lesson/previous", api.previous_lesson_step),
         ]
     )
 
@@ -157,7 +160,7 @@ async def _page(request: Request) -> Response:
     """A file of the page."""
     path = page_files().get(request.path_params.get("name", "index.html"))
     if path is None:
-        return _json({"error": "there is no such file"}, 404)
+        return _json({"error": "file not found"}, 404)
     return Response(path.read_bytes(), 200, HEADERS, TYPES[path.suffix])
 
 
@@ -178,8 +181,7 @@ class _Api:
     def _sim(self) -> SimSession:
         """The session, if its world can be stopped and repeated."""
         if not isinstance(self._session, SimSession):
-            text = "real agents live in real time, which cannot be stopped, changed or repeated"
-            raise UsageError(text)
+            raise UsageError("real agents run in real time: it cannot be paused or rewound")
         return self._session
 
     async def events(self, request: Request) -> Response:
@@ -192,7 +194,8 @@ class _Api:
 
     async def lessons(self, request: Request) -> Response:
         """The guided lessons."""
-        return _json({"lessons": lessons() if self._session.can_go_back else []})
+        available = lessons() if self._session.can_go_back else ()
+        return _json({"lessons": [lesson.to_json() for lesson in available]})
 
     async def node(self, request: Request) -> Response:
         """One node at this moment."""
@@ -248,11 +251,24 @@ class _Api:
         return _json({})
 
     async def lesson(self, request: Request) -> Response:
-        """Begin a lesson; it waits until its text was read."""
-        lesson = find_lesson((await _read(request, LessonWanted)).name)
-        await self._sim.begin(lesson.load(), lesson.seed, lesson.name)
-        self._sim.set_pace(lesson.pace)
-        self._sim.is_paused = True
+        """Start a lesson, paused at its first step, or return to free play."""
+        name = (await _read(request, LessonWanted)).name
+        await self._sim.start(None if name is None else find_lesson(name))
+        return _json({})
+
+    async def continue_lesson(self, request: Request) -> Response:
+        """Run to the next step of the lesson."""
+        await self._sim.continue_lesson()
+        return _json({})
+
+    async def previous_lesson_step(self, request: Request) -> Response:
+        """Return to the previous step of the lesson."""
+        await self._sim.previous_lesson_step()
+        return _json({})
+
+    async def reset(self, request: Request) -> Response:
+        """Restart the lesson or scenario from time 0."""
+        await self._sim.reset()
         return _json({})
 
 
@@ -267,7 +283,7 @@ async def _read(request: Request, kind: type[Body]) -> Body:
     try:
         return msgspec.json.decode(body or b"{}", type=kind)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise UsageError(f"found other JSON than is wanted: {error}") from None
+        raise UsageError(f"invalid request body: {error}") from None
 
 
 def _json(value: object, status: int = 200) -> Response:

@@ -12,6 +12,7 @@ import trio
 
 from swimnomad.errors import UsageError
 from swimnomad.lab.details import NodeDetails
+from swimnomad.lab.lesson_progress import LessonProgress
 from swimnomad.lab.saving import save
 from swimnomad.lab.settings import describe_settings
 from swimnomad.lab.stage import Deed, Stage, describe_step
@@ -43,7 +44,9 @@ class LabSession(ABC):
         self.is_behind = False
         self.undone: list[Deed] = []
         self.progress: float | None = None
-        self.lesson: str | None = None
+        self.lesson: LessonProgress | None = None
+        self.revision = 0
+        """Identifies the user's latest change since the last reset; 0 if there is none."""
         self.wants_packets = False
         """Whether somebody asked for packets at any pace."""
         self.packets: deque[object] = deque(maxlen=PACKETS_KEPT)
@@ -51,6 +54,7 @@ class LabSession(ABC):
         self.packet_count = 0
         """Of all that there ever were."""
         self._ticked = trio.Event()
+        self._revisions = 0
         self._number = 0
         """Counts what people did, also what was undone."""
 
@@ -79,7 +83,7 @@ class LabSession(ABC):
             "head": stage.head,
             "settings": describe_settings(cluster, stage.seed, can_go_back=self.can_go_back),
             "plan": stage.planned,
-            "lesson": self.lesson,
+            "lesson": None if self.lesson is None else self.lesson.lesson.name,
         }
 
     def describe_pace(self) -> Json:
@@ -91,7 +95,21 @@ class LabSession(ABC):
         """What was done, what was taken back, and what is planned."""
         done = [deed.to_json() for deed in self.stage.deeds]
         undone = [deed.to_json(is_undone=True) for deed in self.undone]
-        return {"type": "deeds", "deeds": [*done, *undone], "planned": self.stage.planned}
+        return {
+            "type": "deeds",
+            "deeds": [*done, *undone],
+            "planned": self.stage.planned,
+            "revision": self.revision,
+        }
+
+    def describe_lesson(self) -> Json:
+        """Return the reader's position in the lesson, if there is one."""
+        position = None if self.lesson is None else self.lesson.to_json(self.stage.now)
+        return {"type": "lesson", "position": position}
+
+    def describe_partitions(self) -> Json:
+        """Return the groups of nodes that the active partitions separate."""
+        return {"type": "partitions", "groups": self.stage.partition_groups()}
 
     @abstractmethod
     async def node(self, name: str) -> NodeDetails:
@@ -120,11 +138,19 @@ class LabSession(ABC):
             read = stage.read(msgspec.json.encode(step).decode(), self._number)
             deed = Deed(round(stage.now, 3), read, f"deed-{self._number}")
             await self._carry_out(deed)
+            if not deed.problem:
+                self._record_change(read.word)
         self.tick()
         if deed.problem:
             raise UsageError(deed.problem)
         deed.is_answered = True
         return deed.text or describe_step(read)
+
+    def _record_change(self, kind: str) -> None:
+        """Note that the user has performed a step of this kind, or applied `settings`."""
+        self._revisions += 1
+        self.revision = self._revisions
+        self.stage.changes += 1
 
     @abstractmethod
     def _at_a_moment(self) -> AbstractAsyncContextManager[None]:

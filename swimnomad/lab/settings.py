@@ -27,22 +27,22 @@ from swimnomad.swim.config import PROFILES, SwimConfig, profile_settings
 Json = dict[str, object]
 
 ADJUSTABLE: Mapping[str, str] = {
-    "suspicion_mult": "shortest suspicion, in probe intervals",
-    "suspicion_max_timeout_mult": "longest suspicion, in multiples of the shortest",
-    "probe_interval": "time between two probes",
-    "probe_timeout": "time limit for the answer to a probe",
-    "indirect_checks": "members asked to probe one that did not answer",
-    "gossip_interval": "time between two rounds of gossip",
-    "gossip_nodes": "members that gossip is sent to in each round",
-    "retransmit_mult": "how often each message is gossiped",
-    "push_pull_interval": "time between two exchanges of the full state",
-    "stream_pings": "a probe without an answer is tried over TCP",
-    "awareness_max_multiplier": "how much slower a node in bad health probes; 1 for not at all",
-    "lha_probe": "Lifeguard: a node in bad health probes more slowly",
-    "lha_suspicion": "Lifeguard: suspicions begin long, confirmations shorten them",
-    "buddy": "Lifeguard: the next probe tells a suspect that it is suspected",
+    "probe_interval": "Time between probes.",
+    "probe_timeout": "Time to wait for an ack.",
+    "indirect_checks": "Peers asked for an indirect ping.",
+    "stream_pings": "Retry a failed probe over TCP.",
+    "suspicion_mult": "Scales the minimum suspicion timeout.",
+    "suspicion_max_timeout_mult": "Maximum timeout, as a multiple of the minimum.",
+    "gossip_interval": "Time between gossip rounds.",
+    "gossip_nodes": "Peers contacted in each gossip round.",
+    "retransmit_mult": "Scales the retransmissions of a message.",
+    "push_pull_interval": "Time between full state syncs.",
+    "lha_probe": "Lifeguard: unhealthy nodes probe less often.",
+    "lha_suspicion": "Lifeguard: timeouts start long, and confirmations shorten them.",
+    "buddy": "Lifeguard: a probe notifies the suspect.",
+    "awareness_max_multiplier": "Lifeguard: maximum probe slowdown; 1 disables it.",
 }
-"""Settings that show something in a small cluster, and what they are."""
+"""Settings that have a visible effect in a small cluster, with their descriptions."""
 
 
 def plain_scenario(nodes: int, profile: str | None, backend: str) -> Scenario:
@@ -165,7 +165,7 @@ def with_settings(
         ConfigError: If no node of this backend can have them.
     """
     if profile is not None and profile not in PROFILES:
-        raise ConfigError(f"profile: found {profile!r}; allowed are {choices(profile, PROFILES)}")
+        raise ConfigError(f"unknown profile {profile!r}; expected {choices(profile, PROFILES)}")
     changed = msgspec.structs.replace(
         cluster,
         profile=profile or cluster.profile,

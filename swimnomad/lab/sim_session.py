@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections import deque
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import asynccontextmanager
@@ -12,6 +13,8 @@ import trio
 
 from swimnomad.errors import UsageError
 from swimnomad.lab.details import NodeDetails, RecordView, look_into
+from swimnomad.lab.lesson_progress import LessonProgress
+from swimnomad.lab.lessons import Lesson
 from swimnomad.lab.session import TICK, Json, LabSession
 from swimnomad.lab.settings import with_settings
 from swimnomad.lab.sim_stage import SLICE, SimStage
@@ -53,6 +56,7 @@ class SimSession(LabSession):
     def __init__(self, scenario: Scenario, seed: int) -> None:
         super().__init__()
         self.stage = SimStage(scenario, seed)
+        self._free_play = scenario, seed
         self._turn = trio.Lock()
         self._debt = 0.0
         """Real seconds that time still has to pass for."""
@@ -85,8 +89,9 @@ class SimSession(LabSession):
         due = self._debt + elapsed
         self._debt = min(due, DEBT_MAX)
         lost = due - self._debt
-        stage.advance(min(start + self._debt * self.pace, SECONDS_MAX), SLICE)
-        self._debt = max(self._debt - (stage.now - start) / self.pace, 0.0)
+        pace = self.pace  # a lesson may change it
+        self._advance(min(start + self._debt * pace, SECONDS_MAX))
+        self._debt = max(self._debt - (stage.now - start) / pace, 0.0)
         weight = min(elapsed, 1.0)
         self._lag += weight * (lost / elapsed - self._lag) if elapsed else 0.0
         # With some distance between the two, or the page would blink.
@@ -94,6 +99,19 @@ class SimSession(LabSession):
         if stage.now >= SECONDS_MAX:
             self.is_paused = True
         self._note_packets()
+
+    def _advance(self, until: float) -> bool:
+        """Advance for one CPU slice; return whether `until` or a key moment was reached."""
+        stage, lesson = self.stage, self.lesson
+        deadline = trio.current_time() + SLICE
+        while True:
+            check = math.inf if lesson is None else lesson.next_check(stage.now)
+            if not stage.advance(min(until, check), deadline - trio.current_time()):
+                return False
+            if check > until or self._check_lesson():
+                return True
+            if trio.current_time() >= deadline:
+                return False
 
     def _note_packets(self) -> None:
         is_shown = self.pace <= 1 or self.wants_packets
@@ -106,7 +124,7 @@ class SimSession(LabSession):
         """See `LabSession.node`."""
         stage = self.stage
         if name not in stage.facts.lives:
-            raise UsageError(f"there is no node {name}")
+            raise UsageError(f"unknown node {name!r}")
         record = RecordView(stage.lines, stage.record.numbers)
         return look_into(stage.sim, name, stage.facts.lives[name], record)
 
@@ -119,7 +137,7 @@ class SimSession(LabSession):
             UsageError: If it cannot.
         """
         if not PACE_MIN <= pace <= PACE_MAX:
-            raise UsageError(f"found the pace {pace:g}; allowed are {PACE_MIN:g} to {PACE_MAX:g}")
+            raise UsageError(f"expected a speed of {PACE_MIN:g} to {PACE_MAX:g}, got {pace:g}")
         self.pace = pace
         self._lag = 0.0
 
@@ -130,11 +148,15 @@ class SimSession(LabSession):
             UsageError: If it is no time, or too long.
         """
         if seconds is not None and not 0 < seconds <= STEP_MAX:
-            raise UsageError(f"found {seconds:g} s; allowed is above 0, up to {STEP_MAX:g} s")
+            raise UsageError(
+                f"expected more than 0 s and at most {STEP_MAX:g} s, got {seconds:g} s"
+            )
         async with self._turn:
             stage = self.stage
             until = stage.next_event() if seconds is None else stage.now + seconds
-            await _reach(stage, until)
+            while not self._advance(until):
+                self.tick()
+                await trio.sleep(BREATH)
             self._note_packets()
         self.tick()
 
@@ -164,7 +186,7 @@ class SimSession(LabSession):
             UsageError: If there is no such moment.
         """
         if not 0 <= time <= SECONDS_MAX:
-            raise UsageError(f"found the moment {time:g} s; allowed is 0 to {SECONDS_MAX:g} s")
+            raise UsageError(f"expected a time of 0 to {SECONDS_MAX:g} s, got {time:g} s")
         async with self._turn:
             deeds = self._own_deeds()
             if redo:
@@ -175,14 +197,30 @@ class SimSession(LabSession):
             if redo:
                 stage.coming, self.undone = later, []
             else:
-                self.undone = sorted([*later, *self.undone], key=lambda deed: deed.at)
+                self._undo(later)
+            if self.lesson is not None:
+                self.lesson.rewind(time)
             self._show(stage)
 
-    async def begin(self, scenario: Scenario, seed: int, lesson: str | None = None) -> None:
-        """Begin anew with another scenario."""
+    def _undo(self, deeds: Sequence[Deed]) -> None:
+        undone = [*(deed.again() for deed in deeds), *self.undone]
+        self.undone = sorted(undone, key=lambda deed: deed.at)
+
+    async def start(self, lesson: Lesson | None) -> None:
+        """Discard the session, and start a lesson or the scenario that the lab was opened with."""
         async with self._turn:
-            self.undone, self.lesson = [], lesson
-            self._show(await _make(scenario, seed))
+            scenario, seed = self._free_play if lesson is None else (lesson.load(), lesson.seed)
+            stage = await _make(scenario, seed)
+            self.undone, self.revision, self.pace = [], 0, 1.0
+            self.lesson = None if lesson is None else LessonProgress(lesson, stage)
+            self.is_paused = False
+            if lesson is not None:
+                self._pause_at_step()
+            self._show(stage)
+
+    async def reset(self) -> None:
+        """Discard all actions and settings, and restart the current lesson or scenario."""
+        await self.start(None if self.lesson is None else self.lesson.lesson)
 
     async def change(self, settings: ChangedSettings) -> None:
         """Play the same again with other settings, and go on with that.
@@ -192,6 +230,7 @@ class SimSession(LabSession):
         """
         async with self._turn:
             self._show(await self._play_changed(settings))
+            self._record_change("settings")
 
     async def compare(self, settings: ChangedSettings) -> tuple[SimStage, Json]:
         """Play the same again with other settings, beside this one.
@@ -229,7 +268,7 @@ class SimSession(LabSession):
         stage.coming = [deed.again() for deed in deeds]
 
         def tell() -> None:
-            self.progress = stage.now / until
+            self.progress = stage.now / until if until else 0.0
             self.tick()
 
         try:
@@ -246,6 +285,66 @@ class SimSession(LabSession):
         self._debt = 0.0
         self.packets = deque(maxlen=self.packets.maxlen)
         self.tick()
+
+    # --- lessons ----------------------------------------------------------------------------------
+
+    async def continue_lesson(self) -> None:
+        """Do what the current step asks of the reader, if anything, and run to the next step.
+
+        Raises:
+            UsageError: If no lesson is open, or its action is not possible in this state.
+        """
+        lesson = self._open_lesson()
+        if lesson.request is None:
+            async with self._turn:
+                self._run_to_next_step()
+            self.tick()
+        elif lesson.step.settings is not None:
+            await self.change(ChangedSettings(lesson.step.settings))
+        else:
+            await self.do(lesson.step.action)
+
+    async def previous_lesson_step(self) -> None:
+        """Return to the previous step of the lesson, and undo the actions since.
+
+        Raises:
+            UsageError: If no lesson is open.
+        """
+        async with self._turn:
+            step = self._open_lesson().previous(self.stage.now)
+            deeds = self._own_deeds()
+            stage = await self._play(step.scenario, step.seed, deeds[: step.actions], step.time)
+            self._undo(deeds[step.actions :])
+            self._pause_at_step()
+            self._show(stage)
+
+    def _open_lesson(self) -> LessonProgress:
+        if self.lesson is None:
+            raise UsageError("no lesson is open")
+        return self.lesson
+
+    def _record_change(self, kind: str) -> None:
+        # An action that the lesson asked for is not work that the reader could lose.
+        if self.lesson is not None and self.lesson.complete(kind, self.stage.now):
+            self._run_to_next_step()
+        else:
+            super()._record_change(kind)
+
+    def _run_to_next_step(self) -> None:
+        self.is_paused = False
+        self._check_lesson()
+
+    def _check_lesson(self) -> bool:
+        """Pause if the lesson's next key moment has come; return whether it has."""
+        if self.lesson is None or not self.lesson.check(self.stage):
+            return False
+        self._pause_at_step()
+        return True
+
+    def _pause_at_step(self) -> None:
+        step = self._open_lesson().next_step
+        self.is_paused = True
+        self.set_pace(1.0 if step is None else step.speed)
 
 
 async def _make(scenario: Scenario, seed: int) -> SimStage:

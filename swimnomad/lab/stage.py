@@ -123,6 +123,16 @@ class Stage:
         ]
         return [*steps, *(deed.to_json() for deed in self.coming)]
 
+    def partition_groups(self) -> list[list[int]]:
+        """Group the node numbers by their side of every active partition; empty without one."""
+        sides = [set(side) for partition in self.runner.partitions() for side in partition]
+        if not sides:
+            return []
+        groups: dict[tuple[bool, ...], list[int]] = {}
+        for name, number in self.record.numbers.items():
+            groups.setdefault(tuple(name in side for side in sides), []).append(number)
+        return list(groups.values())
+
     async def play(self) -> None:
         """Start the cluster, and do what the scenario says; then time passes without an end."""
         runner = self.runner
@@ -136,7 +146,7 @@ class Stage:
             except StepFailed:
                 self._next_step = number
                 self.changes += 1
-                self.failures.append(f"{label} of the scenario waited in vain for its condition")
+                self.failures.append(f"{label} of the scenario timed out on its condition")
                 continue
             self._next_step = number
             deed = Deed(self.now, step, place, is_planned=True)
@@ -154,7 +164,7 @@ class Stage:
             hit = await self.runner.carry_out(deed.step, label, deed.place)
             deed.text = deed.step.text(hit)
         except StepFailed:
-            deed.problem = f"{label} of the scenario could not be done"
+            deed.problem = f"{label} of the scenario failed"
             self.failures.append(deed.problem)
         deed.ended = self.now
         self.changes += 1

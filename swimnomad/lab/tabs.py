@@ -46,6 +46,8 @@ class Tab:
         self._lines = 0
         self._packets = session.packet_count
         self._pace: Json = {}
+        self._states: dict[str, Json] = {}
+        """The last event sent of each type that is only sent when it changes."""
         self._changes = -1
         self._failures = 0
         self._progress: float | None = None
@@ -59,10 +61,14 @@ class Tab:
             yield _encode({"type": "progress", "share": session.progress})
         if session.world != self._world:
             self._world, self._lines, self._packets = session.world, 0, session.packet_count
-            self._pace, self._changes, self._failures = {}, -1, 0
+            self._pace, self._states, self._changes, self._failures = {}, {}, -1, 0
             yield _encode(session.describe_world())
         yield from self._tell_lines()
         yield from self._tell_packets()
+        for state in (session.describe_partitions(), session.describe_lesson()):
+            if state != self._states.get(state["type"]):
+                self._states[state["type"]] = state
+                yield _encode(state)
         pace = session.describe_pace()
         # The moment belongs to it, but changes all the time.
         if {**pace, "now": 0} != self._pace:

@@ -1,7 +1,8 @@
-"""The lab's page in a real browser, and a reader's mouse."""
+"""The lab's page in Chromium, and helpers to operate it."""
 
 from __future__ import annotations
 
+import base64
 import json
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -31,6 +32,28 @@ LINES = """(async () => {
     if (event.type === "pace") return found;
   }
 })()"""
+SERVER_TIME = """(async () => {
+  const { listen } = await import("/page/server.js");
+  for await (const event of listen("/api/events")) if (event.type === "pace") return event.now;
+})()"""
+CLOCK_SECONDS = """[...document.getElementById("clock").textContent
+  .matchAll(/([0-9.]+) (h|min|s)/g)]
+  .reduce((sum, [, count, unit]) => sum + count * { h: 3600, min: 60, s: 1 }[unit], 0)"""
+IS_VISIBLE = """((element) => {
+  const { left, top, right, bottom, width, height } = element.getBoundingClientRect();
+  if (!width || !height || left < 0 || top < 0 || right > innerWidth || bottom > innerHeight) {
+    return false;
+  }
+  // Neither clipped by a scrolling panel nor covered by another one.
+  const panel = element.closest("section");
+  const points = [[left + width / 2, top + 2], [left + width / 2, bottom - 2]];
+  return points.every((point) => document.elementFromPoint(...point).closest("section") === panel);
+})"""
+OVERFLOWING = """["html", "#side", "#timeline .frame", "#legend", "#sentences"].filter((name) => {
+  const element = document.querySelector(name);
+  return element.scrollHeight > element.clientHeight || element.scrollWidth > element.clientWidth;
+})"""
+SCREEN = (1400, 900)
 SHIFT = 8
 
 
@@ -39,6 +62,41 @@ class LabTab:
 
     def __init__(self, tab: Tab) -> None:
         self.tab = tab
+
+    async def resize(self, width: int, height: int) -> None:
+        """Set the size of the viewport."""
+        metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 700}
+        await self.tab.call("Emulation.setDeviceMetricsOverride", **metrics)
+        await self.tab.evaluate(
+            "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))"
+        )
+
+    async def is_visible(self, selector: str) -> bool:
+        """Return whether the element is entirely in the viewport, without scrolling."""
+        return bool(await self.tab.evaluate(f"{IS_VISIBLE}({select(selector)})"))
+
+    async def overflowing(self) -> list[str]:
+        """Return the parts of the page that need scrolling, except for lists."""
+        return await self.tab.evaluate(OVERFLOWING)
+
+    async def reads(self, selector: str, words: str) -> None:
+        """Wait until the element's text contains these words."""
+        await self.tab.until(f"{select(selector)}?.textContent.includes({json.dumps(words)})")
+
+    async def shows_node(self, name: str, words: str) -> None:
+        """Wait until the description of a node in the ring contains these words."""
+        await self.tab.until(f"{node(name)}?.ariaLabel.includes({json.dumps(words)})")
+
+    async def advance(self, seconds: float) -> None:
+        """Stop the clock, advance simulated time, and wait until the page has caught up."""
+        await self.post("/api/pause", {"paused": True})
+        await self.post("/api/step", {"seconds": seconds})
+        await self.tab.until(f"{CLOCK_SECONDS} > {await self.tab.evaluate(SERVER_TIME)} - 0.06")
+
+    async def screenshot(self) -> bytes:
+        """Return the viewport as PNG."""
+        found = await self.tab.call("Page.captureScreenshot", format="png")
+        return base64.b64decode(found["data"])
 
     async def point(self, kind: str, x: float, y: float, *, shift: bool = False) -> None:
         """`mousePressed`, `mouseMoved` or `mouseReleased` at a place."""
@@ -51,7 +109,7 @@ class LabTab:
 
     async def click(self, element: str, *, shift: bool = False) -> None:
         """Click in the middle of what a JavaScript expression finds."""
-        await self.tab.evaluate(f"{element}.scrollIntoView({{ block: 'center' }})")
+        await self.tab.evaluate(f"{element}.scrollIntoView({{ block: 'nearest' }})")
         x, y = await self.tab.evaluate(MIDDLE % element)
         await self.point("mousePressed", x, y, shift=shift)
         await self.point("mouseReleased", x, y, shift=shift)
@@ -71,10 +129,10 @@ class LabTab:
 
     async def click_node(self, name: str, *, shift: bool = False) -> None:
         """Choose a node of the ring."""
-        await self.click(f"{node(name)}.querySelector('circle')", shift=shift)
+        await self.click(circle(name), shift=shift)
 
     async def click_button(self, words: str) -> None:
-        """Click the button that begins with these words."""
+        """Wait until the button with this label is enabled, and click it."""
         await self.tab.until(f"{button(words)} && !{button(words)}.disabled")
         await self.click(button(words))
 
@@ -95,15 +153,25 @@ class LabTab:
         return found
 
 
+def select(selector: str) -> str:
+    """Return an expression for the first element that matches a CSS selector."""
+    return f"document.querySelector({json.dumps(selector)})"
+
+
 def node(name: str) -> str:
     """The node of the ring, as an expression."""
     return f"document.querySelector('[data-node][aria-label^=\"{name}:\"]')"
 
 
+def circle(name: str) -> str:
+    """Return an expression for the circle of a node, without its label."""
+    return f"{node(name)}.querySelector('.halo')"
+
+
 def button(words: str) -> str:
-    """The button that begins with these words, as an expression."""
-    listed = "[...document.querySelectorAll('button')]"
-    return f"{listed}.find((one) => one.textContent.startsWith({json.dumps(words)}))"
+    """Return an expression for the visible button with this label."""
+    listed = "[...document.querySelectorAll('button')].filter((one) => one.checkVisibility())"
+    return f"{listed}.find((one) => one.textContent === {json.dumps(words)})"
 
 
 def views(lines: list[list[Any]], until: float) -> list[list[Any]]:
@@ -121,6 +189,8 @@ async def open_lab(nodes: int, folder: Path, *flags: str) -> AsyncIterator[LabTa
         nursery.start_soon(run_lab, scenario, "sim", 1, place, send.send)
         async with open_tab(await receive.receive(), folder, *flags) as tab:
             await tab.until(f"document.querySelectorAll('[data-node]').length === {nodes}")
-            yield LabTab(tab)
+            lab = LabTab(tab)
+            await lab.resize(*SCREEN)
+            yield lab
             assert not tab.complaints
         nursery.cancel_scope.cancel()

@@ -1,68 +1,48 @@
-"""Somebody who does what a lesson of the lab says, in a real browser."""
+"""Follows a lesson of the lab in Chromium."""
 
 from __future__ import annotations
 
 import json
 
-from tests.lab.page_support import LabTab, node
+from swimnomad.lab.lessons import Lesson, LessonStep
+from tests.lab.page_support import LabTab, select
 
-CLOCK = "document.getElementById('clock').textContent"
-SECONDS_SHOWN = f"""[...{CLOCK}.matchAll(/([0-9.]+) (h|min|s)/g)]
-  .reduce((sum, [, count, unit]) => sum + count * {{ h: 3600, min: 60, s: 1 }}[unit], 0)"""
-NOW = """(async () => {
-  const { listen } = await import("/page/server.js");
-  for await (const event of listen("/api/events")) if (event.type === "pace") return event.now;
-})()"""
-PANEL = "document.getElementById('lesson')"
-COMPARED = "document.querySelectorAll('#outcome .timeline svg').length === 2"
-CHOOSE = """(() => {
-  const menu = document.querySelector("[aria-label=Lessons]");
-  menu.value = %s;
-  menu.dispatchEvent(new Event("change"));
-})()"""
-LIFEGUARD_OFF = """(() => {
-  const inputs = [...document.querySelectorAll("#again label")];
-  for (const label of inputs) {
-    if (label.textContent.startsWith("Lifeguard")) label.querySelector("input").checked = false;
-    if (label.textContent.startsWith("how much slower")) label.querySelector("input").value = 1;
-  }
-})()"""
+MENU = select("[aria-label=Lessons]")
+FAST = 1000
 
 
-class Student:
-    """Somebody who does what a lesson says."""
+async def select_lesson(lab: LabTab, name: str) -> None:
+    """Select an entry of the lesson menu; the empty name is free play."""
+    await lab.tab.evaluate(
+        f"{MENU}.value = {json.dumps(name)}; {MENU}.dispatchEvent(new Event('change'))"
+    )
 
-    def __init__(self, lab: LabTab) -> None:
-        self.lab = lab
 
-    async def begins(self, name: str) -> None:
-        """Choose a lesson; it waits until its text was read."""
-        await self.lab.tab.evaluate(CHOOSE % json.dumps(name))
-        await self.lab.tab.until(f"!{PANEL}.hidden && {CLOCK}.startsWith('0.000')")
+async def reach(lab: LabTab, lesson: Lesson, number: int) -> None:
+    """Get to a step from the one before it, using only what the lesson points at."""
+    if number == 0:
+        await select_lesson(lab, lesson.name)
+    else:
+        await _follow(lab, lesson.steps[number - 1])
+        await lab.set_pace(FAST)
+    await lab.reads("#lesson-text", lesson.steps[number].text)
+    await lab.reads("#play", "Play")
 
-    async def sees(self, name: str, *words: str) -> None:
-        """Wait until a node of the ring is described in these words."""
-        for one in words:
-            await self.lab.tab.until(f"{node(name)}.ariaLabel.includes({json.dumps(one)})")
 
-    async def reads(self, place: str, words: str) -> None:
-        """Wait until this stands in a part of the page."""
-        await self.lab.tab.until(f"{place}.includes({json.dumps(words)})")
+async def fill_in_settings(lab: LabTab, settings: dict[str, object]) -> None:
+    """Enter values in the settings panel."""
+    for name, value in settings.items():
+        field = select(f"[data-part='setting {name}'] input")
+        attribute = "checked" if isinstance(value, bool) else "value"
+        await lab.tab.evaluate(f"{field}.{attribute} = {json.dumps(value)}")
 
-    async def waits(self, seconds: float) -> None:
-        """Let so much time of the cluster pass, and stop there."""
-        await self.lab.post("/api/pause", {"paused": True})
-        await self.lab.post("/api/step", {"seconds": seconds})
-        # The page follows a moment later; until then a click would hit what it showed before.
-        await self.lab.tab.until(f"{SECONDS_SHOWN} > {await self.lab.tab.evaluate(NOW)} - 0.2")
 
-    async def presses(self, *buttons: str) -> None:
-        """Click buttons, one after the other."""
-        for words in buttons:
-            await self.lab.click_button(words)
-
-    async def turns_lifeguard_off(self) -> None:
-        """Have the same played again without it, to be compared."""
-        await self.lab.tab.evaluate(LIFEGUARD_OFF)
-        await self.presses("Play it again with these")
-        await self.lab.tab.until(COMPARED)
+async def _follow(lab: LabTab, step: LessonStep) -> None:
+    if step.request is None:
+        await lab.click_button("Continue")
+    else:
+        await fill_in_settings(lab, step.settings or {})
+        await lab.click(select("button.highlighted"))
+    # The click's request is under way, and a change of speed must not overtake it.
+    text = f"{select('#lesson-text')}.textContent"
+    await lab.tab.until(f"{text} !== {json.dumps(step.text)} || {select('#lesson.is-running')}")

@@ -57,7 +57,7 @@ def test_it_serves_the_page_and_events(capsys: pytest.CaptureFixture[str]) -> No
     [
         (("README.md",), "README.md:"),
         (("no-such-file",), "no-such-file: No such file"),
-        (("kill-one", "-n", "7"), "the scenario says how many nodes there are"),
+        (("kill-one", "-n", "7"), "cannot be combined with a scenario"),
         (("--on", "live", "-n", "1000"), "found 1000 nodes; allowed are 1 to 250"),
         (("-n", "10001"), "found 10001 nodes; allowed are 1 to 10000"),
         (("--bind", "example"), "'example' is not an IP address"),

@@ -1,123 +1,162 @@
-"""Each lesson in a real browser: do what it says, and see what it promises."""
+"""The lessons without a browser: where they pause, and whether their texts are true."""
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
-from pathlib import Path
-
 import pytest
-import trio
 
-from tests.lab.page_support import open_lab
-from tests.lab.student import Student
-
-pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
-
-LIMIT = 120.0
-WINDOW = "--window-size=1400,900"
-STATE = "document.getElementById('state').textContent"
-NEWS = "document.getElementById('news').textContent"
-DETAILS = "document.getElementById('chosen').innerText"
-SEES = "document.getElementById('sees').innerText"
-LEADERS = (
-    "[...document.querySelectorAll('[data-node]')]"
-    ".filter((node) => node.ariaLabel.includes(': running, leads'))"
-)
-INCARNATION_RISEN = """[...document.querySelectorAll("#chosen tbody tr")]
-  .some((row) => row.cells[0].textContent === "node-3" && row.cells[2].textContent === "2")"""
+from swimnomad.lab.lessons import find_lesson, lessons
+from swimnomad.lab.settings import plain_scenario
+from swimnomad.lab.sim_session import SimSession
+from swimnomad.report.record import LeadsLine
 
 
-@asynccontextmanager
-async def begin(name: str, folder: Path) -> AsyncIterator[Student]:
-    """A student who has chosen a lesson."""
-    with trio.fail_after(LIMIT):
-        async with open_lab(3, folder, WINDOW) as lab:
-            student = Student(lab)
-            await student.begins(name)
-            yield student
+async def start(name: str) -> SimSession:
+    session = SimSession(plain_scenario(3, None, "sim"), 1)
+    await session.start(find_lesson(name))
+    return session
 
 
-async def test_crash(tmp_path: Path) -> None:
-    async with begin("crash", tmp_path) as student:
-        await student.presses("▶ Play")
-        await student.sees("node-5", "killed, alive to 4 others")
-        await student.sees("node-5", "killed, suspect to 4 others")
-        await student.sees("node-5", "killed, failed to 4 others")
-        await student.reads(NEWS, "all 4 others see node-5 as failed")
-        await student.presses("↶ 10 s")
-        await student.sees("node-5", "killed, alive to 4 others")
-        await student.sees("node-5", "killed, failed to 4 others")
-        await student.lab.click_node("node-5")
-        await student.presses("Restart")
-        await student.sees("node-5", "running, alive to 4 others")
+def position(session: SimSession):
+    return session.describe_lesson()["position"]
 
 
-async def test_refuted(tmp_path: Path) -> None:
-    async with begin("refuted", tmp_path) as student:
-        await student.lab.click_node("node-1")
-        await student.waits(4.5)
-        await student.sees("node-3", "paused, suspect to 4 others")
-        await student.reads(DETAILS, "suspects node-3")
-        await student.reads(DETAILS, "failed in")
-        await student.waits(2.5)
-        await student.sees("node-3", "running, alive to 4 others")
-        await student.lab.tab.until(INCARNATION_RISEN)
-        await student.lab.click_node("node-3")
-        await student.presses("Freeze")
-        await student.waits(30)
-        await student.sees("node-3", "paused, failed to 4 others")
-        await student.presses("Resume")
-        await student.waits(5)
-        await student.sees("node-3", "running, alive to 4 others")
+async def go_to(session: SimSession, number: int, portion: float = 100.0) -> float:
+    """Continue to a step, counted from 1 as on the page, and return its simulated time."""
+    while position(session)["step"] + 1 < number:
+        before, deadline = position(session)["step"], session.stage.now + 100
+        await session.continue_lesson()
+        while not session.is_paused:
+            assert session.stage.now < deadline, f"step {before + 2} is never reached"
+            await session.step(portion)
+        assert position(session)["step"] == before + 1
+        assert position(session)["is_at_step"]
+    return session.stage.now
 
 
-async def test_lifeguard(tmp_path: Path) -> None:
-    async with begin("lifeguard", tmp_path) as student:
-        await student.waits(40)
-        views = [line for line in await student.lab.lines() if line[1] == "sees"]
-        assert "suspect" in {line[4] for line in views}
-        assert "failed" not in {line[4] for line in views}
-        await student.turns_lifeguard_off()
-        await student.presses("Go on with the other settings")
-        await student.reads(SEES, "(running) is seen as failed by node-20")
+def leader(session: SimSession) -> int | None:
+    return [line.node for line in session.stage.lines if isinstance(line, LeadsLine)][-1]
 
 
-async def test_partition(tmp_path: Path) -> None:
-    async with begin("partition", tmp_path) as student:
-        await student.waits(35)
-        for few in ("few-1", "few-2", "few-3"):
-            await student.sees(few, "partitioned, alive to 2 others, failed to 7 others")
-        await student.sees("many-1", "running, alive to 6 others, failed to 3 others")
-        await student.waits(56)
-        await student.reads(STATE, "Nobody is suspected.")
-        for name in ("many-1", "many-2"):
-            await student.lab.click_node(name, shift=True)
-        await student.presses("Cut off")
-        await student.waits(60)
-        await student.sees("many-1", "failed to 8 others")
-        await student.presses("Heal everything")
-        await student.waits(60)
-        await student.reads(STATE, "Nobody is suspected.")
+def test_there_are_five_lessons_and_every_step_highlights_something() -> None:
+    names = ["crash", "refuted", "lifeguard", "partition", "leader"]
+    assert [(lesson.number, lesson.name) for lesson in lessons()] == list(enumerate(names, 1))
+    assert all(step.highlight for lesson in lessons() for step in lesson.steps)
 
 
-async def test_leader(tmp_path: Path) -> None:
-    async with begin("leader", tmp_path) as student:
-        await student.waits(5)
-        await student.sees("node-1", "running, leads")
-        await student.waits(4)
-        await student.sees("node-1", "killed")
-        await student.lab.tab.until(f"{LEADERS}.length === 1")
-        await student.waits(3)
-        await student.sees("node-1", "failed to 4 others")
-        await student.waits(28)
-        await student.reads(STATE, "Nobody is suspected.")
-        for _ in range(3):
-            await student.lab.tab.until(f"{LEADERS}.length === 1")
-            await student.lab.click(f"{LEADERS}[0].querySelector('circle')")
-            await student.presses("Kill")
-            await student.waits(5)
-        await student.lab.tab.until(f"{LEADERS}.length === 0")
-        await student.presses("Restart")
-        await student.waits(10)
-        await student.lab.tab.until(f"{LEADERS}.length === 1")
+async def test_crash() -> None:
+    session = await start("crash")
+    assert session.is_paused
+    await go_to(session, 2)
+    assert not (await session.node("node-1")).suspicions
+    await go_to(session, 4)
+    assert [one.name for one in (await session.node("node-2")).suspicions] == ["node-5"]
+    await go_to(session, 5)
+    assert len(session.stage.facts.detections) == 4
+    await go_to(session, 7)
+    assert (await session.node("node-1")).table[4].incarnation == 2
+    assert session.revision == 0  # the lesson asked for the restart
+
+
+async def test_refuted() -> None:
+    session = await start("refuted")
+    await go_to(session, 2)
+    details = await session.node("node-1")
+    assert (details.suspicions[0].name, details.table[2].incarnation) == ("node-3", 1)
+    await go_to(session, 3)
+    assert (await session.node("node-1")).table[2].incarnation == 2
+    assert session.stage.facts.close_calls.count > 0
+    await go_to(session, 6)
+    assert session.stage.facts.excused_reports == 4
+
+
+async def test_lifeguard() -> None:
+    session = await start("lifeguard")
+    await go_to(session, 2)
+    assert (await session.node("node-20")).health > 0
+    assert await go_to(session, 4) == 40
+    assert session.stage.facts.close_calls.count > 0
+    assert "failed" not in {getattr(line, "seen", "") for line in session.stage.lines}
+    await go_to(session, 5)
+    assert list(session.stage.facts.views["node-20"].values()).count("failed") > 1
+    await session.previous_lesson_step()
+    assert session.stage.scenario.cluster.overrides == {}
+    assert position(session)["request"] == "settings"
+
+
+async def test_partition() -> None:
+    session = await start("partition")
+
+    def failed_pairs() -> int:
+        views = session.stage.facts.views.values()
+        return sum(list(view.values()).count("failed") for view in views)
+
+    await go_to(session, 2)
+    assert (failed_pairs(), [len(side) for side in session.stage.partition_groups()]) == (0, [3, 7])
+    await go_to(session, 3)
+    assert 21 <= failed_pairs() < 42
+    for step in (4, 5):
+        await go_to(session, step)
+        assert failed_pairs() == 42
+    await go_to(session, 6)
+    assert failed_pairs() == 0
+
+
+@pytest.mark.needs("time")
+async def test_leader() -> None:
+    session = await start("leader")
+    await go_to(session, 2)
+    assert leader(session) == 0
+    killed = await go_to(session, 3)
+    assert session.stage.facts.lives["node-1"] == "killed"
+    assert await go_to(session, 4) < killed + 2
+    assert leader(session) == 4
+    assert not (await session.node("node-2")).suspicions
+    await go_to(session, 5)
+    assert len(session.stage.facts.running) == 5
+    await go_to(session, 7)
+    assert leader(session) is None
+    await go_to(session, 8)
+    assert len(session.stage.facts.running) == 3
+
+
+async def test_the_time_of_a_pause_does_not_depend_on_the_speed() -> None:
+    times = {await go_to(await start("crash"), 4, portion) for portion in (0.013, 0.05, 100.0)}
+    assert len(times) == 1
+
+
+async def test_only_the_requested_action_continues_a_lesson() -> None:
+    session = await start("crash")
+    await go_to(session, 6)
+    await session.do({"pause": "node-1"})
+    assert session.is_paused
+    assert session.revision > 0
+    await session.do({"restart": "node-5"})
+    assert not session.is_paused
+
+
+async def test_back_returns_to_the_previous_step_and_undoes_its_action() -> None:
+    session = await start("crash")
+    asked = await go_to(session, 6)
+    end = await go_to(session, 7)
+    await session.previous_lesson_step()
+    assert (session.stage.now, position(session)["request"]) == (asked, "restart")
+    assert session.stage.facts.lives["node-5"] == "killed"
+    assert await go_to(session, 7) == end
+
+
+@pytest.mark.parametrize(("time", "step"), [(0.0, 0), (2.5, 2)])
+async def test_a_rewind_takes_the_lesson_along(time: float, step: int) -> None:
+    session = await start("crash")
+    end = await go_to(session, 7)
+    await session.go_to(time, redo=False)
+    assert position(session)["step"] == step
+    assert await go_to(session, 7) == end
+
+
+async def test_reset_restarts_the_lesson_and_free_play_leaves_it() -> None:
+    session = await start("crash")
+    await go_to(session, 3)
+    await session.reset()
+    assert (position(session)["step"], session.stage.now, session.is_paused) == (0, 0, True)
+    await session.start(None)
+    assert (position(session), len(session.stage.facts.lives)) == (None, 3)

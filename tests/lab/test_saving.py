@@ -28,7 +28,7 @@ async def test_a_saved_story_has_the_same_outcome() -> None:
 
 async def test_a_saved_story_says_how_to_repeat_it() -> None:
     text = await save(played())
-    assert text.startswith("# Played in `swimnomad lab`. Again: swimnomad run FILE --seed 3\n")
+    assert text.startswith("# Saved from `swimnomad lab`. To replay: swimnomad run FILE --seed 3\n")
 
 
 async def test_a_story_without_an_end_that_can_be_checked_is_not_saved() -> None:

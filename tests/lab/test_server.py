@@ -84,8 +84,8 @@ async def test_time_passes_at_its_pace(lab: Lab, autojump_clock: MockClock) -> N
     now = lab.session.stage.now
     await lab.post("step", seconds=1)
     assert lab.session.stage.now == now + 1
-    assert "allowed are 0.01 to 1000" in await lab.refused("pace", pace=0)
-    assert "allowed" in await lab.refused("step", seconds=-1)
+    assert "expected a speed of 0.01 to 1000, got 0" in await lab.refused("pace", pace=0)
+    assert "got -1 s" in await lab.refused("step", seconds=-1)
 
 
 async def test_a_tab_is_told_what_happens(lab: Lab, autojump_clock: MockClock) -> None:
@@ -147,7 +147,7 @@ async def test_ten_seconds_back_and_on_again(lab: Lab, autojump_clock: MockClock
     assert [one["text"] for one in news(tab)["deeds"]["planned"]] == ["kill node-3"]
     await lab.post("back", to=end, redo=True)
     assert lab.session.stage.lines == lines
-    assert "allowed" in await lab.refused("back", to=-1)
+    assert "got -1 s" in await lab.refused("back", to=-1)
 
 
 async def test_the_same_with_other_settings(lab: Lab, autojump_clock: MockClock) -> None:
@@ -166,7 +166,37 @@ async def test_the_same_with_other_settings(lab: Lab, autojump_clock: MockClock)
     assert settings["overrides"] == {"probe_interval": "2s"}
     assert (settings["profile"], settings["seed"]) == ("lan", 5)
     assert "probe_intervall" in await lab.refused("again", overrides={"probe_intervall": "2s"})
-    assert "allowed are lan" in await lab.refused("settings", profile="slow")
+    assert "expected lan" in await lab.refused("settings", profile="slow")
+
+
+async def test_reset_restores_the_initial_state(lab: Lab, autojump_clock: MockClock) -> None:
+    initial = news(lab.tab())
+    assert initial["deeds"]["revision"] == 0
+    await trio.sleep(2.0)
+    await lab.post("do", step={"kill": "node-3"})
+    killed = news(lab.tab())["deeds"]["revision"]
+    await lab.post("back", to=1.0)
+    assert news(lab.tab())["deeds"]["revision"] == killed  # the kill can still be redone
+    await lab.post("settings", overrides={"probe_interval": "2s"}, seed=5)
+    assert news(lab.tab())["deeds"]["revision"] > killed > 0
+    await lab.post("reset")
+    state = news(lab.tab())
+    assert state["begin"]["settings"] == initial["begin"]["settings"]
+    assert state["deeds"] == initial["deeds"]
+    assert state["lines"]["now"] < 0.1
+
+
+async def test_partitions_are_reported_as_groups(lab: Lab, autojump_clock: MockClock) -> None:
+    tab = lab.tab()
+    assert news(tab)["partitions"]["groups"] == []
+    await lab.post("do", step={"partition": {"side": ["node-2", "node-5"]}})
+    assert news(tab)["partitions"]["groups"] == [[0, 2, 3, 5, 6, 7], [1, 4]]
+    await lab.post("do", step={"partition": {"side": "node-1", "against": "node-3", "for": "2s"}})
+    assert news(tab)["partitions"]["groups"] == [[0], [1, 4], [2], [3, 5, 6, 7]]
+    await trio.sleep(3.0)
+    assert len(news(tab)["partitions"]["groups"]) == 2
+    await lab.post("do", step={"heal": {}})
+    assert news(tab)["partitions"]["groups"] == []
 
 
 async def test_a_node_tells_whom_it_suspects(lab: Lab, autojump_clock: MockClock) -> None:
@@ -233,12 +263,13 @@ async def test_only_the_own_page_may_change_anything(
 
 
 async def test_bad_input_is_answered_with_a_sentence(lab: Lab, autojump_clock: MockClock) -> None:
-    assert "found other JSON" in await lab.refused("pace", pace="quick")
-    assert "found other JSON" in await lab.refused("do")
+    assert "invalid request body" in await lab.refused("pace", pace="quick")
+    assert "invalid request body" in await lab.refused("do")
     assert "a mapping" in await lab.refused("do", step="kill")
     assert "must be paused" in await lab.refused("do", step={"resume": "node-1"})
     assert "node-9" in await lab.refused("do", step={"kill": "node-9"})
-    assert "allowed are" in await lab.refused("lesson", name="none")
+    assert "unknown lesson 'none'" in await lab.refused("lesson", name="none")
+    assert await lab.refused("lesson/continue") == "no lesson is open"
     answer = await lab.client.post("/api/do", json={"step": "x" * 70_000})
     assert answer.json()["error"] == "the body must not exceed 65536 bytes"
     assert (await lab.client.get("/page/nothing.js")).status_code == 404

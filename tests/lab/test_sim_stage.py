@@ -117,7 +117,7 @@ def test_a_plan_goes_on_although_somebody_interferes() -> None:
         "node-5": "paused",
     }
     assert stage.planned == []
-    assert stage.failures == ["step 2 of the scenario could not be done"]
+    assert stage.failures == ["step 2 of the scenario failed"]
     told = [(step.word, step.at) for step in stage.story().steps]
     assert told == [("pause", 1.0), ("kill", 3.0), ("kill", 7.0)]
 

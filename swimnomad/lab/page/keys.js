@@ -38,7 +38,7 @@ export class Keys {
       const names = keys.map((key) => html("kbd", {}, key));
       return html("div", {}, html("dt", {}, names), html("dd", {}, words));
     });
-    const title = html("h2", { id: "help-title" }, "Mouse and keys");
+    const title = html("h2", { id: "help-title" }, "Mouse and keyboard");
     const help = html(
       "dialog",
       { "aria-labelledby": "help-title", class: "help" },

@@ -1,39 +1,42 @@
-// Puts the lab's page together: its parts follow what the server tells of the world.
+// Assembles the lab's page and feeds it the server's events.
 
-import { Again } from "./again.js";
-import { Choice } from "./choice.js";
-import { Chosen } from "./chosen.js";
-import { Deeds, Done } from "./deeds.js";
+import { Actions } from "./actions.js";
 import { html } from "./draw.js";
+import { EventLog, describeCluster } from "./event_log.js";
 import { Flights } from "./flights.js";
-import { GrowingTimeline } from "./growing.js";
+import { ActionHistory } from "./history.js";
 import { Keys } from "./keys.js";
 import { Lessons } from "./lessons.js";
-import { News, describeCluster } from "./news.js";
-import { Pace } from "./pace.js";
+import { NodeDetails } from "./node_details.js";
+import { LiveMatrix, LiveTimeline } from "./panels.js";
 import { visible } from "./record.js";
 import { Ring } from "./ring.js";
 import { Save } from "./save.js";
-import { Sees } from "./sees.js";
+import { NodeSelection } from "./selection.js";
 import { ask, listen, tell } from "./server.js";
+import { Settings } from "./settings.js";
+import { showSummary } from "./summary.js";
+import { TimeControls } from "./time_controls.js";
+import { count } from "./words.js";
 import { World } from "./world.js";
 
-const PICTURES = 500; // ms between two drawings of the timeline and of who sees whom
-const SHARE = 8; // times as long as such a drawing takes until the next one at least
-const RETRY = 1000; // ms until a server that is gone is asked again
+const CHART_INTERVAL = 500; // ms between redraws of the timeline and the matrix
+const CHART_BACKOFF = 8; // the interval is at least this many times the duration of a redraw
+const RECONNECT_DELAY = 1000; // ms
+const NOTICE_TIME = 10_000; // ms
 
 const $ = (id) => document.getElementById(id);
 const sleep = (ms) => new Promise((done) => setTimeout(done, ms));
 
-let warned = null;
-function warn(words) {
-  $("notice").textContent = visible(words);
-  $("notice").hidden = !words;
-  clearTimeout(warned);
-  if (words) warned = setTimeout(() => warn(""), 10_000);
+let noticeTimer = null;
+function warn(message) {
+  $("notice").textContent = visible(message);
+  $("notice").hidden = !message;
+  clearTimeout(noticeTimer);
+  if (message) noticeTimer = setTimeout(() => warn(""), NOTICE_TIME);
 }
 
-/** Ask the server for something; what it refuses, it says in a sentence. */
+/** Post a request. If the server rejects it, show the error and return null. */
 async function act(path, value) {
   try {
     const answer = await tell(path, value);
@@ -46,128 +49,143 @@ async function act(path, value) {
 }
 
 const world = new World();
-const choice = new Choice();
+const selection = new NodeSelection();
 const keys = new Keys();
-const pace = new Pace(world, keys, act);
-const ring = new Ring(world, choice);
+const time = new TimeControls(world, keys, act);
+const ring = new Ring(world, selection);
 const flights = new Flights(world, ring);
-const deeds = new Deeds(world, choice, keys, act);
-const timeline = new GrowingTimeline(world, (to) => {
-  if (pace.canGoBack()) act("/api/back", { to });
+const actions = new Actions(world, selection, keys, act);
+const timeline = new LiveTimeline(world, (to) => {
+  if (time.canRewind()) act("/api/back", { to });
 });
-const sees = new Sees(world.run, world.cursor);
-const again = new Again(world, $("again"), act, warn);
+const matrix = new LiveMatrix(world);
+const settings = new Settings(world, $("settings"), act, warn);
 const save = new Save(world);
-const lessonMenu = html(
-  "select",
-  { "aria-label": "Lessons", hidden: true },
-  html("option", { value: "" }, "Lessons …"),
-);
-const lessons = new Lessons(world, $("lesson"), lessonMenu, act);
-new Chosen(world, choice, $("chosen"));
-new News(world, $("news").querySelector("ol"));
-new Done(world, $("done").querySelector("ol"), act);
+const lessons = new Lessons(world, $("lesson"), act, (what) => save.confirmDiscard(what), point);
+new NodeDetails(world, selection, $("details"));
+new EventLog(world, $("log").querySelector("ol"));
+new ActionHistory(world, $("history").querySelector("ol"), act);
 
 function build() {
   keys.add("?", () => help.showModal());
-  keys.list(["?"], "this panel");
+  keys.list(["?"], "Show this help");
   const help = keys.makeHelp();
-  const button = (words, onclick) => html("button", { type: "button", onclick }, words);
-  $("time").append(
-    ...pace.element,
-    html(
-      "span",
-      { class: "others" },
-      lessonMenu,
-      button("Save as scenario", () => save.open()),
-      button("Help", () => help.showModal()),
-    ),
+  const button = (label, onclick, id) => html("button", { type: "button", id, onclick }, label);
+  const reset = async () => (await save.confirmDiscard("A reset")) && act("/api/reset");
+  $("time").append(...time.element);
+  $("menu").append(
+    lessons.menu,
+    button("Reset", reset, "reset"),
+    settings.toggle,
+    button("Save as scenario", () => save.open()),
+    button("Help", () => help.showModal()),
   );
   $("watch").addEventListener("change", ({ target }) =>
     act("/api/watch", { packets: target.checked }),
   );
   $("stage").append(ring.picture, flights.canvas);
-  $("deeds").append(...deeds.element);
+  $("actions").append(...actions.element);
   $("timeline").append(timeline.element);
-  $("sees").append(sees.element);
+  $("matrix").append(matrix.element);
+}
+
+/** Select nodes, and highlight parts of the page by their `data-part`. */
+function point(parts, names) {
+  const nodes = world.run.nodes.filter(({ name }) => names.includes(name));
+  if (nodes.length) selection.set(nodes.map(({ number }) => number));
+  const isOnSettings = parts.some((part) => part.startsWith("setting "));
+  if (parts.length || $("settings").querySelector(".highlighted")) settings.setOpen(isOnSettings);
+  ring.highlights = matrix.highlights = parts;
+  drawCharts();
+  for (const element of document.querySelectorAll("[data-part]")) {
+    element.classList.toggle("highlighted", parts.includes(element.dataset.part));
+  }
+  $("log").querySelector("ol").scrollTop = $("details").scrollTop = 0;
+  // On a narrow screen, the panels are stacked.
+  document.querySelector(".highlighted")?.scrollIntoView({ block: "nearest" });
 }
 
 // --- drawing -------------------------------------------------------------------------------------
 
-function place() {
-  const width = $("stage").clientWidth;
-  if (!width) return;
-  const height = ring.draw(width);
+function drawRing() {
+  const { clientWidth: width, clientHeight: height } = $("stage");
+  if (!width || !height) return;
+  ring.draw(width, height);
   flights.resize(width, height);
 }
 
-function showWorld() {
+function showCluster() {
   const { run, now } = world;
   if (!run.nodes.length) return;
   if (ring.isDrawn()) ring.update();
-  else place();
-  const words = describeCluster(run, now);
-  if ($("state").textContent !== words) $("state").textContent = words; // It is read aloud.
-  deeds.show();
+  else drawRing();
+  const state = describeCluster(run, now);
+  if ($("state").textContent !== state) $("state").textContent = state; // It is read aloud.
+  actions.show();
 }
 
-let next = 0; // when the larger pictures are drawn again
-function showPictures() {
-  const begun = performance.now();
-  if (document.hidden || begun < next) return;
-  next = Infinity;
-  sees.run = world.run;
-  timeline.goOn();
-  sees.draw();
+let chartsTime = null; // simulated time that the charts show
+function drawCharts() {
+  chartsTime = world.now;
+  timeline.refresh();
+  matrix.draw();
+}
+
+let chartsDue = 0; // earliest time of the next redraw
+function drawChartsIfDue(hasNews) {
+  const start = performance.now();
+  // With the clock stopped, the charts must show its time at once, and need no redraw after that.
+  const isDue = world.isPaused ? hasNews || chartsTime !== world.now : start >= chartsDue;
+  if (document.hidden || !isDue) return;
+  chartsDue = Infinity;
+  drawCharts();
   requestAnimationFrame(() =>
     setTimeout(() => {
       const now = performance.now();
-      next = now + Math.max(PICTURES, SHARE * (now - begun));
+      chartsDue = now + Math.max(CHART_INTERVAL, CHART_BACKOFF * (now - start));
     }),
   );
 }
 
-let before = performance.now();
+let lastFrame = performance.now();
 function frame(now) {
-  const seconds = Math.min((now - before) / 1000, 0.2);
-  before = now;
+  const seconds = Math.min((now - lastFrame) / 1000, 0.2);
+  lastFrame = now;
   const at = world.tick(seconds);
-  pace.showClock(at);
+  time.showClock(at);
   flights.draw(seconds, at);
   requestAnimationFrame(frame);
 }
 
-function drawAtEachWidth() {
-  let width = 0;
+function drawOnResize() {
   new ResizeObserver(() => {
-    if (document.body.clientWidth === width) return;
-    width = document.body.clientWidth;
-    place();
-    timeline.draw();
-    sees.draw();
-    again.draw();
-  }).observe(document.body);
+    drawRing();
+    drawCharts();
+    settings.draw();
+  }).observe($("stage"));
 }
 
 // --- the server ----------------------------------------------------------------------------------
 
-world.on("begin", ({ head }) => {
-  choice.set([...choice.numbers].filter((number) => number < (head.nodes ?? 0)));
-  next = 0;
-  const { scenario, nodes, backend } = head;
-  const kind = backend === "sim" ? "simulated nodes" : "real agents";
-  const name = scenario && scenario !== "lab" ? `${visible(scenario)}: ` : "";
-  $("about").textContent =
-    `${name}${nodes} ${kind} watch each other by gossip. ` +
-    "Break one, and see how the others find out.";
-  $("timeline-help").textContent =
-    "Lower line: what a node is. Above it: how many others doubt it." +
-    `${pace.canGoBack() ? " Click to go back to a moment." : ""}`;
+let scenarioName = null;
+world.on("begin", ({ head: { scenario, nodes, backend }, settings: { can_go_back: canReplay } }) => {
+  const isSameCluster = scenario === scenarioName;
+  scenarioName = scenario;
+  selection.set([...selection.numbers].filter((number) => isSameCluster && number < nodes));
+  chartsDue = 0;
+  const size = count(nodes, backend === "sim" ? "simulated node" : "real agent");
+  $("about").textContent = scenario && scenario !== "lab" ? `${visible(scenario)}, ${size}` : size;
+  $("reset").hidden = $("kinds").hidden = !canReplay;
 });
-world.on("lines", () => {
-  showWorld();
-  showPictures();
+world.on("lines", ({ lines }) => {
+  showCluster();
+  drawChartsIfDue(lines.length > 0);
 });
+world.on("partitions", ({ groups }) => {
+  ring.groups = groups;
+  drawRing();
+});
+world.on("summary", (summary) => showSummary($("counts"), $("sentences"), summary));
 world.on("progress", ({ share }) => {
   $("progress").hidden = share === null;
   $("progress").value = share ?? 0;
@@ -176,14 +194,14 @@ world.on("failed", ({ text }) => warn(text));
 
 async function follow() {
   const [{ steps }] = await Promise.all([ask("/api/steps"), lessons.load()]);
-  deeds.setSteps(steps);
+  actions.setSteps(steps);
   for await (const event of listen("/api/events")) world.take(event);
 }
 
 build();
-drawAtEachWidth();
+drawOnResize();
 requestAnimationFrame(frame);
 for (;;) {
-  await follow().catch((error) => warn(`The lab does not answer: ${error.message}`));
-  await sleep(RETRY);
+  await follow().catch((error) => warn(`Cannot reach the lab's server: ${error.message}`));
+  await sleep(RECONNECT_DELAY);
 }

@@ -1,46 +1,108 @@
-// Guided lessons: a few sentences and a thing to try.
+// Guided lessons. The server pauses at each key moment; the page explains and highlights it.
 
 import { html } from "./draw.js";
-import { visible } from "./record.js";
 import { ask } from "./server.js";
 
 export class Lessons {
-  constructor(world, place, menu, act) {
-    Object.assign(this, { world, place, menu, act, lessons: [] });
-    menu.addEventListener("change", () => this.choose());
-    world.on("begin", ({ lesson }) => this.show(lesson ?? null));
+  /**
+   * `confirmDiscard(what)` resolves to whether the current session may be replaced.
+   * `point(parts, nodes)` highlights parts of the page and selects nodes.
+   */
+  constructor(world, panel, act, confirmDiscard, point) {
+    Object.assign(this, { world, panel, act, confirmDiscard, point });
+    this.lessons = [];
+    this.position = null; // as the server reports it; null in free play
+    this.menu = html("select", {
+      "aria-label": "Lessons",
+      hidden: true,
+      onchange: () => this.start(this.menu.value || null),
+    });
+    const button = (label, onclick, more) =>
+      html("button", { type: "button", onclick, ...more }, label);
+    this.title = html("h2", {});
+    this.counter = html("span", { class: "faint" });
+    this.text = html("p", { id: "lesson-text", "aria-live": "polite" });
+    this.back = button("Back", () => act("/api/lesson/previous"));
+    this.next = button("", () => this.proceed(), { id: "lesson-next", class: "primary" });
+    panel.append(
+      html("div", { class: "title" }, this.title, this.counter),
+      this.text,
+      html("div", { class: "tools" }, this.back, this.next),
+    );
+    world.on("begin", () => {
+      this.pointed = undefined; // A new world has new elements.
+    });
+    world.on("lesson", ({ position }) => {
+      this.position = position;
+      this.show();
+    });
+    world.on("pace", () => this.show());
   }
 
   async load() {
     const { lessons } = await ask("/api/lessons");
     this.lessons = lessons;
     this.menu.hidden = !lessons.length;
-    this.menu.append(
-      ...lessons.map(({ name, title }) => html("option", { value: name }, visible(title))),
+    this.menu.replaceChildren(
+      html("option", { value: "" }, "Free play"),
+      ...lessons.map(({ name, number, title }) =>
+        html("option", { value: name }, `Lesson ${number}: ${title}`),
+      ),
     );
-    this.show(this.current);
   }
 
-  choose() {
-    if (this.menu.value) this.act("/api/lesson", { name: this.menu.value });
+  /** Start a lesson, or free play if `name` is null. */
+  async start(name) {
+    this.menu.value = this.position?.name ?? ""; // until the server has switched
+    const what = name ? "Starting a lesson" : "Leaving the lesson";
+    if (await this.confirmDiscard(what)) await this.act("/api/lesson", { name });
   }
 
-  show(name) {
-    this.current = name;
-    const number = this.lessons.findIndex((one) => one.name === name);
-    const lesson = this.lessons[number];
-    this.place.hidden = !lesson;
-    this.menu.value = lesson ? name : "";
-    if (!lesson) return;
-    const { title, text, tasks } = lesson;
-    const next = this.lessons[number + 1];
-    const goOn = () => this.act("/api/lesson", { name: next.name });
-    this.place.replaceChildren(
-      html("h2", {}, visible(title)),
-      ...[text].flat().map((words) => html("p", {}, visible(words))),
-      html("p", {}, html("b", {}, "Try it")),
-      html("ol", {}, [tasks ?? []].flat().map((words) => html("li", {}, visible(words)))),
-      next ? html("button", { type: "button", onclick: goOn }, `Next: ${visible(next.title)}`) : "",
-    );
+  lesson() {
+    return this.lessons.find(({ name }) => name === this.position?.name);
+  }
+
+  isLastStep() {
+    return this.position.step === this.lesson().steps.length - 1;
+  }
+
+  nextLesson() {
+    return this.lessons[this.lessons.indexOf(this.lesson()) + 1];
+  }
+
+  proceed() {
+    if (this.isLastStep()) this.start(this.nextLesson()?.name ?? null);
+    else this.act("/api/lesson/continue");
+  }
+
+  show() {
+    const lesson = this.lesson();
+    this.panel.hidden = !lesson;
+    if (this.shownName !== lesson?.name) this.menu.value = lesson?.name ?? "";
+    this.shownName = lesson?.name;
+    if (!lesson) return this.highlight(null);
+    const { step: number, request, is_at_step: isAtStep } = this.position;
+    const step = lesson.steps[number];
+    const isRunning = !this.world.isPaused && !request && !this.isLastStep();
+    this.title.textContent = `${lesson.number}. ${lesson.title}`;
+    this.counter.textContent = `${number + 1} of ${lesson.steps.length}`;
+    if (this.text.textContent !== step.text) this.text.textContent = step.text; // It is read aloud.
+    this.panel.classList.toggle("is-running", isRunning);
+    this.back.disabled = number === 0 && isAtStep;
+    this.next.disabled = isRunning;
+    this.next.textContent = this.nextLabel(isRunning);
+    this.highlight(isAtStep || request ? step : null);
+  }
+
+  nextLabel(isRunning) {
+    if (this.isLastStep()) return this.nextLesson() ? "Next lesson" : "Free play";
+    if (this.position.request) return "Do it for me";
+    return isRunning ? "Running to the next step…" : "Continue";
+  }
+
+  highlight(step) {
+    if (step === this.pointed) return;
+    this.pointed = step;
+    this.point(step?.highlight ?? [], step?.select ?? []);
   }
 }

@@ -1,38 +1,41 @@
 // The cluster as a ring of nodes: what each is, and around it how the others see it.
 
+import { faultsAt } from "./conditions.js";
 import { fit, rect, svg, text, textWidth } from "./draw.js";
-import { conditionAt, isCutAt, stateAt, viewsAt } from "./record.js";
+import { conditionAt, stateAt, viewsAt } from "./record.js";
 import { count } from "./words.js";
 
 const FEW = 24; // nodes whose names stand upright
 const LARGEST = 21; // px, radius of a node with its ring
 const SMALLEST = 4.5;
 const READABLE = 11; // px that a name needs along the ring
-const HIGHEST = 640; // px
+const GAP = 0.09; // fraction of the circle that each gap of a two-way partition takes
 const LONGEST = 90; // px of a name
 const VIEWS = ["alive", "suspect", "failed", "left", "none"];
 
 const namesOf = (nodes) => nodes.map(({ short }) => short).join("\n");
 
 export class Ring {
-  constructor(world, choice) {
+  constructor(world, selection) {
     this.world = world;
-    this.choice = choice;
+    this.selection = selection;
+    this.groups = []; // node numbers on each side of the active partitions
+    this.highlights = []; // parts that a lesson points at, such as `node NAME`
     this.places = [];
     this.members = []; // how each is drawn, and what of it can change
     this.picture = svg("svg", { role: "group", "aria-label": "Nodes" });
     this.frame = rect(0, 0, 0, 0, "selection", { hidden: true });
     this.focused = 0;
     this.listen();
-    choice.changed.push(() => this.update());
+    selection.changed.push(() => this.update());
   }
 
   // --- places ------------------------------------------------------------------------------------
 
-  /** Place all nodes anew: there are more of them, or there is other room. */
-  draw(width) {
+  /** Lay out all nodes, after the nodes, the partitions or the size have changed. */
+  draw(width, height) {
     const { nodes } = this.world.run;
-    const height = Math.min(width, HIGHEST);
+    const hadFocus = this.picture.contains(document.activeElement);
     this.drawn = namesOf(nodes);
     for (const [name, value] of Object.entries({ width, height })) {
       this.picture.setAttribute(name, value);
@@ -42,32 +45,76 @@ export class Ring {
     this.measure(width, height);
     this.focused = Math.min(this.focused, Math.max(nodes.length - 1, 0));
     this.members = nodes.map((node, number) => this.makeMember(node, number));
-    this.picture.replaceChildren(...this.members.map(({ group }) => group), this.frame);
+    this.picture.replaceChildren(
+      ...this.drawGaps(width / 2, height / 2),
+      ...this.members.map(({ group }) => group),
+      this.frame,
+    );
     this.update();
-    return height;
+    if (hadFocus) this.members[this.focused]?.group.focus();
+  }
+
+  /**
+   * Order the nodes around the circle, with a gap after each side of a partition.
+   *
+   * Set `order` (node numbers, clockwise) and `gaps` (angles). Return each node's angle, and the
+   * angle between neighbours.
+   */
+  arrange() {
+    const { nodes } = this.world.run;
+    const groups = this.groups.map((group) => group.filter((number) => nodes[number]));
+    const grouped = new Set(groups.flat());
+    const others = [...nodes.keys()].filter((number) => !grouped.has(number));
+    const sides = [...groups, others].filter((side) => side.length);
+    const gap = sides.length > 1 ? (4 * Math.PI * GAP) / sides.length : 0;
+    const step = (2 * Math.PI - gap * sides.length) / nodes.length;
+    const angles = [];
+    let angle = -Math.PI / 2 + (gap ? (gap + step) / 2 : 0);
+    this.order = sides.flat();
+    this.gaps = [];
+    for (const side of sides) {
+      for (const number of side) {
+        angles[number] = angle;
+        angle += step;
+      }
+      if (gap) this.gaps.push(angle + (gap - step) / 2);
+      angle += gap;
+    }
+    return { angles, step };
+  }
+
+  /** Draw a dashed line from the centre through each gap. */
+  drawGaps(x, y) {
+    if (!this.gaps.length) return [];
+    const length = Math.min(x, y) - 4;
+    const ray = (angle) => `M${x} ${y}l${length * Math.cos(angle)} ${length * Math.sin(angle)}`;
+    const path = svg("path", { d: this.gaps.map(ray).join("") });
+    return [svg("g", { class: "gap" }, path, text(x, y + 4, "", "partition"))];
   }
 
   measure(width, height) {
     const { nodes } = this.world.run;
     const { length } = nodes;
+    const { angles, step } = this.arrange();
     const names = Math.max(0, ...nodes.map(({ short }) => textWidth(short)));
     const label = Math.min(names, LONGEST) + 10;
     const half = Math.min(width, height) / 2;
     const sizeAt = (radius) =>
-      Math.min(Math.max((Math.PI * radius) / Math.max(length, 4) / 1.15, SMALLEST), LARGEST);
+      Math.min(Math.max((radius * Math.min(step, Math.PI / 2)) / 2.3, SMALLEST), LARGEST);
     const size = sizeAt(half - label);
     this.isUpright = length <= FEW;
     const named = this.isUpright
-      ? Math.min(width / 2 - label - size, height / 2 - size - 20)
+      ? Math.min(width / 2 - label - size - 6, height / 2 - size - 26)
       : half - label - size;
-    this.isNamed = this.isUpright || (2 * Math.PI * named) / length >= READABLE;
+    this.isNamed = this.isUpright || step * named >= READABLE;
     const radius = this.isNamed ? named : half - size - 4;
     this.size = sizeAt(radius);
+    this.isCrowded = step * (radius + this.size + label / 2) < label - 8;
     // Where they would touch, every other node stands further inside.
-    const isTight = (2 * Math.PI * radius) / length < 2 * this.size;
+    const isTight = step * radius < 2 * this.size;
     this.places = nodes.map((_, number) => {
-      const angle = (2 * Math.PI * number) / length - Math.PI / 2;
-      const distance = radius - (isTight && number % 2 ? 2.4 * this.size : 0);
+      const angle = angles[number];
+      const distance = radius - (isTight && Math.round(angle / step) % 2 ? 2.4 * this.size : 0);
       return {
         angle,
         x: width / 2 + distance * Math.cos(angle),
@@ -92,9 +139,17 @@ export class Ring {
     const core = svg("circle", { r: size * 0.6 });
     const halo = svg("circle", { class: "halo", r: size + 3 });
     const label = this.makeLabel(node, angle);
+    const part = `node ${node.name}`;
     const group = svg(
       "g",
-      { class: "member", role: "button", transform: `translate(${x} ${y})`, "data-node": number },
+      {
+        class: this.highlights.includes(part) ? "member highlighted" : "member",
+        role: "button",
+        transform: `translate(${x} ${y})`,
+        "data-node": number,
+        "data-part": part,
+      },
+      svg("circle", { class: "spot", r: size + 7 }),
       halo,
       arcs,
       core,
@@ -104,15 +159,13 @@ export class Ring {
   }
 
   makeLabel({ short }, angle) {
-    const away = this.size + (this.isUpright ? 9 : 6);
+    const away = this.size + (this.isUpright ? 11 : 6);
     const isLeft = Math.cos(angle) < -0.01;
     if (this.isUpright) {
-      const [across, down] = [Math.cos(angle), Math.sin(angle)];
-      const isMiddle = Math.abs(across) < 0.25;
-      const anchor = isMiddle ? "middle" : isLeft ? "end" : "start";
-      const y = down * (isMiddle ? away + 6 : away) + 4;
-      const x = isMiddle ? 0 : across * away;
-      return text(x, y, "", fit(short, LONGEST), { "text-anchor": anchor });
+      const name = fit(short, LONGEST);
+      const x = Math.cos(angle) * (away + textWidth(name) / 2 + 4);
+      const y = Math.sin(angle) * (away + 6) + 4;
+      return text(x, y, this.isCrowded ? "crowded" : "", name, { "text-anchor": "middle" });
     }
     const turned = (angle * 180) / Math.PI + (isLeft ? 180 : 0);
     return text(isLeft ? -away : away, 3.5, "small", fit(short, LONGEST, 11), {
@@ -147,19 +200,20 @@ export class Ring {
   /** The document is only touched if something is different. */
   show(member, { node, shares, leads }) {
     const { now } = this.world;
-    const isChosen = this.choice.has(node.number);
+    const isSelected = this.selection.has(node.number);
     const isFocus = node.number === this.focused;
     const state = stateAt(node, now);
-    const mark = isCutAt(node, now) && state === "running" ? "cut" : state;
-    const key = JSON.stringify([mark, shares, leads, isChosen, isFocus]);
+    const faults = faultsAt(node, now);
+    const mark = state === "running" ? (faults.at(-1)?.look ?? state) : state;
+    const key = JSON.stringify([state, faults, shares, leads, isSelected, isFocus]);
     if (member.key === key) return;
     member.key = key;
     const { group, arcs, core, label, name } = member;
     core.setAttribute("class", mark === "none" ? "seen-none" : `is-${mark}`);
     label.classList.toggle("leads", leads);
     label.textContent = leads ? `${name} ★` : name;
-    group.classList.toggle("is-chosen", isChosen);
-    group.setAttribute("aria-pressed", isChosen);
+    group.classList.toggle("is-selected", isSelected);
+    group.setAttribute("aria-pressed", isSelected);
     group.setAttribute("tabindex", isFocus ? 0 : -1);
     group.setAttribute("aria-label", `${node.short}: ${describe(node, now, shares, leads)}`);
     const all = VIEWS.reduce((sum, one) => sum + shares[one], 0);
@@ -176,7 +230,7 @@ export class Ring {
   // --- choosing ----------------------------------------------------------------------------------
 
   listen() {
-    const { picture, choice } = this;
+    const { picture, selection } = this;
     const nodeOf = ({ target }) => {
       const number = target.closest?.("[data-node]")?.dataset.node;
       return number === undefined ? null : Number(number);
@@ -192,7 +246,7 @@ export class Ring {
     });
     picture.addEventListener("pointerup", (event) => {
       if (!begun) return;
-      choice.set(this.inside(begun, this.pointOf(event)), event.shiftKey);
+      selection.set(this.inside(begun, this.pointOf(event)), event.shiftKey);
       this.frame.setAttribute("hidden", "");
       begun = null;
     });
@@ -205,15 +259,15 @@ export class Ring {
 
   pick(number, isMore) {
     this.focused = number;
-    if (isMore || this.choice.isSeveral) this.choice.toggle(number);
-    else this.choice.set([number]);
+    if (isMore || this.selection.isMulti) this.selection.toggle(number);
+    else this.selection.set([number]);
   }
 
   press(event) {
     const step = { ArrowRight: 1, ArrowDown: 1, ArrowLeft: -1, ArrowUp: -1 }[event.key];
     if (step) {
-      const { length } = this.members;
-      this.focused = (this.focused + step + length) % length;
+      const { order } = this;
+      this.focused = order.at((order.indexOf(this.focused) + step) % order.length);
       this.update();
       this.members[this.focused].group.focus();
     } else if (event.key === "Enter" || event.key === " ") {
@@ -250,7 +304,7 @@ export class Ring {
 
 function describe(node, at, shares, leads) {
   const seen = VIEWS.filter((view) => shares[view]).map((view) =>
-    view === "none" ? `not known to ${shares.none}` : `${view} to ${count(shares[view], "other")}`,
+    view === "none" ? `unknown to ${shares.none}` : `${view} to ${count(shares[view], "peer")}`,
   );
-  return [conditionAt(node, at), leads && "leads", ...seen].filter(Boolean).join(", ");
+  return [conditionAt(node, at), leads && "leader", ...seen].filter(Boolean).join(", ");
 }

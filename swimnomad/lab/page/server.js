@@ -11,7 +11,7 @@ async function request(path, options = {}) {
   const answer = await fetch(path, { ...options, headers });
   if (answer.ok) return answer;
   const { error } = await answer.json().catch(() => ({}));
-  throw new Refused(error ?? `the server answers with status ${answer.status}`);
+  throw new Refused(error ?? `the server returned status ${answer.status}`);
 }
 
 export const ask = async (path) => (await request(path)).json();

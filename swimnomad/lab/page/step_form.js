@@ -15,11 +15,11 @@ export class StepForm {
     const form = html(
       "form",
       { onsubmit: (event) => this.submit(event) },
-      html("div", { class: "tools" }, this.word, html("button", {}, "Do it")),
+      html("div", { class: "tools" }, this.word, html("button", {}, "Run step")),
       this.about,
       this.fields,
     );
-    this.element = html("details", {}, html("summary", {}, "More, with all settings"), form);
+    this.element = html("details", {}, html("summary", {}, "All steps and arguments"), form);
   }
 
   /** The steps that have a button of their own stand at the end. */

@@ -81,7 +81,8 @@ export class World {
 
   /** Move the clock on by so many seconds of the reader's time; return what it shows. */
   tick(seconds) {
-    const speed = this.isPaused ? 0 : this.speed;
+    if (this.isPaused) return (this.shown = this.now);
+    const { speed } = this;
     const behind = 1.2 * this.gap * speed;
     this.shown += seconds * speed;
     this.shown += (this.now - behind - this.shown) * Math.min(4 * seconds, 1);

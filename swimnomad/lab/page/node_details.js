@@ -1,43 +1,43 @@
-// One node as it is at this moment: its member table, its suspicions, its own health.
+// The selected node: its health, its suspicions, its member list and its log.
 
 import { html } from "./draw.js";
-import { visible } from "./record.js";
+import { conditionAt, visible } from "./record.js";
 import { ask } from "./server.js";
-import { clock, span } from "./words.js";
+import { clock, count, span } from "./words.js";
 
 const EVERY = 500; // ms between two looks
 const ORDER = ["suspect", "failed", "left", "none", "alive"];
 
-export class Chosen {
-  constructor(world, choice, place) {
-    Object.assign(this, { world, choice, place });
+export class NodeDetails {
+  constructor(world, selection, place) {
+    Object.assign(this, { world, selection, place });
+    this.title = html("h2", {});
     this.facts = html("p", { class: "faint" });
     this.suspicions = html("div", { class: "suspicions" });
     this.rows = html("tbody", {});
     this.log = html("ol", { class: "events" });
-    const head = ["Member", "Seen as", "Incarnation", "Since"].map((words) =>
+    const head = ["Member", "Status", "Incarnation", "Since"].map((words) =>
       html("th", { scope: "col" }, words),
     );
-    this.table = html(
-      "div",
-      { class: "scrolls high", tabindex: 0, role: "region", "aria-label": "Its member table" },
-      html("table", {}, html("thead", {}, html("tr", {}, head)), this.rows),
-    );
+    const thead = html("thead", {}, html("tr", {}, head));
+    this.table = html("table", { "aria-label": "Member list" }, thead, this.rows);
+    place.tabIndex = 0; // It scrolls.
     place.append(
+      this.title,
       this.facts,
       this.suspicions,
       this.table,
-      html("details", {}, html("summary", {}, "Its log"), this.log),
+      html("details", {}, html("summary", {}, "Log"), this.log),
     );
-    choice.changed.push(() => this.look());
+    selection.changed.push(() => this.look());
     world.on("begin", () => this.look());
     world.on("lines", () => this.lookSoon());
     world.on("pace", () => this.lookSoon());
   }
 
   node() {
-    const [number] = this.choice.numbers;
-    return this.choice.numbers.size === 1 ? this.world.run.nodes[number] : undefined;
+    const [number] = this.selection.numbers;
+    return this.selection.numbers.size === 1 ? this.world.run.nodes[number] : undefined;
   }
 
   lookSoon() {
@@ -56,6 +56,7 @@ export class Chosen {
     this.place.hidden = !node;
     if (!node || this.isAsking) return;
     this.isAsking = true;
+    this.title.textContent = `${node.short}: ${conditionAt(node, this.world.now)}`;
     this.seen = this.moment();
     try {
       const found = await ask(`/api/node/${encodeURIComponent(node.name)}`);
@@ -70,17 +71,18 @@ export class Chosen {
 
   show({ table, suspicions, health, queue, ltime, log }) {
     const facts = [
-      [health, (score) => `health score ${score}${score ? "" : " (healthy)"}`],
-      [queue, (length) => `${length} messages to pass on`],
+      [health, (score) => `health score ${score}`],
+      [queue, (length) => `queue ${length}`],
       [ltime, (time) => `Lamport time ${time}`],
     ];
     this.facts.textContent = facts
       .filter(([value]) => value !== null && value !== undefined)
       .map(([value, say]) => say(value))
-      .join(" · ") || "It does not run.";
+      .join(" · ") || "The process is not running.";
     this.suspicions.replaceChildren(...suspicions.map(showSuspicion));
-    const order = ({ status }) => ORDER.indexOf(status);
-    const members = [...table].sort((one, other) => order(one) - order(other));
+    // The members with news come first, since only a few rows fit.
+    const rank = ({ status }) => ORDER.indexOf(status);
+    const members = table.toSorted((a, b) => rank(a) - rank(b) || b.incarnation - a.incarnation);
     this.table.hidden = !members.length;
     this.rows.replaceChildren(...members.map(showMember));
     this.log.replaceChildren(
@@ -94,13 +96,13 @@ export class Chosen {
 
 function showSuspicion({ name, accuser, confirmations, seconds_left: left }) {
   const by = accuser ? `, accused by ${visible(accuser)}` : "";
-  const confirmed = confirmations ? `, ${confirmations} confirmed` : "";
+  const confirmed = confirmations ? `, ${count(confirmations, "confirmation")}` : "";
   return html(
     "p",
     {},
     html("i", { class: "seen-suspect" }),
     `suspects ${visible(name)}${by}${confirmed}: `,
-    html("b", {}, `failed in ${span(Math.max(left ?? 0, 0))}`),
+    html("b", {}, `times out in ${span(Math.max(left ?? 0, 0))}`),
   );
 }
 

@@ -1,4 +1,4 @@
-// Time: play and pause, one step on, how fast, and back.
+// Controls for simulated time: play, pause, step, speed and rewind.
 
 import { html } from "./draw.js";
 import { clock } from "./words.js";
@@ -6,7 +6,7 @@ import { clock } from "./words.js";
 const PACES = [0.01, 0.02, 0.05, 0.1, 0.2, 0.5, 1, 2, 5, 10, 20, 50, 100, 200, 500, 1000];
 const BACK = 10; // s
 
-const times = (pace) => (pace < 1 ? `1/${Math.round(1 / pace)} ×` : `${pace} ×`);
+const times = (pace) => (pace < 1 ? `1/${Math.round(1 / pace)}×` : `${pace}×`);
 
 /** The place of a pace on the slider, or of the nearest. */
 const placeOf = (pace) => {
@@ -14,29 +14,30 @@ const placeOf = (pace) => {
   return away.indexOf(Math.min(...away));
 };
 
-export class Pace {
+export class TimeControls {
   /** `act(path, value)` asks the server for something and shows what it refuses. */
   constructor(world, keys, act) {
     this.world = world;
     this.act = act;
-    this.clock = html("output", { id: "clock", "aria-label": "Time of the cluster" });
-    this.told = html("output", { id: "pace-now" });
+    this.clock = html("output", { id: "clock", "aria-label": "Time" });
+    this.told = html("output", { id: "speed-now" });
     this.slider = html("input", {
       type: "range",
-      id: "pace",
+      id: "speed",
       min: 0,
       max: PACES.length - 1,
-      "aria-label": "Pace",
+      "aria-label": "Speed",
       oninput: () => this.setPace(Number(this.slider.value)),
     });
     const button = (id, words, title, onclick) =>
       html("button", { type: "button", id, title, onclick }, words);
-    const far = `${BACK} seconds back (B)`;
-    const next = "On to the next thing that happens (.)";
+    const far = `Rewind ${BACK} seconds (B)`;
+    const next = "Advance to the next packet or timer (.)";
     this.back = button("back", `↶ ${BACK} s`, far, () => this.goBack());
     this.play = button("play", "", "", () => this.toggle());
+    this.play.className = "primary";
     this.step = button("step", "Step", next, () => this.goOneOn());
-    this.range = html("label", { class: "pace" }, "Pace", this.slider, this.told);
+    this.range = html("label", { class: "speed" }, "Speed", this.slider, this.told);
     this.element = [
       this.clock,
       this.back,
@@ -57,11 +58,11 @@ export class Pace {
     keys.add("+", () => this.setPace(placeOf(this.world.pace) + 1));
     keys.add("-", () => this.setPace(placeOf(this.world.pace) - 1));
     keys.add("1", () => this.setPace(placeOf(1)));
-    keys.list(["Space", "P"], "play or pause");
-    keys.list(["."], "one step on: until a datagram arrives or a timer fires");
-    keys.list(["B"], `${BACK} seconds back`);
-    keys.list(["Click the timeline"], "back to that moment; drag across it to enlarge a stretch");
-    keys.list(["+", "−", "1"], "faster, slower, real time");
+    keys.list(["Space", "P"], "Start or stop the clock");
+    keys.list(["."], "Advance to the next packet or timer");
+    keys.list(["B"], `Rewind ${BACK} seconds`);
+    keys.list(["Click timeline"], "Rewind to that time. Drag to zoom in.");
+    keys.list(["+", "−", "1"], "Faster, slower, real time");
   }
 
   toggle() {
@@ -74,11 +75,11 @@ export class Pace {
   }
 
   goBack() {
-    if (!this.canGoBack()) return;
+    if (!this.canRewind()) return;
     this.act("/api/back", { to: Math.max(this.world.now - BACK, 0) });
   }
 
-  canGoBack() {
+  canRewind() {
     return this.world.settings.can_go_back !== false;
   }
 
@@ -90,15 +91,15 @@ export class Pace {
 
   show() {
     const { isPaused, isBehind, pace } = this.world;
-    const words = isPaused ? "Play" : "Pause";
-    this.play.textContent = isPaused ? "▶ Play" : "❚❚ Pause";
+    const words = isPaused ? "Start the clock" : "Stop the clock";
+    this.play.textContent = isPaused ? "▶ Play" : "❚❚ Stop";
     this.play.title = `${words} (Space)`;
     if (!this.slider.matches(":active")) this.slider.value = placeOf(pace);
     this.slider.setAttribute("aria-valuetext", times(pace));
-    this.told.textContent = times(pace) + (isBehind && !isPaused ? ", as fast as possible" : "");
+    this.told.textContent = times(pace) + (isBehind && !isPaused ? " (CPU-bound)" : "");
     // Real agents live in real time.
     for (const part of [this.back, this.play, this.step, this.range]) {
-      part.hidden = !this.canGoBack();
+      part.hidden = !this.canRewind();
     }
   }
 

@@ -1,0 +1,17 @@
+// The summary of the run so far. The server writes it with the generator of `swimnomad run`.
+
+import { html } from "./draw.js";
+import { visible } from "./record.js";
+
+const FLAPS = "Episodes in which a node was marked failed although its process existed";
+const CLOSE_CALLS = "Suspicions that were refuted in time";
+
+export function showSummary(counts, paragraph, { sentences, flaps, close_calls: closeCalls }) {
+  const figure = (value, label, title, style) =>
+    html("span", { title }, html("b", { class: style }, value), ` ${label}${value === 1 ? "" : "s"}`);
+  counts.replaceChildren(
+    figure(flaps, "flap", FLAPS, flaps ? "bad" : null),
+    closeCalls === null ? "" : figure(closeCalls, "close call", CLOSE_CALLS),
+  );
+  paragraph.textContent = visible(sentences.join(" "));
+}

@@ -4,6 +4,16 @@ From a declaration follow the MessagePack of the RPC port, the JSON of the HTTP 
 the OpenAPI description, the right that is asked for and the RPC method.
 """
 
-from swimnomad.api import acl, agents, catalog, events, jobs, nodes, operators, status
+from swimnomad.api import acl, agents, catalog, events, jobs, node_pools, nodes, operators, status
 
-__all__ = ["acl", "agents", "catalog", "events", "jobs", "nodes", "operators", "status"]
+__all__ = [
+    "acl",
+    "agents",
+    "catalog",
+    "events",
+    "jobs",
+    "node_pools",
+    "nodes",
+    "operators",
+    "status",
+]

@@ -11,7 +11,19 @@ from typing import Annotated
 
 import msgspec
 
-from swimnomad.api.fields import CLEAN, ApiRecord, Clean, Index, Named, TimeNs, one_of
+from swimnomad.api.fields import (
+    CLEAN,
+    LATER,
+    NANOSECONDS,
+    OPTIONAL,
+    ApiRecord,
+    Clean,
+    Duration,
+    Index,
+    Named,
+    TimeNs,
+    one_of,
+)
 from swimnomad.api.operations import Answered, Read, Right, Write, operation
 
 
@@ -49,6 +61,7 @@ class Policy(ApiRecord, frozen=True, kw_only=True):
 
 
 _TokenType = Annotated[str, one_of(CLEAN, ["client", "management"])]
+_ExpirationTime = Annotated[TimeNs | None, Named("ExpirationTime"), LATER, OPTIONAL]
 
 
 class ListedToken(ApiRecord, frozen=True, kw_only=True):
@@ -63,10 +76,14 @@ class ListedToken(ApiRecord, frozen=True, kw_only=True):
     create_time_ns: Annotated[TimeNs, Named("CreateTime")] = 0
     create_index: Index = 0
     modify_index: Index = 0
+    expiration_time_ns: _ExpirationTime = None
 
 
 class Token(ApiRecord, frozen=True, kw_only=True):
-    """An ACL token: a secret that stands for policies, or for everything (`management`)."""
+    """An ACL token: a secret that stands for policies, or for everything (`management`).
+
+    `expiration_ttl` is the requested lifetime; only `expiration_time_ns` decides when it expires.
+    """
 
     accessor_id: Clean = ""
     secret_id: Clean = ""
@@ -78,6 +95,12 @@ class Token(ApiRecord, frozen=True, kw_only=True):
     create_time_ns: Annotated[TimeNs, Named("CreateTime")] = 0
     create_index: Index = 0
     modify_index: Index = 0
+    expiration_time_ns: _ExpirationTime = None
+    expiration_ttl: Annotated[Duration | None, LATER, OPTIONAL] = None
+
+    def is_expired(self, wall_time: float) -> bool:
+        """Return whether the token has expired at this Unix time."""
+        return 0 < (self.expiration_time_ns or 0) <= wall_time * NANOSECONDS
 
     def hashed(self) -> Token:
         """The same with the digest of its contents."""
@@ -104,6 +127,7 @@ class ACLBootstrap(Write[TokensWritten], frozen=True, kw_only=True):
 
     token_: Annotated[None, Named("Token")] = None
     reset_index: int = 0
+    secret_id: Annotated[Clean, Named("BootstrapSecret"), LATER] = ""
 
 
 @operation("ACL.UpsertPolicies", Right.MANAGEMENT)
@@ -175,9 +199,14 @@ class ACLDeleteTokens(Write[WrittenAt], frozen=True, kw_only=True):
 
 
 class TokenFound(Answered, frozen=True, kw_only=True):
-    """A token; None if there is none."""
+    """A token; None if there is none.
+
+    A secret that has expired resolves to None, with `is_expired`: a client of an older version
+    would accept the token if it received it.
+    """
 
     token: Token | None = None
+    is_expired: Annotated[bool, Named("Expired"), LATER] = False
 
 
 @operation("ACL.GetToken", None)

@@ -21,7 +21,7 @@ class MatchesFound(Answered, frozen=True, kw_only=True):
 
 @operation("Search.PrefixSearch", None, http="PUT,POST /v1/search", is_whole=True)
 class SearchPrefixSearch(Read[MatchesFound], frozen=True, kw_only=True):
-    """Find identifiers by their prefix, in one context or in `all`."""
+    """Find identifiers by their prefix, in one context or, by default, in `all`."""
 
     prefix: str = ""
     context: str = ""
@@ -70,7 +70,7 @@ class PluginsFound(Answered, frozen=True, kw_only=True):
     plugins: tuple[Detail, ...] = ()
 
 
-@operation("CSIPlugin.List", Right.PLUGIN_LIST, http="GET /v1/plugins")
+@operation("CSIPlugin.List", Right.PLUGIN_LIST)
 class CSIPluginList(Read[PluginsFound], frozen=True, kw_only=True):
     """List CSI plugins."""
 
@@ -81,7 +81,7 @@ class VolumesFound(Answered, frozen=True, kw_only=True):
     volumes: tuple[Detail, ...] = ()
 
 
-@operation("CSIVolume.List", Right.LIST_VOLUMES, http="GET /v1/volumes")
+@operation("CSIVolume.List", Right.LIST_VOLUMES)
 class CSIVolumeList(Read[VolumesFound], frozen=True, kw_only=True):
     """List CSI volumes."""
 

@@ -15,6 +15,7 @@ from __future__ import annotations
 import base64
 import datetime
 import inspect
+import re
 import types
 import typing
 from collections.abc import Callable, Mapping, Sequence
@@ -89,6 +90,9 @@ class Codec(Protocol[T]):
 
 OPTIONAL: Final = "optional"
 """Marks a field that JSON leaves out if it is None."""
+LATER: Final = "later"
+"""Marks a field added after Nomad 1.0.4. MessagePack omits its zero value, so that a record which
+does not use the field has the same bytes as in that version."""
 
 
 # --- types of fields ------------------------------------------------------------------------------
@@ -105,6 +109,24 @@ def time_text(time_ns: int) -> str:
     except OverflowError:
         date = "9999-12-31T23:59:59"
     return date + (f".{nanosecond:09d}".rstrip("0") if nanosecond else "") + "Z"
+
+
+def parse_time(text: str) -> int:
+    """Return the nanoseconds since the epoch of an RFC 3339 time; the inverse of `time_text`.
+
+    Raises:
+        ValueError: The text is not such a time, or is outside the range of `TimeNs`.
+    """
+    found = re.fullmatch(r"(.{10}T.{8})(?:\.([0-9]+))?(Z|[+-][0-9]{2}:[0-9]{2})", text)
+    if found is None:
+        raise ValueError("expected an RFC 3339 time such as 2030-01-31T12:00:00Z")
+    if text == time_text(0):
+        return 0
+    seconds = int(datetime.datetime.fromisoformat(found[1] + found[3]).timestamp())
+    time_ns = seconds * NANOSECONDS + int((found[2] or "")[:9].ljust(9, "0"))
+    if not 0 < time_ns < 2**63:
+        raise ValueError("expected a time between 1970 and 2262")
+    return time_ns
 
 
 def _read_unix(value: object) -> float:
@@ -230,7 +252,7 @@ def _optional(kind: Any) -> As:  # noqa: ANN401
 # --- records --------------------------------------------------------------------------------------
 
 _CAPITALS: Final = frozenset(
-    ["id", "http", "tls", "ttl", "rpc", "os", "dc", "cpu", "gc", "mb", "json", "csi", "cas"]
+    ["id", "http", "tls", "ttl", "rpc", "os", "dc", "cpu", "gc", "mb", "json", "csi", "cas", "ui"]
 )
 
 
@@ -242,12 +264,13 @@ def _key_of(name: str) -> str:
 
 
 class _Declared(NamedTuple):
-    """One field: its attribute, Nomad's name, how it travels, whether it is `OPTIONAL`."""
+    """One field: its attribute, Nomad's name, how it travels, and its markers."""
 
     name: str
     key: str
     how: As
     is_optional: bool = False
+    is_later: bool = False
 
 
 @cache
@@ -260,7 +283,8 @@ def _fields(kind: type[ApiRecord]) -> tuple[_Declared, ...]:
         extras = getattr(hints[name], "__metadata__", ())
         key = next((str(one) for one in extras if isinstance(one, Named)), _key_of(name))
         if key:
-            found.append(_Declared(name, key, _how(hints[name]), OPTIONAL in extras))
+            how = _how(hints[name])
+            found.append(_Declared(name, key, how, OPTIONAL in extras, LATER in extras))
     found += [_Declared(key, key, _how(hint)) for key, hint in kind.further_fields().items()]
     return tuple(found)
 
@@ -276,7 +300,8 @@ def _record(kind: type[ApiRecord]) -> go.Record[Any]:
     build = kind.from_fields
     make = kind if kind.__match_args__ == names else by_name  # the faster way where it is open
     keys = " ".join(field.key for field in fields)
-    return go.Record(make, keys, *(Field(key, name, how.wire) for name, key, how, _ in fields))
+    on_wire = (Field(one.key, one.name, one.how.wire, one.is_later) for one in fields)
+    return go.Record(make, keys, *on_wire)
 
 
 class _Single:
@@ -321,7 +346,7 @@ def codec_of(kind: type[T]) -> Codec[T]:
 
 def first_field(kind: type[ApiRecord]) -> tuple[str, Any, Callable[[Any], object]]:
     """A record's first field: its attribute, the type of its JSON, and what makes that."""
-    name, _, how, _ = _fields(kind)[0]
+    name, _, how, *_ = _fields(kind)[0]
     return name, how.shown, how.json or (lambda value: value)
 
 
@@ -332,7 +357,7 @@ def fields_of_json(kind: type[ApiRecord], given: Mapping[str, object]) -> Json:
         MalformedMessage: If a value does not fit.
     """
     found, own = {}, inspect.get_annotations(kind)
-    for name, key, how, _ in _fields(kind):
+    for name, key, how, *_ in _fields(kind):
         if name in own and (value := given.get(key.lower())) is not None:
             try:
                 found[name] = how.wire.read(load_untrusted(pack(_with_keys(value, how.shown))))
@@ -405,7 +430,7 @@ def _shown(kind: type[ApiRecord]) -> tuple[_Declared, ...]:
 def _shown_struct(kind: type[ApiRecord]) -> type[msgspec.Struct]:
     fields = [
         (name, how.shown, msgspec.field(name=key, **({"default": None} if is_optional else {})))
-        for name, key, how, is_optional in _shown(kind)
+        for name, key, how, is_optional, _ in _shown(kind)
     ]
     about = {"__doc__": inspect.cleandoc(kind.__doc__ or "").partition("\n\n")[0]}
     return msgspec.defstruct(kind.__name__, fields, namespace=about, frozen=True, kw_only=True)

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Annotated, Final
 
-from swimnomad.api.fields import OPTIONAL, UNSENT, ApiRecord, Int, Named, TimeNs
-from swimnomad.api.nodes import Detail
+from swimnomad.api.fields import LATER, OPTIONAL, UNSENT, ApiRecord, Int, Named, TimeNs
+from swimnomad.api.nodes import Detail, PoolName
 from swimnomad.api.operations import DEFAULT_NAMESPACE
 
 PENDING: Final = "pending"
@@ -72,6 +72,7 @@ class TaskGroup(ApiRecord, frozen=True, kw_only=True):
     volumes: Detail = None
     shutdown_delay: Int | None = None
     stop_after_client_disconnect: Int | None = None
+    consul: Annotated[Detail, LATER, OPTIONAL] = None
 
 
 class ScalingPolicyStub(ApiRecord, frozen=True, kw_only=True):
@@ -112,6 +113,7 @@ class _JobHead(WorkRecord, frozen=True, kw_only=True):
     type: str = ""
     priority: Int = 0
     datacenters: tuple[str, ...] = ()
+    node_pool: PoolName = ""
     multiregion: Detail = None
     stop: bool = False
     status: str = ""
@@ -138,6 +140,8 @@ class NomadJob(_JobHead, frozen=True, kw_only=True):
     consul_token: str = ""
     vault_token: str = ""
     vault_namespace: str = ""
+    consul_namespace: Annotated[str | None, LATER, OPTIONAL] = None
+    ui: Annotated[Detail, LATER, OPTIONAL] = None
     nomad_token_id: str = ""
     stable: bool = False
     version: int = 0
@@ -178,6 +182,7 @@ class JobStub(_JobHead, frozen=True, kw_only=True):
     periodic: bool = False
     parameterized_job: bool = False
     job_summary: JobCounts | None = None
+    meta: Annotated[Mapping[str, str] | None, LATER, OPTIONAL] = None
 
 
 # --- evaluations ----------------------------------------------------------------------------------
@@ -201,6 +206,7 @@ class Evaluation(WorkRecord, frozen=True, kw_only=True):
     next_eval: str = ""
     previous_eval: str = ""
     blocked_eval: str = ""
+    related_evals: Annotated[tuple[Detail, ...] | None, LATER, OPTIONAL] = None
     failed_allocs: Annotated[Detail, Named("FailedTGAllocs")] = None
     class_eligibility: Detail = None
     quota_limit_reached: str = ""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Annotated
 
-from swimnomad.api.fields import ApiRecord, Clean, Int, Named, TimeNs
+from swimnomad.api.fields import LATER, ApiRecord, Clean, Int, Named, TimeNs
 from swimnomad.api.job_records import (
     Allocation,
     AllocStub,
@@ -161,6 +161,8 @@ class DeploymentWritten(ApiRecord, frozen=True, kw_only=True):
 class JobList(Read[JobsFound], frozen=True, kw_only=True):
     """List jobs."""
 
+    meta: Annotated[bool, LATER] = False
+
 
 @operation("Job.GetJob", Right.READ_JOB, http="GET /v1/job/{name}", missing="job not found")
 class JobGetJob(Read[JobFound], frozen=True, kw_only=True):
@@ -228,6 +230,8 @@ class JobRegister(Write[JobWritten], frozen=True, kw_only=True):
     enforce_index: bool = False
     job_modify_index: int = 0
     preserve_counts: bool = False
+    preserve_resources: Annotated[bool, LATER] = False
+    eval_priority: Annotated[Int, LATER] = 0
 
 
 @operation("Job.Plan", Right.SUBMIT_JOB)
@@ -245,12 +249,13 @@ class JobValidate(Write[JobValidated], frozen=True, kw_only=True):
     job: NomadJob | None = None
 
 
-@operation("Job.Deregister", Right.SUBMIT_JOB, http="DELETE /v1/job/{name}")
+@operation("Job.Deregister", Right.SUBMIT_JOB, http="DELETE /v1/job/{name}?eval_priority")
 class JobDeregister(Write[JobWritten], frozen=True, kw_only=True):
     """Stop a job; with `purge` also forget it."""
 
     job_id: str = ""
     purge: bool = False
+    eval_priority: Annotated[Int, LATER] = 0
 
 
 @operation("Job.Evaluate", Right.READ_JOB, http="PUT,POST /v1/job/{name}/evaluate")
@@ -339,6 +344,7 @@ class JobScale(Write[JobWritten], frozen=True, kw_only=True):
     message: Clean = ""
     error: bool = False
     meta: Detail = None
+    job_modify_index: Annotated[int, LATER] = 0
 
 
 class ScalingPoliciesFound(Answered, frozen=True, kw_only=True):
@@ -376,9 +382,12 @@ class ScalingGetPolicy(Read[ScalingPolicyFound], frozen=True, kw_only=True):
 # --- evaluations and allocations ------------------------------------------------------------------
 
 
-@operation("Eval.List", Right.READ_JOB, http="GET /v1/evaluations")
+@operation("Eval.List", Right.READ_JOB, http="GET /v1/evaluations?job&status")
 class EvalList(Read[EvalsFound], frozen=True, kw_only=True):
     """List evaluations."""
+
+    job: Annotated[str, Named("FilterJobID"), LATER] = ""
+    status: Annotated[str, Named("FilterEvalStatus"), LATER] = ""
 
 
 @operation(
@@ -388,6 +397,7 @@ class EvalGetEval(Read[EvalFound], frozen=True, kw_only=True):
     """Read an evaluation."""
 
     eval_id: str = ""
+    related: Annotated[bool, Named("IncludeRelated"), LATER] = False
 
 
 @operation("Eval.Allocations", Right.READ_JOB, http="GET /v1/evaluation/{name}/allocations")

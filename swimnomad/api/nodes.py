@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Annotated, Any, Final, Self
 import msgspec
 
 from swimnomad.api.fields import (
+    LATER,
     NANOSECONDS,
     OPTIONAL,
     UNSENT,
@@ -52,6 +53,11 @@ DETAILS: Final = (
     "HostVolumes",
 )
 """Nomad's maps inside a node."""
+
+DEFAULT_POOL: Final = "default"
+ALL_POOL: Final = "all"
+PoolName = Annotated[str, As(TEXT, lambda name: name or DEFAULT_POOL, str), LATER]
+"""Name of a node pool; empty for the default pool."""
 
 
 # --- Nomad's maps ---------------------------------------------------------------------------------
@@ -260,6 +266,8 @@ class NodeStub(ApiRecord, frozen=True, kw_only=True):
     datacenter: str = ""
     name: str = ""
     node_class: str = ""
+    node_pool: PoolName = ""
+    attributes: Annotated[Mapping[str, str] | None, LATER, OPTIONAL] = None
     version: str = ""
     drain: bool = False
     eligibility: Annotated[str, Named("SchedulingEligibility")] = ""
@@ -293,6 +301,7 @@ class NodeList(Read[NodesFound], frozen=True, kw_only=True):
     """Which nodes are there, whose identifiers begin with `prefix`? May wait for a change."""
 
     resources: WithResources = False
+    os: Annotated[bool, LATER] = False
 
 
 class ClientAllocs(Answered, frozen=True, kw_only=True):
@@ -353,6 +362,7 @@ class NodeUpdateDrain(Write[NodeWritten], frozen=True, kw_only=True):
     node_id: str = ""
     drain_strategy: DrainStrategy | None = None
     mark_eligible: bool = False
+    meta: Annotated[Mapping[str, Clean] | None, LATER] = None
 
 
 @operation("Node.UpdateEligibility", Right.NODE_WRITE, http="PUT,POST /v1/node/{name}/eligibility")

@@ -31,6 +31,7 @@ class Right(Enum):
     NODE_WRITE = "node:write"
     OPERATOR_READ = "operator:read"
     OPERATOR_WRITE = "operator:write"
+    NODE_POOL_READ = "node_pool:read"
     PLUGIN_LIST = "plugin:list"
     NAMESPACE = "namespace:any"
     """Any capability in the namespace of the request."""

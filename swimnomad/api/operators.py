@@ -8,6 +8,8 @@ from __future__ import annotations
 from typing import Annotated
 
 from swimnomad.api.fields import (
+    LATER,
+    OPTIONAL,
     UNSENT,
     ApiRecord,
     Duration,
@@ -133,6 +135,8 @@ class RegionHealth(ApiRecord, frozen=True, kw_only=True):
     healthy: bool = False
     failure_tolerance: Int = 0
     servers: tuple[ServerHealth, ...] | None = None
+    leader: Annotated[str | None, LATER, OPTIONAL] = None
+    voters: Annotated[tuple[str, ...] | None, LATER, OPTIONAL] = None
 
 
 @operation("Operator.ServerHealth", Right.OPERATOR_READ)
@@ -183,6 +187,7 @@ class PreemptionConfig(ApiRecord, frozen=True, kw_only=True):
     system_scheduler_enabled: bool = False
     batch_scheduler_enabled: bool = False
     service_scheduler_enabled: bool = False
+    sys_batch_scheduler_enabled: Annotated[bool, LATER] = False
 
 
 class SchedulerConfig(ApiRecord, frozen=True, kw_only=True):
@@ -190,6 +195,7 @@ class SchedulerConfig(ApiRecord, frozen=True, kw_only=True):
 
     scheduler_algorithm: str = ""
     preemption_config: PreemptionConfig = PreemptionConfig()
+    memory_oversubscription_enabled: Annotated[bool, LATER] = False
     create_index: Index = 0
     modify_index: Index = 0
 

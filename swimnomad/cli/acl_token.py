@@ -7,7 +7,7 @@ from urllib.parse import quote
 
 import click
 
-from swimnomad.cli.options import agent_options, option
+from swimnomad.cli.options import agent_options, option, option_reader, option_seconds
 
 if TYPE_CHECKING:
     from swimnomad.cli.client import AgentAnswer, AgentClient, Answers
@@ -41,10 +41,20 @@ def show(answer: AgentAnswer) -> Answers:
             ("Global", token.is_global),
             ("Policies", "n/a" if may_do_all else f"[{' '.join(token.policies or ())}]"),
             ("Create Time", token.create_time_ns),
+            *([("Expiry Time", token.expiration_time_ns)] if token.expiration_time_ns else []),
             ("Create Index", token.create_index),
             ("Modify Index", token.modify_index),
         ]
     )
+
+
+@option_reader
+def _check_ttl(value: str) -> str:
+    from swimnomad.durations import duration_text
+
+    if value and option_seconds(value) <= 0:
+        raise click.BadParameter(f"must be greater than 0s, got {value}")
+    return value and duration_text(option_seconds(value))
 
 
 @group.command("create")
@@ -59,6 +69,13 @@ def show(answer: AgentAnswer) -> Answers:
 )
 @option("--policy", "policies", multiple=True, metavar="NAME", help="One of its policies.")
 @option("--global", "is_global", is_flag=True, help="For all regions.")
+@option(
+    "--ttl",
+    default="",
+    metavar="TIME",
+    callback=_check_ttl,
+    help="Lifetime, such as 8h. By default the token never expires.",
+)
 @agent_options
 def create(
     *,
@@ -67,6 +84,7 @@ def create(
     kind: str,
     policies: tuple[str, ...],
     is_global: bool,
+    ttl: str,
 ) -> Answers:
     """Make a token."""
     if kind == "client" and not policies:
@@ -74,6 +92,8 @@ def create(
     if kind == "management" and policies:
         raise click.UsageError("--policy is for client tokens: management may do everything")
     body = {"Name": name, "Type": kind, "Policies": policies or None, "Global": is_global}
+    if ttl:
+        body["ExpirationTTL"] = ttl
     yield from show(agent.order("/v1/acl/token", body=body))
 
 

@@ -72,7 +72,7 @@ def inspect(*, file: Path) -> Answers:
         "Version": backup.description.version,
         "Nodes": len(image.nodes),
         "Policies": len(image.policies),
-        "Tokens": len(image.tokens),
+        "Tokens": len(image.all_tokens),
     }
     yield found
     echo_pairs(found.items())

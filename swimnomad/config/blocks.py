@@ -107,8 +107,8 @@ class AclConfig(Redacted, frozen=True):
 
     A client remembers for `token_ttl` and `policy_ttl` seconds what servers say. `enforced` is our
     own: without it everybody who reaches the API may do everything, until all have their tokens.
-    `replication_token` is the secret of a management token of the authoritative region. A token that
-    expires must have a lifetime between `token_min_expiration_ttl` and `token_max_expiration_ttl`.
+    `replication_token` is the secret of a management token of the authoritative region.
+    `token_min_expiration_ttl` and `token_max_expiration_ttl` bound the lifetime of expiring tokens.
     """
 
     enabled: bool = False

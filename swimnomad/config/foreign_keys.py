@@ -200,9 +200,7 @@ UNSHOWN: Mapping[str, Mapping[str, Key]] = {
         opaque="ui reporting eventlog",
         named="keyring",
     ),
-    "acl": fields(
-        duration_text="role_ttl token_min_expiration_ttl token_max_expiration_ttl",
-    ),
+    "acl": fields(duration_text="role_ttl"),
     "client": fields(
         text="alloc_mounts_dir bridge_network_subnet_ipv6 cgroup_parent common_plugin_dir"
         " host_volume_plugin_dir host_volumes_dir node_pool preferred_address_family"

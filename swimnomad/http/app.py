@@ -22,7 +22,7 @@ from starlette.routing import Route
 from swimnomad.durations import Duration
 from swimnomad.errors import SwimnomadError
 from swimnomad.http.bodies import read_body
-from swimnomad.http.calls import JSON, Call, HttpAnswer, QueryParameters, failure_answer
+from swimnomad.http.calls import JSON, Call, HttpAnswer, QueryParameters, failure_answer, token_of
 from swimnomad.http.chunks import CHUNK_BYTES
 from swimnomad.http.cors import cors_headers, preflight
 from swimnomad.http.dialect import encode_json
@@ -191,7 +191,7 @@ class EndpointApp:
         if self._endpoint.checks_blocking:
             query.check_blocking()
         name = scope["path_params"].get("name", "")
-        call = Call(method, query, name=name, token=Headers(scope=scope).get("x-nomad-token", ""))
+        call = Call(method, query, name=name, token=token_of(Headers(scope=scope)))
         if method not in (*GET, "HEAD"):
             # Most endpoints ignore a body, as Nomad does. It is read all the same: a connection
             # with half a request left on it cannot be kept.

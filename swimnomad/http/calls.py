@@ -12,7 +12,8 @@ from urllib.parse import unquote_to_bytes
 from swimnomad.durations import parse_duration
 from swimnomad.errors import UsageError
 from swimnomad.names import Redacted, Value
-from swimnomad.nomad.failures import RequestFailed
+from swimnomad.nomad.failures import ACL_REFUSALS, RequestFailed
+from swimnomad.nomad.identifiers import uuid_flaw
 
 QUERY_FIELDS_MAX = 1000
 """Parameters in one query; further ones are ignored."""
@@ -31,6 +32,14 @@ _BOOLEANS = {
 def parse_bool(text: str) -> bool | None:
     """A boolean as Go's ParseBool reads it; None if it is none."""
     return _BOOLEANS.get(text)
+
+
+def token_of(headers: Mapping[str, str]) -> str:
+    """Return the ACL secret from `X-Nomad-Token`, or else from `Authorization: Bearer`."""
+    scheme, _, secret = headers.get("authorization", "").partition(" ")
+    # A proxy in front of the agent may pass on its own credentials, which are not UUIDs.
+    is_ours = scheme.lower() == "bearer" and not uuid_flaw(secret.strip())
+    return headers.get("x-nomad-token") or (secret.strip() if is_ours else "")
 
 
 def read_index(text: str) -> int | None:
@@ -70,6 +79,16 @@ class QueryParameters:
     def pretty(self) -> bool:
         """Whether the answer shall be indented: present with any value but exactly `0`."""
         return self.has("pretty") and self.first("pretty") != "0"
+
+    @property
+    def stale(self) -> bool:
+        """Whether any server may answer: `stale` is present, with any value but a false one."""
+        return self.has("stale") and parse_bool(self.first("stale")) is not False
+
+    @property
+    def reverse(self) -> bool:
+        """Whether a list is requested in reverse order."""
+        return parse_bool(self.first("reverse")) is True
 
     def check_blocking(self) -> None:
         """Check `wait` and `index`.
@@ -142,7 +161,7 @@ def failure_answer(error: Exception) -> HttpAnswer:
         return text_answer(error.status, text)
     if coded := re.match(r"RPC Error:: ([0-9]{3}),", text):
         return text_answer(int(coded[1]), text[coded.end() :])
-    for refusal in ("Permission denied", "ACL token not found"):
+    for refusal in ACL_REFUSALS:
         if text.endswith(refusal):
             return text_answer(403, refusal)
     return text_answer(500, text)

@@ -2,7 +2,7 @@
 
 An operation that names its path is served from its declaration. `{name}` in the path is its first
 field. Other fields come from the JSON body of a PUT or POST, else from the query: all booleans, and
-the texts that the path names behind a `?`. Of the reply to a read the first field is shown and the
+the fields that the path names after a `?`. Of the reply to a read the first field is shown and the
 headers tell the rest, unless the operation `is_whole`. If that field is None, the answer is status
 404 with the text `missing`.
 """
@@ -15,7 +15,9 @@ from typing import TYPE_CHECKING, Any, TypeVar, get_args, get_origin
 
 import msgspec
 
+from swimnomad.api.acl import ListedToken
 from swimnomad.api.fields import NANOSECONDS, ApiRecord, Json, fields_of_json, first_field, to_json
+from swimnomad.api.job_records import AllocStub, Deployment, Evaluation, JobStub
 from swimnomad.api.operations import Answered, Done, Operation, Read, Request, Write
 from swimnomad.durations import parse_duration
 from swimnomad.errors import MalformedMessage, UsageError
@@ -35,6 +37,8 @@ Asked = TypeVar("Asked", bound=Request[Any])
 
 LAST_CONTACT_MS_MAX = 9_223_372_036_854
 """Milliseconds of the longest duration that Go can count: nobody was heard yet."""
+_OMITTED_IF_NULL: Mapping[type, str] = {JobStub: "Meta", ListedToken: "ExpirationTime"}
+"""Fields that a row may lack, and that a filter can select nevertheless."""
 
 
 def make_request(kind: type[Asked], agent: Agent, call: Call, /, **fields: Any) -> Asked:  # noqa: ANN401
@@ -47,7 +51,7 @@ def make_request(kind: type[Asked], agent: Agent, call: Call, /, **fields: Any) 
     }
     if issubclass(kind, Read):
         given |= {
-            "stale": query.has("stale"),
+            "stale": query.stale,
             "prefix": query.first("prefix"),
             "min_index": read_index(query.first("index")) or 0,
             "wait": _seconds(query.first("wait")),
@@ -90,9 +94,21 @@ def written_answer(index: int, call: Call, value: object = None) -> HttpAnswer:
     return HttpAnswer(200, encode_json(value, pretty=call.query.pretty), JSON, headers)
 
 
-def _boolean(call: Call, name: str) -> bool:
+def _parameter(call: Call, name: str, default: object) -> object:
+    """Return a query parameter, converted to the type of its default."""
+    if isinstance(default, bool):
+        return _boolean(call, name)
     text = call.query.first(name)
-    if (value := parse_bool(text or "0")) is None:
+    if not isinstance(default, int):
+        return text
+    if (number := read_index(text or "0")) is None or number >= 2**63:
+        raise RequestFailed(f'"{name}" must be a non-negative integer, got "{text}"', status=400)
+    return number
+
+
+def _boolean(call: Call, name: str, *, default: bool = False) -> bool:
+    text = call.query.first(name)
+    if (value := parse_bool(text) if text else default) is None:
         raise RequestFailed(
             f'Failed to parse value of "{name}" ({text}) as a bool: '
             f'strconv.ParseBool: parsing "{text}": invalid syntax'
@@ -153,10 +169,9 @@ async def answer_declared(operation: Operation, agent: Agent, call: Call) -> obj
     if names and call.method in WRITE:
         fields = fields_in(kind, json_object(call.body))
     else:
-        fields = {
-            name: _boolean(call, name) if getattr(kind(), name) is False else call.query.first(name)
-            for name in names
-        }
+        fields = {name: _parameter(call, name, getattr(kind(), name)) for name in names}
+    if "meta" in fields and "Meta" in call.query.first("filter"):
+        fields["meta"] = True  # The filter runs here, so the server must send what it selects.
     if call.name:
         fields[first_field(kind)[0]] = call.name
     reply: Any = await agent.ask(make_request(kind, agent, call, **fields))
@@ -185,13 +200,21 @@ def _list_answer(
     call: Call, rows: Sequence[object], show_list: Callable[[Any], Any], reply: Answered
 ) -> Incremental[HttpAnswer]:
     """Select a page and encode its first chunk. The rest is encoded while it is sent."""
+    has_task_states = _boolean(call, "task_states", default=True)
 
     def show(row: object) -> Json:
         shown: Json = show_list((row,))[0]
+        if not has_task_states and "TaskStates" in shown:
+            shown["TaskStates"] = None
         return shown
 
+    def show_to_filter(row: object) -> Json:
+        omitted = _OMITTED_IF_NULL.get(type(row))
+        return {omitted: None} | show(row) if omitted else show(row)
+
+    key = _creation_key if call.query.reverse else _row_key
     # The filter runs first, because an error cannot be reported once the status is sent.
-    page, headers = yield from select_page(rows, call.query, _row_key, show)
+    page, headers = yield from select_page(rows, call.query, key, show_to_filter)
     parts = encode_json_list(map(show, page), pretty=call.query.pretty)
     body = yield from next_chunk(parts)
     rest = parts if len(body) >= CHUNK_BYTES else None
@@ -200,6 +223,13 @@ def _list_answer(
 
 def _is_list(shown: object) -> bool:
     return any(get_origin(one) is list for one in (shown, *get_args(shown)))
+
+
+def _creation_key(row: object) -> str:
+    """Order rows with random IDs by age, so that a reversed list starts with the newest."""
+    if isinstance(row, Evaluation | AllocStub | Deployment | ListedToken):
+        return f"{row.create_index:020d}.{_row_key(row)}"
+    return _row_key(row)
 
 
 def _row_key(row: object) -> str:

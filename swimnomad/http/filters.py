@@ -32,7 +32,9 @@ _NAME = r"[A-Za-z][A-Za-z0-9_/]*"
 _STRING = r'"[^"]*"|`[^`]*`'
 _STEP = rf"\.({_NAME}|[0-9]+)|\[\s*({_STRING})\s*\]"
 _OPERAND = rf"{_NAME}(?:{_STEP})*|{_STRING}|-?(?:0|[1-9][0-9]*)(?:\.[0-9]+)?(?![^\s)])"
-_OPERATOR = r"\s*[=!]=\s*|\s+is\s+(?:not\s+)?empty\b|\s+(?:not\s+)?(?:in|contains|matches)\s+"
+_OPERATOR = (
+    r"\s*[=!]=\s*|\s+is\s+(?:not\s+)?(?:empty|nil)\b|\s+(?:not\s+)?(?:in|contains|matches)\s+"
+)
 _ESCAPE = r"\\(?:[abfnrtv\\]|[0-3][0-7]{2}|x[0-9A-Fa-f]{2}|u[0-9A-Fa-f]{4}|U[0-9A-Fa-f]{8})"
 
 
@@ -90,7 +92,8 @@ class _Parser:
         selector = self._expect(_OPERAND, "a selector or a value")
         words = self._expect(_OPERATOR, "an operator").split()
         operator, is_negated = words[-1], "not" in words or "!=" in words
-        value = "" if operator == "empty" else self._expect(_OPERAND, "a selector or a value")
+        is_unary = operator in ("empty", "nil")
+        value = "" if is_unary else self._expect(_OPERAND, "a selector or a value")
         if operator == "in":
             selector, value = value, selector
         path, test = _path(selector), self._test(operator, _literal(value))
@@ -98,7 +101,7 @@ class _Parser:
         def compare(row: Mapping[str, Any]) -> bool:
             try:
                 field = _look_up(row, path)
-                return (operator == "empty" if field is None else test(field)) != is_negated
+                return (is_unary if field is None else test(field)) != is_negated
             except ValueError as error:
                 text = f"failed to read result page: {selector}: {error}"
                 raise RequestFailed(text, status=400) from None
@@ -108,6 +111,9 @@ class _Parser:
     def _test(self, operator: str, value: str) -> Callable[[object], bool]:
         if operator == "empty":
             return _is_empty
+        if operator == "nil":
+            # Nomad filters on the full job, and a list shows its nil blocks as false.
+            return lambda field: field is False
         if operator != "matches":
             return partial(_contains if operator in ("in", "contains") else _equals, value)
         self._patterns += 1

@@ -9,14 +9,31 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from swimnomad.api.catalog import CSIPluginList, CSIVolumeList
 from swimnomad.api.job_records import NomadJob
-from swimnomad.api.jobs import AllocGetAlloc, JobPlan, JobRegister, JobValidate
+from swimnomad.api.jobs import (
+    AllocGetAlloc,
+    JobGetJobVersions,
+    JobPlan,
+    JobRegister,
+    JobValidate,
+    JobValidated,
+)
+from swimnomad.api.operations import OPERATIONS, Answered
 from swimnomad.errors import MalformedMessage
 from swimnomad.http.calls import Call, HttpAnswer
-from swimnomad.http.declared import fields_in, json_object, make_request, whole_answer
+from swimnomad.http.declared import (
+    answer_declared,
+    fields_in,
+    found_answer,
+    json_object,
+    make_request,
+    whole_answer,
+)
 from swimnomad.http.job_json import completed_job
-from swimnomad.nomad.failures import RequestFailed, no_jobs
+from swimnomad.nomad.failures import RequestFailed, UnsupportedFeature, no_jobs
 from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
+from swimnomad.nomad.joining import errors_text
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
@@ -43,7 +60,16 @@ async def _ask_about_job(kind: type[JobRegister | JobPlan], agent: Agent, call: 
 
 async def validate(agent: Agent, call: Call) -> object:
     """PUT /v1/validate/job: check whether a job can be faked."""
-    return whole_answer(call, await agent.ask(_request(JobValidate, agent, call)))
+    try:
+        request = _request(JobValidate, agent, call)
+    except UnsupportedFeature as error:
+        # On an error status the `nomad` command validates locally, and would report success.
+        errors = (error.reason,)
+        found = JobValidated(
+            driver_config_validated=True, validation_errors=errors, error=errors_text(errors)
+        )
+        return whole_answer(call, found)
+    return whole_answer(call, await agent.ask(request))
 
 
 def _request(
@@ -70,6 +96,31 @@ def _request(
     except msgspec.ValidationError as error:
         raise RequestFailed(f"Scaling: {error}", status=400) from None
     return make_request(kind, agent, call, job=job, **where, **fields)
+
+
+async def versions(agent: Agent, call: Call) -> object:
+    """GET /v1/job/ID/versions: list a job's versions."""
+    for name in ("diff_tag", "diff_version"):
+        if call.query.first(name):
+            raise UnsupportedFeature(f'diffs against a fixed job version (parameter "{name}")')
+    return await answer_declared(OPERATIONS[JobGetJobVersions], agent, call)
+
+
+async def plugins(agent: Agent, call: Call) -> object:
+    """GET /v1/plugins: list plugins of one type; there are none."""
+    return await _list_csi(CSIPluginList, agent, call)
+
+
+async def volumes(agent: Agent, call: Call) -> object:
+    """GET /v1/volumes: list volumes of one type; there are none."""
+    return await _list_csi(CSIVolumeList, agent, call)
+
+
+async def _list_csi(kind: type[CSIPluginList | CSIVolumeList], agent: Agent, call: Call) -> object:
+    # As in Nomad, only `type=csi` reaches a server, and so only that needs a permission.
+    if call.query.first("type") == "csi":
+        return await answer_declared(OPERATIONS[kind], agent, call)
+    return found_answer(call, [], Answered())
 
 
 async def execute(agent: Agent, call: Call) -> object:

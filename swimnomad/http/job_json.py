@@ -12,6 +12,7 @@ from typing import Final
 
 from swimnomad.api.fields import NANOSECONDS, Json
 from swimnomad.errors import MalformedMessage
+from swimnomad.http.unsupported import reject_fields
 
 PARTS_MAX: Final = 500
 """Task groups in a job, and tasks. Each gets its defaults, so even `{}` takes a kilobyte."""
@@ -86,6 +87,9 @@ _GROUP: Final[Json] = {
     "RestartPolicy": _RESTART,
     "EphemeralDisk": {"Sticky": False, "Migrate": False, "SizeMB": 300},
 }
+_GROUP_FEATURES: Final = dict.fromkeys(
+    ("Disconnect", "MaxClientDisconnect", "PreventRescheduleOnLost"), "disconnected clients"
+)
 _TASK: Final[Json] = {
     **dict.fromkeys(("Name", "Driver", "User", "KillSignal", "Kind"), ""),
     **dict.fromkeys(("Config", "Env", "Meta", "Services", "Templates", "Artifacts", "Vault")),
@@ -103,9 +107,13 @@ def completed_job(given: object) -> Json:
 
     Raises:
         MalformedMessage: A field has another type than its default, or there are too many parts.
+        UnsupportedFeature: The job uses an unsupported field of a later version.
     """
     job = _completed(given, _JOB, "Job")
+    reject_fields(job, {"VersionTag": "job version tags"})
     job["Name"] = job["Name"] or job["ID"]
+    # Current Go clients send priority 0 to select the server's default.
+    job["Priority"] = job["Priority"] or _JOB["Priority"]
     if job["Periodic"] is not None:
         job["Periodic"] = _completed(job["Periodic"], _PERIODIC, "Periodic")
     defaults = _GROUP | _OF_TYPES.get(job["Type"], {})
@@ -118,6 +126,7 @@ def completed_job(given: object) -> Json:
     job["TaskGroups"] = [_completed(one, defaults, "TaskGroups") for one in job["TaskGroups"]]
     _check_count(sum(len(group["Tasks"]) for group in job["TaskGroups"]), "tasks")
     for group in job["TaskGroups"]:
+        reject_fields(group, _GROUP_FEATURES)
         task = _TASK | {"RestartPolicy": {key: group["RestartPolicy"][key] for key in _RESTART}}
         group["Tasks"] = [_completed(one, task, "Tasks") for one in group["Tasks"]]
     return job

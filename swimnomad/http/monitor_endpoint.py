@@ -11,7 +11,7 @@ from swimnomad.api.agents import AgentMonitor
 from swimnomad.http.calls import Call, QueryParameters, parse_bool
 from swimnomad.http.state_endpoints import request_to_one
 from swimnomad.http.streams import log_stream
-from swimnomad.nomad.failures import RequestFailed, unsupported
+from swimnomad.nomad.failures import RequestFailed, UnsupportedFeature
 from swimnomad.nomad.monitor import known_level
 
 if TYPE_CHECKING:
@@ -27,7 +27,7 @@ async def monitor(agent: Agent, call: Call) -> object:
     as_json = _flag(query, "log_json", "log json")
     plain = _flag(query, "plain", "plain")
     if _flag(query, "log_include_location", "log include location"):
-        raise unsupported('source locations in logs (parameter "log_include_location")')
+        raise UnsupportedFeature('source locations in logs (parameter "log_include_location")')
     request = request_to_one(AgentMonitor, agent, call, level=level, json=as_json, plain=plain)
     query.check_blocking()
     return log_stream(agent.monitor(request), plain=plain)

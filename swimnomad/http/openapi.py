@@ -37,7 +37,7 @@ Json = dict[str, Any]
 
 PARAMETERS: Mapping[str, tuple[type, str]] = {
     "region": (str, "Region that is meant; that of the agent unless given."),
-    "stale": (bool, "Given with any value: a server that does not lead may answer."),
+    "stale": (bool, "Let any server answer; true if given without a value."),
     "pretty": (str, "Given with any value but 0: indented."),
     "wait": (str, "How long to wait for a change after `index`, as 30s or 1m30s."),
     "index": (int, "Answer when the index is above this one."),
@@ -46,6 +46,14 @@ PARAMETERS: Mapping[str, tuple[type, str]] = {
     "filter": (str, 'Only rows for which an expression holds, as `Status == "ready"`.'),
     "per_page": (int, "Rows of one page; all unless given."),
     "next_token": (str, "Where the page begins, from the header X-Nomad-NextToken."),
+    "reverse": (bool, "Reverse the order; rows with random IDs are then sorted newest first."),
+    "os": (bool, "Include the attribute os.name."),
+    "meta": (bool, "Include the metadata of each job."),
+    "related": (bool, "Include the evaluations that precede and follow this one."),
+    "status": (str, "Only those with this status."),
+    "task_states": (bool, "False omits the states of tasks."),
+    "eval_priority": (int, "Priority of the evaluation, from 1 to 100; defaults to the job's."),
+    "csi.type": (str, "Type to list; only `csi` needs a permission."),
     "resources": (bool, "Show resources, too."),
     "global_only": (bool, "Only global tokens."),
     "purge": (bool, "Forget the job, too."),
@@ -89,6 +97,7 @@ NEEDED = ("name", "ltime")
 """Parameters without which nothing is done."""
 
 READ = ("region", "stale", "pretty")
+LIST = (*READ, "prefix", "filter", "per_page", "next_token", "reverse")
 BLOCKING = ("wait", "index")
 TARGET = ("node_id", "server_id", "region")
 PROFILE = (*TARGET, "seconds", "debug", "gc", "format")
@@ -152,6 +161,7 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
         Detail(("region", "stale"), None, methods=GET, summary="A backup of the servers' state."),
         Detail(("region",), None, methods=WRITE, summary="Replace the state by a backup."),
     ),
+    **dict.fromkeys(("/v1/plugins", "/v1/volumes"), (Detail(("csi.type", *LIST), list[Json]),)),
     "/v1/operator/license": (Detail((), None, status=204),),
     "/v1/operator/scheduler/configuration": (Detail(("cas", "region")),),
     "/v1/node/{name}/drain": (Detail(("enable", "region")),),
@@ -192,6 +202,8 @@ class JobBody(TypedDict, total=False):
     EnforceIndex: bool
     JobModifyIndex: int
     PreserveCounts: bool
+    PreserveResources: bool
+    EvalPriority: int
 
 
 class PlanBody(TypedDict, total=False):
@@ -206,6 +218,13 @@ class DrainBody(TypedDict, total=False):
 
     DrainSpec: dict[str, Any] | None
     MarkEligible: bool
+    Meta: dict[str, str]
+
+
+class BootstrapBody(TypedDict, total=False):
+    """The secret of the first token, a UUID; random by default."""
+
+    BootstrapSecret: str
 
 
 class Body(NamedTuple):
@@ -276,6 +295,12 @@ BODIES: Mapping[str, Body] = {
         {"Name": "readonly", "Description": "Looks only", "Rules": 'agent { policy = "read" }'},
         "The policy; its name is that of the path, its rules are HCL or JSON.",
     ),
+    "/v1/acl/bootstrap": Body(
+        BootstrapBody,
+        {"BootstrapSecret": "0c1d8a52-7e3b-4f69-a2d4-91b6c5e07f38"},
+        "An optional secret.",
+        is_needed=False,
+    ),
     "/v1/acl/token": Body(
         body_type(Token), _TOKEN, "The new token; one of type client needs policies."
     ),
@@ -303,7 +328,9 @@ def _declared(operation: Operation) -> Detail:
     elif isinstance(operation.reply_type, type) and issubclass(operation.reply_type, Answered):
         answer = first_field(operation.reply_type)[1]
         if "{name" not in operation.http:
-            parameters = (*READ, "prefix", "filter", "per_page", "next_token")
+            parameters = LIST
+        if operation.reply_type is jobs.AllocsFound:
+            parameters += ("task_states",)
     if "PUT" not in operation.http:
         for name in given_fields(operation):
             own = f"{operation.name}.{name}"

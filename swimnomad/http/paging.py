@@ -1,10 +1,11 @@
-"""One page of a list, chosen by the query parameters `filter`, `per_page` and `next_token`.
+"""One page of a list, selected by the parameters `filter`, `per_page`, `next_token`, `reverse`.
 
 Source: nomad v1.6.0, nomad/state/paginator/paginator.go, Page and next.
 """
 
 from __future__ import annotations
 
+import operator
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, TypeVar
 from urllib.parse import quote, unquote
@@ -42,10 +43,12 @@ def select_page(
     start = unquote(query.first("next_token"), errors="surrogateescape")
     matches = compile_filter(expression) if (expression := query.first("filter")) else None
     page: list[Row] = []
-    for row in (yield from sort(rows, token_of)):
+    ordered = yield from sort(rows, token_of)
+    is_before = operator.gt if query.reverse and start else operator.lt
+    for row in reversed(ordered) if query.reverse else ordered:
         yield
         # Not a search for an equal token: that row may have been deleted since the last page.
-        if token_of(row) < start or (matches and not matches(show(row))):
+        if is_before(token_of(row), start) or (matches and not matches(show(row))):
             continue
         if per_page and len(page) == per_page:
             # Users choose the IDs of jobs, and a header cannot carry every character.

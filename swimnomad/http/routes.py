@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from functools import partial
 from typing import TYPE_CHECKING
 
+from swimnomad.api.jobs import JobGetJobVersions
 from swimnomad.api.operations import OPERATIONS, Operation, Right
 from swimnomad.http import (
     event_endpoint,
@@ -20,7 +22,7 @@ from swimnomad.http import (
 )
 from swimnomad.http.bodies import Upload
 from swimnomad.http.declared import answer_declared
-from swimnomad.http.endpoint import ANY, GET, WRITE, HttpEndpoint
+from swimnomad.http.endpoint import ANY, GET, WRITE, Handler, HttpEndpoint
 from swimnomad.http.unsupported import unsupported_endpoints
 from swimnomad.nomad.archive import ARCHIVE_BYTES_MAX
 
@@ -36,9 +38,13 @@ async def _openapi(agent: Agent, call: Call) -> object:
     return describe_api(ENDPOINTS)
 
 
+_OWN_HANDLERS: Mapping[type, Handler] = {JobGetJobVersions: job_endpoints.versions}
+"""Handlers that check a request before its declaration serves it."""
+
+
 def _declared(operation: Operation) -> HttpEndpoint:
     methods, path = operation.http.partition("?")[0].split()
-    handler = partial(answer_declared, operation)
+    handler = _OWN_HANDLERS.get(operation.request, partial(answer_declared, operation))
     return HttpEndpoint(
         path, tuple(methods.split(",")), handler, methods == "GET", operation=operation
     )
@@ -87,6 +93,8 @@ ENDPOINTS = (
     HttpEndpoint("/v1/job/{name}", WRITE, job_endpoints.register),
     HttpEndpoint("/v1/job/{name}/plan", WRITE, job_endpoints.plan),
     HttpEndpoint("/v1/validate/job", WRITE, job_endpoints.validate),
+    HttpEndpoint("/v1/plugins", GET, job_endpoints.plugins, True),
+    HttpEndpoint("/v1/volumes", GET, job_endpoints.volumes, True),
     HttpEndpoint("/v1/operator/scheduler/configuration", WRITE, state_endpoints.set_scheduler),
     HttpEndpoint("/v1/operator/license", GET, job_endpoints.no_license),
     HttpEndpoint("/v1/swimnomad/openapi.json", GET, _openapi),
@@ -110,7 +118,7 @@ ENDPOINTS = (
 )
 
 _NEED_REAL_JOBS = (
-    *("jobs/parse", "deployment/*", "namespace", "namespace/{name}"),
+    *("jobs/parse", "deployment/*"),
     "job/{name}/dispatch",
     *("volume/csi/*", "plugin/csi/*", "client/fs/*", "client/allocation/*", "client/gc"),
 )

@@ -7,6 +7,8 @@ Source: nomad v1.0.4, acl/policy.go.
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+
 from swimnomad.nomad.capabilities import blocks_of, named_rules
 from swimnomad.nomad.policies import sections_of
 
@@ -22,8 +24,14 @@ def rules_json(rules: str) -> Json:
         level = levels[-1].get("policy", "") if levels else None
         shown[key.capitalize()] = None if level is None else {"Policy": level}
     for key, name in (("namespace", "Namespaces"), ("host_volume", "HostVolumes")):
-        shown[name] = [
-            {"Name": rule.name, "Policy": rule.level, "Capabilities": [*rule.capabilities] or None}
-            for rule in named_rules(sections, key)
-        ] or None
+        shown[name] = _blocks(sections, key) or None
+    if pools := _blocks(sections, "node_pool"):  # Nomad 1.0.4 has no such field.
+        shown["NodePools"] = pools
     return shown
+
+
+def _blocks(sections: Mapping[str, object], section: str) -> list[Json]:
+    return [
+        {"Name": rule.name, "Policy": rule.level, "Capabilities": [*rule.capabilities] or None}
+        for rule in named_rules(sections, section)
+    ]

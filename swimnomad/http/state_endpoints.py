@@ -5,6 +5,7 @@ Source: nomad v1.0.4, command/agent/node_endpoint.go, operator_endpoint.go, acl_
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
@@ -15,6 +16,7 @@ from swimnomad.api.acl import (
     ACLDeleteTokens,
     ACLGetPolicy,
     ACLGetToken,
+    ACLListPolicies,
     ACLResolveToken,
     ACLUpsertPolicies,
     ACLUpsertTokens,
@@ -22,6 +24,7 @@ from swimnomad.api.acl import (
 )
 from swimnomad.api.fields import NANOSECONDS, ApiRecord, to_json
 from swimnomad.api.nodes import (
+    DEFAULT_POOL,
     DrainStrategy,
     NodeDeregister,
     NodeGetNode,
@@ -55,7 +58,7 @@ from swimnomad.http.endpoint import WRITE
 from swimnomad.http.rules_json import rules_json
 from swimnomad.http.state_json import read_autopilot, read_policy, read_token
 from swimnomad.http.unsupported import reject_fields
-from swimnomad.nomad.failures import RequestFailed, unsupported
+from swimnomad.nomad.failures import RequestFailed, UnsupportedFeature, token_expired
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
@@ -100,7 +103,7 @@ async def node(agent: Agent, call: Call) -> object:
     found = await _ask(NodeGetNode, agent, call, node_id=call.name)
     if found.node is None:
         return missing_answer("node not found", found)
-    return found_answer(call, to_json(found.node), found)
+    return found_answer(call, to_json(found.node) | {"NodePool": DEFAULT_POOL}, found)
 
 
 class _Drain(ApiRecord, frozen=True):
@@ -108,6 +111,7 @@ class _Drain(ApiRecord, frozen=True):
 
     drain_spec: DrainStrategy | None = None
     mark_eligible: bool = False
+    meta: Mapping[str, str] | None = None
 
 
 async def drain(agent: Agent, call: Call) -> object:
@@ -118,7 +122,11 @@ async def drain(agent: Agent, call: Call) -> object:
         body = _Drain(DrainStrategy(deadline=-NANOSECONDS) if is_enabled else None, not is_enabled)
     else:
         body = _Drain(**fields_in(_Drain, json_object(call.body)))
-    fields = {"drain_strategy": body.drain_spec, "mark_eligible": body.mark_eligible}
+    fields = {
+        "drain_strategy": body.drain_spec,
+        "mark_eligible": body.mark_eligible,
+        "meta": body.meta,
+    }
     return whole_answer(call, await _ask(NodeUpdateDrain, agent, call, node_id=call.name, **fields))
 
 
@@ -173,12 +181,20 @@ async def autopilot(agent: Agent, call: Call) -> object:
     return await _ask(OperatorAutopilotSetConfiguration, agent, call, config=config, cas=cas)
 
 
+_SCHEDULER_FEATURES = {
+    "PauseEvalBroker": "pausing the evaluation broker",
+    "RejectJobRegistration": "disabling job registration",
+}
+
+
 async def set_scheduler(agent: Agent, call: Call) -> object:
     """PUT /v1/operator/scheduler/configuration: store it, on condition with `cas`."""
     try:
-        fields = fields_in(SchedulerConfig, json_object(call.body))
+        body = json_object(call.body)
+        fields = fields_in(SchedulerConfig, body)
     except RequestFailed as error:
         raise RequestFailed(f"Error parsing scheduler config: {error}", status=400) from None
+    reject_fields(body, _SCHEDULER_FEATURES)
     config = SchedulerConfig(**fields | {"modify_index": _cas(call)})
     if (algorithm := config.scheduler_algorithm) not in ("", "binpack", "spread"):
         raise RequestFailed(f"invalid scheduler algorithm: {algorithm}", status=400)
@@ -203,6 +219,12 @@ async def server_health(agent: Agent, call: Call) -> object:
     if call.method != "GET":
         raise _invalid(404)
     health = await _ask(OperatorServerHealth, agent, call)
+    # Derived here, so that the RPC reply stays that of Nomad 1.0.4.
+    health = msgspec.structs.replace(
+        health,
+        leader=next((one.id for one in health.servers or () if one.leader), ""),
+        voters=tuple(one.id for one in health.servers or () if one.voter),
+    )
     return _ordered(call, health, 200 if health.healthy else 429)
 
 
@@ -211,7 +233,9 @@ async def server_health(agent: Agent, call: Call) -> object:
 
 async def acl_bootstrap(agent: Agent, call: Call) -> object:
     """PUT /v1/acl/bootstrap: the first token."""
-    reply = await _ask(ACLBootstrap, agent, call)
+    body = json_object(call.body) if call.body.lstrip().startswith(b"{") else {}
+    secret = fields_in(ACLBootstrap, {"bootstrapsecret": body.get("bootstrapsecret")})
+    reply = await _ask(ACLBootstrap, agent, call, **secret)
     return written_answer(reply.index, call, to_json((reply.tokens or ())[0]))
 
 
@@ -220,6 +244,11 @@ async def acl_policy(agent: Agent, call: Call) -> object:
     name = call.name
     if not name:
         raise RequestFailed("Missing Policy Name", status=400)
+    if call.method == "GET" and name == "self":
+        # Later versions list the caller's policies here. A policy of that name takes precedence.
+        own = await _ask(ACLListPolicies, agent, call)
+        if all(policy.name != name for policy in own.policies):
+            return found_answer(call, [to_json(policy) for policy in own.policies], own)
     if call.method == "GET":
         found = await _ask(ACLGetPolicy, agent, call, name=name)
         if found.policy is None:
@@ -251,7 +280,7 @@ async def acl_token(agent: Agent, call: Call) -> object:
             raise _invalid(405)
         return _token_found(call, await _ask(ACLResolveToken, agent, call, secret_id=call.token))
     if accessor_id in ("onetime", "onetime/exchange"):
-        raise unsupported("one-time tokens")
+        raise UnsupportedFeature("one-time tokens")
     if not accessor_id:
         raise RequestFailed("Missing Token Accessor", status=400)
     if call.method == "GET":
@@ -263,6 +292,8 @@ async def acl_token(agent: Agent, call: Call) -> object:
 
 
 def _token_found(call: Call, found: TokenFound) -> HttpAnswer:
+    if found.is_expired:
+        raise token_expired()
     if found.token is None:
         return missing_answer("ACL token not found", found)
     return found_answer(call, to_json(found.token), found)
@@ -277,4 +308,11 @@ async def _put_token(agent: Agent, call: Call, accessor_id: str) -> HttpAnswer:
             text = "Accessor ID must not be given for a new token"
         raise RequestFailed(text, status=400)
     reply = await _ask(ACLUpsertTokens, agent, call, tokens=(token,))
-    return written_answer(reply.index, call, to_json((reply.tokens or ())[0]))
+    (written,) = reply.tokens or ()
+    if (token.expiration_ttl or token.expiration_time_ns) and not written.expiration_time_ns:
+        # An older leader has dropped the fields, and must not be left with a permanent token.
+        if not accessor_id:
+            await _ask(ACLDeleteTokens, agent, call, accessor_ids=(written.accessor_id,))
+        text = "the leader does not support token expiry: upgrade all servers first"
+        raise RequestFailed(text, status=501)
+    return written_answer(reply.index, call, to_json(written))

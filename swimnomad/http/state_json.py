@@ -7,7 +7,7 @@ from typing import Any
 import msgspec
 
 from swimnomad.api.acl import Policy, Token
-from swimnomad.api.fields import ApiRecord
+from swimnomad.api.fields import parse_time
 from swimnomad.api.operators import AutopilotConfig
 from swimnomad.api.reading import body_type
 from swimnomad.durations import parse_duration
@@ -19,6 +19,13 @@ _ALL_OFF = AutopilotConfig(
     cleanup_dead_servers=False, max_trailing_logs=0, server_stabilization_time=0.0
 )
 
+_TokenBody = msgspec.defstruct(
+    "TokenBody",
+    [("expiration_ttl", str | int, msgspec.field(name="ExpirationTTL", default=0))],
+    bases=(body_type(Token),),
+)
+"""The body of a token request. Go clients send the TTL in nanoseconds, others as text."""
+
 
 def read_policy(body: bytes) -> Policy:
     """A policy from the body of a request.
@@ -26,7 +33,7 @@ def read_policy(body: bytes) -> Policy:
     Raises:
         RequestFailed: It holds none.
     """
-    return msgspec.convert(_given(body, Policy, 500), Policy)
+    return msgspec.convert(_given(body, body_type(Policy), 500), Policy)
 
 
 def read_token(body: bytes) -> Token:
@@ -35,7 +42,18 @@ def read_token(body: bytes) -> Token:
     Raises:
         RequestFailed: It holds none.
     """
-    return msgspec.convert(_given(body, Token, 500), Token)
+    given = _given(body, _TokenBody, 500)
+    time, ttl = given.pop("expiration_time_ns", ""), given.pop("expiration_ttl", 0)
+    try:
+        given["expiration_time_ns"] = parse_time(time) or None if time else None
+    except ValueError as error:
+        raise RequestFailed(f"ExpirationTime: {error}", status=400) from None
+    try:
+        text = (ttl or "0s") if isinstance(ttl, str) else f"{ttl}ns"
+        given["expiration_ttl"] = parse_duration(text) or None
+    except UsageError as error:
+        raise RequestFailed(f"ExpirationTTL: {error}", status=400) from None
+    return msgspec.convert(given, Token)
 
 
 def read_autopilot(body: bytes) -> AutopilotConfig:
@@ -45,7 +63,7 @@ def read_autopilot(body: bytes) -> AutopilotConfig:
         RequestFailed: With status 400, if the body holds none.
     """
     try:
-        given = _given(body, AutopilotConfig, 400)
+        given = _given(body, body_type(AutopilotConfig), 400)
         for name in ("last_contact_threshold", "server_stabilization_time"):
             given[name] = parse_duration(given.get(name, "0s"))
     except (RequestFailed, UsageError) as error:
@@ -57,7 +75,7 @@ def read_autopilot(body: bytes) -> AutopilotConfig:
     return msgspec.structs.replace(config, server_stabilization_time=stable_after)
 
 
-def _given(body: bytes, kind: type[ApiRecord], status: int) -> dict[str, Any]:
+def _given(body: bytes, kind: type[msgspec.Struct], status: int) -> dict[str, Any]:
     """What a body says of a record, by the names of attributes.
 
     Raises:
@@ -66,7 +84,7 @@ def _given(body: bytes, kind: type[ApiRecord], status: int) -> dict[str, Any]:
     if not body:
         raise RequestFailed("Request body is empty", status=status)
     try:
-        found = decode_json(body, body_type(kind))
+        found = decode_json(body, kind)
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
         text = str(error)
         # Go's words for the commonest mistake.

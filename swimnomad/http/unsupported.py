@@ -1,4 +1,4 @@
-"""Endpoints and request fields of Nomad versions after 1.0.4 that are rejected by name.
+"""Endpoints and request fields that are rejected by name, mostly of Nomad versions after 1.0.4.
 
 A field that changes the meaning of a request is never ignored. Its zero value is accepted, because
 current clients send every field.
@@ -12,14 +12,15 @@ from collections.abc import Iterator, Mapping
 from functools import partial
 from typing import TYPE_CHECKING, Final
 
-from swimnomad.http.endpoint import ANY, HttpEndpoint
-from swimnomad.nomad.failures import unsupported
+from swimnomad.http.endpoint import ANY, WRITE, HttpEndpoint
+from swimnomad.nomad.failures import UnsupportedFeature
 
 if TYPE_CHECKING:
     from swimnomad.http.calls import Call
     from swimnomad.nomad.agent import Agent
 
 PATHS: Final[Mapping[str, tuple[str, ...]]] = {
+    "custom namespaces": ("namespace", "namespace/{name}"),
     "variables": ("vars", "var/*"),
     "service discovery": (
         *("services", "service/*", "job/{name}/services"),
@@ -49,12 +50,16 @@ PATHS: Final[Mapping[str, tuple[str, ...]]] = {
 }
 """The paths of each feature, relative to `/v1/`; `*` matches the rest of a path."""
 
-_METHODS: Final = (("deleting evaluations", "/v1/evaluations", ("DELETE",)),)
+_METHODS: Final = (
+    ("deleting evaluations", "/v1/evaluations", ("DELETE",)),
+    ("custom node pools", "/v1/node/pools", WRITE),
+    ("custom node pools", "/v1/node/pool/{name}", (*WRITE, "DELETE")),
+)
 """Features that add methods to a path that is otherwise served."""
 
 
 async def _reject(feature: str, agent: Agent, call: Call) -> object:
-    raise unsupported(feature)
+    raise UnsupportedFeature(feature)
 
 
 def unsupported_endpoints() -> Iterator[HttpEndpoint]:
@@ -75,12 +80,12 @@ def reject_fields(given: Mapping[str, object], features: Mapping[str, str]) -> N
         features: The feature that each unsupported field belongs to.
 
     Raises:
-        RequestFailed: With status 501, naming the field and its feature.
+        UnsupportedFeature: Naming the field and its feature.
     """
     names = {name.lower(): name for name in features}
     for key, value in given.items():
         if (name := names.get(key.lower())) and _is_set(value):
-            raise unsupported(f'{features[name]} (field "{name}")')
+            raise UnsupportedFeature(f'{features[name]} (field "{name}")')
 
 
 def _is_set(value: object) -> bool:

@@ -21,15 +21,21 @@ from swimnomad.api.acl import (
     Token,
     TokenFound,
 )
+from swimnomad.api.nodes import DEFAULT_POOL
 from swimnomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, Write, namespace_of
 from swimnomad.config.blocks import AclConfig
 from swimnomad.config.tags import Server
 from swimnomad.errors import OperationError
-from swimnomad.nomad.capabilities import rights_in
+from swimnomad.nomad.capabilities import rights_in, rights_in_pool
 from swimnomad.nomad.catch_up import CatchUp
-from swimnomad.nomad.failures import RequestFailed, permission_denied, token_not_found
+from swimnomad.nomad.failures import (
+    RequestFailed,
+    permission_denied,
+    token_expired,
+    token_not_found,
+)
 from swimnomad.nomad.identifiers import key_of, uuid_flaw
-from swimnomad.nomad.policies import levels_of, namespace_rules
+from swimnomad.nomad.policies import levels_of, namespace_rules, pool_rules
 from swimnomad.nomad.rights import EVERYTHING, Rights, combine
 from swimnomad.nomad.state.records import CLIENT, MANAGEMENT
 from swimnomad.nomad.state.store import StateStore
@@ -49,8 +55,8 @@ Kept = TypeVar("Kept")
 class Tokens(Protocol):
     """Where tokens and policies are known."""
 
-    async def token(self, secret_id: str) -> Token | None:
-        """The token with that secret. Raises `OperationError` if that cannot be said."""
+    async def token(self, secret_id: str) -> TokenFound:
+        """Look up a token by its secret. Raises `OperationError` if no server can answer."""
         ...
 
     async def policies(self, token: Token) -> Iterable[Policy]:
@@ -65,33 +71,44 @@ class Access:
         is_on: Whether there is any; without it every token, even a malformed one, may do all.
     """
 
-    def __init__(self, tokens: Tokens | None, *, is_debug_open: bool) -> None:
+    def __init__(
+        self, tokens: Tokens | None, wall_time: Callable[[], float], *, is_debug_open: bool
+    ) -> None:
         """Set the rules.
 
         Args:
             tokens: Where tokens are known; None without access control.
+            wall_time: Returns the Unix time, by which tokens expire.
             is_debug_open: Whether the operator opened what shows the inside of the process.
         """
         self.is_on = tokens is not None
         self._tokens = tokens
+        self._wall_time = wall_time
         self._is_debug_open = is_debug_open
 
-    async def rights_of(self, secret: str, namespace: str = DEFAULT_NAMESPACE) -> Rights:
-        """What the token with that secret may do; an empty one is the anonymous token.
+    async def rights_of(
+        self, secret: str, namespace: str = DEFAULT_NAMESPACE, pool: str = DEFAULT_POOL
+    ) -> Rights:
+        """Return a token's permissions in a namespace and node pool; no secret means anonymous.
 
         Raises:
-            OperationError: There is no such token, or nobody can say.
+            OperationError: The token is unknown or has expired, or no server can answer.
         """
         if self._tokens is None:
             return EVERYTHING
-        token = await self._tokens.token(secret) if secret else ANONYMOUS
+        found = await self._tokens.token(secret) if secret else TokenFound(token=ANONYMOUS)
+        token = found.token
+        if found.is_expired or (token and token.is_expired(self._wall_time())):
+            raise token_expired()
         if token is None:
             raise token_not_found()
         if token.type == MANAGEMENT:
             return EVERYTHING
         texts = [policy.rules for policy in await self._tokens.policies(token)]
         named = [rule for text in texts for rule in namespace_rules(text)]
-        return Rights(combine(map(levels_of, texts)).allowed | rights_in(namespace, named))
+        pools = [rule for text in texts for rule in pool_rules(text)]
+        allowed = combine(map(levels_of, texts)).allowed
+        return Rights(allowed | rights_in(namespace, named) | rights_in_pool(pool, pools))
 
     async def require(self, secret: str, right: Right, namespace: str = DEFAULT_NAMESPACE) -> None:
         """Refuse who may not do something.
@@ -134,16 +151,16 @@ class ServerTokens:
         self._catch_up = catch_up
         self._region = region
 
-    async def token(self, secret_id: str) -> Token | None:
-        """The token with that secret."""
+    async def token(self, secret_id: str) -> TokenFound:
+        """Look up a token by its secret."""
         if flaw := uuid_flaw(secret_id):
             raise RequestFailed(f"acl token lookup failed: index error: {flaw}")
         is_known = self._state.token_of_secret(secret_id) is not None
         server = await self._who_knows(has_all=is_known)
         if server is None:
-            return self._state.token_of_secret(secret_id)
+            return TokenFound(token=self._state.token_of_secret(secret_id))
         request = ACLResolveToken(region=self._region, stale=True, secret_id=secret_id)
-        return (await self._catch_up.ask(server, request)).token
+        return await self._catch_up.ask(server, request)
 
     async def policies(self, token: Token) -> Sequence[Policy]:
         """Those of a token's policies that exist."""
@@ -184,11 +201,11 @@ class ClientTokens:
         """
         self._ask = ask
         self._region = region
-        self._tokens: _Memory[Token | None] = _Memory(clock, config.token_ttl)
+        self._tokens: _Memory[TokenFound] = _Memory(clock, config.token_ttl)
         self._policies: _Memory[Policy | None] = _Memory(clock, config.policy_ttl)
 
-    async def token(self, secret_id: str) -> Token | None:
-        """The token with that secret, as a server says or said."""
+    async def token(self, secret_id: str) -> TokenFound:
+        """Look up a token by its secret, in the cache or at a server."""
         key = key_of(secret_id)
         if self._tokens.is_fresh(key):
             return self._tokens.value(key)
@@ -200,8 +217,8 @@ class ClientTokens:
                 raise
             logger.warning("failed to resolve token, using expired cached value: %s", error)
             return self._tokens.value(key)
-        self._tokens.keep(key, reply.token)
-        return reply.token
+        self._tokens.keep(key, reply)
+        return reply
 
     async def policies(self, token: Token) -> Sequence[Policy]:
         """Those of a token's policies that exist, as a server says or said."""

@@ -53,14 +53,17 @@ from swimnomad.nomad.state.commands import (
     DeleteTokens,
     UpsertPolicies,
     UpsertTokens,
+    upsert_tokens,
 )
 from swimnomad.nomad.state.limits import policy_flaws, token_flaws
 from swimnomad.nomad.state.outcomes import Written
 from swimnomad.nomad.state.records import MANAGEMENT
 from swimnomad.nomad.state.store import NANOSECONDS
 from swimnomad.nomad.state.tables import Table
+from swimnomad.nomad.token_expiry import expiry_update_flaws, lifetime_flaws, with_expiry
 
 if TYPE_CHECKING:
+    from swimnomad.config.agent import AgentConfig
     from swimnomad.nomad.access import Access
     from swimnomad.nomad.forwarding import Forwarding
     from swimnomad.nomad.replicated import Look, Replicated
@@ -80,11 +83,11 @@ class ACLRequests:
         forwarding: Forwarding,
         replicated: Replicated,
         access: Access,
-        authority: str,
+        config: AgentConfig,
     ) -> None:
-        """Answer for one server; `authority` is the authoritative region."""
         self._access = access
-        self._authority = authority
+        self._config = config.acl
+        self._authority = config.authoritative_region
         self._services = services
         self._forwarding = forwarding
         self._replicated = replicated
@@ -94,9 +97,9 @@ class ACLRequests:
 
     async def bootstrap(self, request: ACLBootstrap) -> TokensWritten:
         """Make the first token."""
-        return await self._at_authority(request, lambda: self._bootstrap())
+        return await self._at_authority(request, lambda: self._bootstrap(request.secret_id))
 
-    async def _bootstrap(self) -> TokensWritten:
+    async def _bootstrap(self, secret_id: str) -> TokensWritten:
         reset = 0
         if done := self._state.bootstrap_index:
             reset = self._replicated.reset_index()
@@ -108,6 +111,10 @@ class ACLRequests:
                     f"Invalid bootstrap reset index (specified {reset}, reset index: {done})",
                 )
         token = self._drawn(Token(name="Bootstrap Token", type=MANAGEMENT, is_global=True))
+        if secret_id:
+            if uuid_flaw(secret_id):
+                raise coded(400, "invalid acl token: BootstrapSecret must be a UUID")
+            token = msgspec.structs.replace(token, secret_id=secret_id)
         return await self._write_tokens(BootstrapAcl(token, reset))
 
     async def upsert_policies(self, request: ACLUpsertPolicies) -> WrittenAt:
@@ -147,14 +154,15 @@ class ACLRequests:
 
     async def _upsert_tokens(self, tokens: Sequence[Token]) -> TokensWritten:
         written = tuple(self._checked(number, token) for number, token in enumerate(tokens))
-        return await self._write_tokens(UpsertTokens(written))
+        return await self._write_tokens(upsert_tokens(written))
 
     def _checked(self, number: int, token: Token) -> Token:
         """The token as it is to be written."""
-        if flaws := token_flaws(token):
-            raise coded(400, f"token {number} invalid: {errors_text(flaws)}")
+        _check_token(number, token_flaws(token))
         if not token.accessor_id:
-            return self._drawn(token)
+            token = with_expiry(self._drawn(token))
+            _check_token(number, lifetime_flaws(token, self._config))
+            return token
         if flaw := uuid_flaw(token.accessor_id):
             raise coded(400, f"token lookup failed: acl token lookup failed: index error: {flaw}")
         known = self._state.token(token.accessor_id)
@@ -162,8 +170,13 @@ class ACLRequests:
             raise coded(404, f"cannot find token {token.accessor_id}")
         if known.is_global != token.is_global:
             raise coded(400, f"cannot toggle global mode of {token.accessor_id}")
+        _check_token(number, expiry_update_flaws(token, known))
         return msgspec.structs.replace(
-            token, secret_id=known.secret_id, create_time_ns=known.create_time_ns
+            token,
+            secret_id=known.secret_id,
+            create_time_ns=known.create_time_ns,
+            expiration_time_ns=known.expiration_time_ns,
+            expiration_ttl=known.expiration_ttl,
         )
 
     def _drawn(self, token: Token) -> Token:
@@ -305,12 +318,15 @@ class ACLRequests:
         return await self._read(request, Table.TOKENS, look)
 
     async def resolve_token(self, request: ACLResolveToken) -> TokenFound:
-        """One token by its secret."""
-        return await self._read(
-            request,
-            Table.TOKENS,
-            lambda: self._found(request.secret_id, self._state.token_of_secret),
-        )
+        """Look up a token by its secret, unless it has expired."""
+
+        def look() -> TokenFound:
+            found = self._found(request.secret_id, self._state.token_of_secret)
+            if found.token and found.token.is_expired(self._services.wall_time()):
+                return msgspec.structs.replace(found, token=None, is_expired=True)
+            return found
+
+        return await self._read(request, Table.TOKENS, look)
 
     def _look_up(self, uuid: str, find: Callable[[str], Token | None]) -> Token | None:
         if flaw := uuid_flaw(uuid):
@@ -374,6 +390,11 @@ class ACLRequests:
     def _check_enabled(self) -> None:
         if not self._replicated.acl_enabled:
             raise coded(400, "ACL support disabled")
+
+
+def _check_token(number: int, flaws: Sequence[str]) -> None:
+    if flaws:
+        raise coded(400, f"token {number} invalid: {errors_text(flaws)}")
 
 
 def errors_text(flaws: Sequence[str]) -> str:

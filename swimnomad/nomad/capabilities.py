@@ -1,6 +1,7 @@
-"""The sections of ACL policies that have names and capabilities: namespaces and host volumes.
+"""The named sections of ACL policies, with capabilities: namespaces, volumes and node pools.
 
-Source: nomad v1.0.4, acl/policy.go, Parse; acl/acl.go, NewACL, findAllMatchingWildcards.
+Source: nomad v1.0.4, acl/policy.go, Parse; acl/acl.go, NewACL, findAllMatchingWildcards; for node
+pools and `_LATER`, the same files in v1.11.3.
 """
 
 from __future__ import annotations
@@ -46,17 +47,32 @@ _OF_VOLUMES: Mapping[str, tuple[str, ...]] = {
     "write": ("mount-readonly", "mount-readwrite"),
     "scale": (),
 }
-_OF_LEVELS = {"namespace": _OF_NAMESPACES, "host_volume": _OF_VOLUMES}
+_OF_POOLS: Mapping[str, tuple[str, ...]] = {
+    "deny": ("deny",),
+    "read": ("read",),
+    "write": ("read", "write", "delete"),
+}
+_OF_LEVELS = {"namespace": _OF_NAMESPACES, "host_volume": _OF_VOLUMES, "node_pool": _OF_POOLS}
+_LATER = (
+    *("parse-job", "tag-job-version", "gc-allocation", "pause-allocation"),
+    *("promote-deployment", "unblock-deployment", "cancel-deployment"),
+    *(f"host-volume-{verb}" for verb in ("create", "register", "read", "write", "delete")),
+    "delete-service-registration",
+)
+"""Later capabilities that only cover endpoints which answer with status 501. The others, such as
+`register-job`, are rejected: a policy with them would not grant what it says."""
 _KNOWN = {
     "namespace": {
         "deny",
         *_READ,
         *_WRITE,
+        *_LATER,
         "alloc-node-exec",
         "csi-register-plugin",
         "sentinel-override",
     },
     "host_volume": {"deny", *_OF_VOLUMES["write"]},
+    "node_pool": {"deny", *_OF_POOLS["write"]},
 }
 _IMPLIED = {
     **dict.fromkeys(("csi-read-volume", "csi-mount-volume", "list-jobs"), ("csi-list-volume",)),
@@ -65,6 +81,7 @@ _IMPLIED = {
 }
 """Capabilities that Nomad's endpoints accept in place of others."""
 _NAME = re.compile(r"[a-zA-Z0-9*-]{1,128}")
+_POOL_NAME = re.compile(r"[a-zA-Z0-9*_-]{1,128}")
 
 
 class NamedRule(NamedTuple):
@@ -84,7 +101,7 @@ class NamedRule(NamedTuple):
     def flaw(self) -> str:
         """What is wrong with it, in Nomad's words; empty if nothing is."""
         unknown = [one for one in self.given if one not in _KNOWN[self.section]]
-        if not _NAME.fullmatch(self.name):
+        if not (_POOL_NAME if self.section == "node_pool" else _NAME).fullmatch(self.name):
             what = "name"
         elif self.level and self.level not in _OF_LEVELS[self.section]:
             what = "policy"
@@ -102,7 +119,7 @@ class NamedRule(NamedTuple):
 
 
 def named_rules(sections: Mapping[str, object], section: str) -> Iterator[NamedRule]:
-    """The blocks of a section, `namespace` or `host_volume`."""
+    """Yield the blocks of a section: `namespace`, `host_volume` or `node_pool`."""
     for names in blocks_of(sections.get(section)):
         for name, found in names.items():
             for body in blocks_of(found):
@@ -118,15 +135,26 @@ def blocks_of(found: object) -> Iterator[dict[str, object]]:
             yield each
 
 
-def rights_in(namespace: str, rules: Iterable[NamedRule]) -> set[Right]:
-    """What rules allow in a namespace: those for its name, else those for the closest pattern."""
+def _granted(name: str, rules: Iterable[NamedRule]) -> set[str]:
+    """Return the capabilities of the rules for this name, else of those for the closest pattern."""
     by_name: dict[str, set[str]] = {}
     for rule in rules:
-        if _NAME.fullmatch(rule.name) and fnmatchcase(namespace, rule.name):
+        if _NAME.fullmatch(rule.name) and fnmatchcase(name, rule.name):
             by_name.setdefault(rule.name, set()).update(rule.capabilities)
-    closest = max(sorted(by_name), key=lambda name: len(name) - name.count("*"), default="")
-    found = by_name.get(namespace, by_name.get(closest))
-    if not found or "deny" in found:
+    closest = max(sorted(by_name), key=lambda one: len(one) - one.count("*"), default="")
+    found = by_name.get(name, by_name.get(closest, set()))
+    return set() if "deny" in found else found
+
+
+def rights_in_pool(pool: str, rules: Iterable[NamedRule]) -> set[Right]:
+    """Return the permissions that `node_pool` rules grant for a pool."""
+    return {Right.NODE_POOL_READ} if "read" in _granted(pool, rules) else set()
+
+
+def rights_in(namespace: str, rules: Iterable[NamedRule]) -> set[Right]:
+    """Return the permissions that `namespace` rules grant in a namespace."""
+    found = _granted(namespace, rules)
+    if not found:
         return set()
     found |= {implied for one in found for implied in _IMPLIED.get(one, ())}
     if found >= {"list-jobs", "read-job"}:

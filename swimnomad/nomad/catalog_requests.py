@@ -27,9 +27,10 @@ from swimnomad.api.nodes import Node
 from swimnomad.api.operations import DEFAULT_NAMESPACE, Read, Right, namespace_of
 from swimnomad.incremental import Incremental, collect, sort
 from swimnomad.nomad.access import Access
-from swimnomad.nomad.failures import RequestFailed, permission_denied
+from swimnomad.nomad.failures import RequestFailed, UnsupportedFeature, permission_denied
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.jobs.scaling_policies import all_policies
+from swimnomad.nomad.node_pools import readable_pools
 from swimnomad.nomad.replicated import Found, Look, Replicated
 from swimnomad.nomad.services import Services
 from swimnomad.nomad.state.tables import Table
@@ -53,6 +54,7 @@ CONTEXTS: Final = {
     "namespaces": Right.NAMESPACE,
 }
 """What can be searched for, with the right to see it."""
+_UNSUPPORTED_CONTEXTS: Final = {"vars": "variables", "host_volumes": "dynamic host volumes"}
 MATCHES_MAX: Final = 20
 
 
@@ -72,18 +74,31 @@ class CatalogRequests:
         """Identifiers by prefix, in the contexts that the caller may see."""
 
         async def answer() -> MatchesFound:
+            if feature := _UNSUPPORTED_CONTEXTS.get(request.context):
+                raise UnsupportedFeature(f'{feature} (context "{request.context}")')
+            if request.context == "node_pools":
+                return await self._search_pools(request)
             rights = await self._access.rights_of(request.token, namespace_of(request))
             asked = [request.context] if request.context in CONTEXTS else list(CONTEXTS)
             contexts = [one for one in asked if rights.allow(CONTEXTS[one])]
             if not contexts:
                 raise permission_denied()
-            if request.context not in (*CONTEXTS, "all"):
+            if request.context not in (*CONTEXTS, "all", ""):
                 allowed = f"[{' '.join(CONTEXTS)}] or 'all' for all contexts"
                 raise RequestFailed(f'context must be one of {allowed}; got "{request.context}"')
             at_once: Read[MatchesFound] = Read(stale=request.stale)
             return await self._read(at_once, lambda: self._matches(request, contexts))
 
         return await self._forwarding.at_leader(request, answer)
+
+    async def _search_pools(self, request: SearchPrefixSearch) -> MatchesFound:
+        pools = await readable_pools(self._access, request.token)
+        names = tuple(pool.name for pool in pools if pool.name.startswith(request.prefix))
+        return MatchesFound(
+            matches={request.context: names or None},
+            truncations={request.context: False},
+            **self._replicated.about(1),
+        )
 
     def _matches(
         self, request: SearchPrefixSearch, contexts: list[str]

@@ -21,7 +21,7 @@ from swimnomad.api.operations import Right, namespace_of
 from swimnomad.errors import OperationError
 from swimnomad.incremental import Incremental, collect
 from swimnomad.nomad.access import Access
-from swimnomad.nomad.failures import PERMISSION_DENIED, TOKEN_NOT_FOUND
+from swimnomad.nomad.failures import ACL_REFUSALS
 from swimnomad.nomad.remote import RemoteStreamFailed
 from swimnomad.nomad.replicated import Replicated
 from swimnomad.nomad.services import Services
@@ -75,7 +75,7 @@ async def _check_rights(request: EventStream, access: Access) -> None:
         for right in needed:
             await access.require(request.token, right, namespace_of(request))
     except OperationError as error:
-        code = 403 if str(error) in (PERMISSION_DENIED, TOKEN_NOT_FOUND) else 500
+        code = 403 if str(error) in ACL_REFUSALS else 500
         raise RemoteStreamFailed(str(error), code=code) from None
 
 

@@ -12,6 +12,9 @@ from swimnomad.nomad.identifiers import uuid_flaw
 
 PERMISSION_DENIED = "Permission denied"
 TOKEN_NOT_FOUND = "ACL token not found"
+TOKEN_EXPIRED = "ACL token expired"
+ACL_REFUSALS = (PERMISSION_DENIED, TOKEN_NOT_FOUND, TOKEN_EXPIRED)
+"""The errors that have status 403."""
 
 
 class RequestFailed(OperationError):
@@ -24,6 +27,18 @@ class RequestFailed(OperationError):
     def __init__(self, text: str, *, status: int = 500, may_have_happened: bool = False) -> None:
         super().__init__(text, may_have_happened=may_have_happened)
         self.status = status
+
+
+class UnsupportedFeature(RequestFailed):
+    """A request that needs a Nomad feature which is not implemented; status 501.
+
+    Attributes:
+        reason: The message without the status code that carries it across RPC.
+    """
+
+    def __init__(self, feature: str) -> None:
+        self.reason = f"swimnomad does not support {feature}; it implements part of Nomad 1.0.4"
+        super().__init__(str(coded(501, self.reason)))
 
 
 def role_missing() -> RequestFailed:
@@ -57,11 +72,6 @@ NO_JOBS = (
 )
 
 
-def unsupported(feature: str) -> RequestFailed:
-    """Return the error for a feature of a later Nomad version that is not implemented."""
-    return coded(501, f"swimnomad does not support {feature}: its API is that of Nomad 1.0.4")
-
-
 def permission_denied() -> RequestFailed:
     """The caller may not do that."""
     return RequestFailed(PERMISSION_DENIED)
@@ -70,6 +80,11 @@ def permission_denied() -> RequestFailed:
 def token_not_found() -> RequestFailed:
     """The caller's token is nobody's."""
     return RequestFailed(TOKEN_NOT_FOUND)
+
+
+def token_expired() -> RequestFailed:
+    """Return the error for a token that is past its expiration time."""
+    return RequestFailed(TOKEN_EXPIRED)
 
 
 def no_path_to_region() -> RequestFailed:

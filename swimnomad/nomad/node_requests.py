@@ -37,8 +37,8 @@ from swimnomad.api.operations import Done
 from swimnomad.api.operators import SystemGarbageCollect
 from swimnomad.incremental import Incremental, collect
 from swimnomad.nomad.copied_nodes import CopiedNodes
-from swimnomad.nomad.duties.garbage import forgetting
-from swimnomad.nomad.failures import RequestFailed
+from swimnomad.nomad.duties.garbage import expired_tokens, forgetting
+from swimnomad.nomad.failures import RequestFailed, coded
 from swimnomad.nomad.identifiers import prefix_flaw, uuid_flaw
 from swimnomad.nomad.jobs.writes import JobWrites
 from swimnomad.nomad.state.commands import (
@@ -71,6 +71,9 @@ if TYPE_CHECKING:
 
 ALLOCS_INDEX = 1
 """Index of allocations where there are none: 0 would not let anybody wait."""
+
+DRAIN_META_BYTES_MAX = 2_048
+"""Size of a drain's metadata, which is stored in a node event."""
 
 
 class NodeRequests:
@@ -200,7 +203,9 @@ class NodeRequests:
                 started_at=DrainStrategy.of(node).started_at or now,
                 force_deadline=now + strategy.deadline if strategy.deadline > 0 else 0,
             )
-        event = NodeEvent(message, now, "Drain") if message else None
+        if len(msgspec.msgpack.encode(request.meta)) > DRAIN_META_BYTES_MAX:
+            raise coded(400, f"drain metadata must not exceed {DRAIN_META_BYTES_MAX} bytes")
+        event = NodeEvent(message, now, "Drain", request.meta or None) if message else None
         command = SetNodeDrain(node.id, now // NANOSECONDS, event, strategy, request.mark_eligible)
         written = await self._decide(node, command)
         return msgspec.structs.replace(written, node_modify_index=written.index)
@@ -247,7 +252,7 @@ class NodeRequests:
         return node
 
     async def collect_garbage(self, request: SystemGarbageCollect) -> Done:
-        """Forget the nodes that are down now, and finished jobs."""
+        """Remove down nodes, expired tokens and finished jobs."""
         return await self._forwarding.at_leader(request, self._collect_garbage)
 
     async def _collect_garbage(self) -> Done:
@@ -256,6 +261,8 @@ class NodeRequests:
             left = tuple(filter(self._state.node, command.node_ids))
             if left:
                 await self._write(DeregisterNodes(left))
+        for deletion in expired_tokens(self._state, self._services.wall_time()):
+            await self._write(deletion)
         await self._jobs.collect_garbage()
         return Done()
 
@@ -316,7 +323,9 @@ class NodeRequests:
             raise RequestFailed(f"node lookup failed: index error: {flaw}")
         about = self._replicated.about(self._state.index_of(Table.NODES))
         nodes = self._state.nodes(request.prefix)
-        stubs = yield from collect(nodes, lambda node: stub_of(node, resources=request.resources))
+        stubs = yield from collect(
+            nodes, lambda node: stub_of(node, resources=request.resources, os=request.os)
+        )
         return NodesFound(nodes=stubs, **about)
 
     async def client_allocs(
@@ -353,7 +362,7 @@ class NodeRequests:
             self._replicated.links.note(node_id, link)
 
 
-def stub_of(node: Node, *, resources: bool = False) -> NodeStub:
+def stub_of(node: Node, *, resources: bool = False, os: bool = False) -> NodeStub:
     """A node as listings show it."""
     details: Mapping[str, object] = node.details
     return NodeStub(
@@ -362,6 +371,7 @@ def stub_of(node: Node, *, resources: bool = False) -> NodeStub:
         datacenter=node.datacenter,
         name=node.name,
         node_class=node.node_class,
+        attributes={"os.name": (node.attributes or {}).get("os.name", "")} if os else None,
         version=(node.attributes or {}).get("nomad.version", ""),
         drain=node.drain,
         eligibility=node.eligibility,

@@ -8,17 +8,18 @@ Source: nomad v1.0.4, acl/policy.go.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from functools import lru_cache
 
 from swimnomad.config.hcl import HclEntry, Items, Leaf, Object, Tree, parse, plain
 from swimnomad.errors import ConfigError
-from swimnomad.nomad.capabilities import NamedRule, named_rules
+from swimnomad.nomad.capabilities import NamedRule, blocks_of, named_rules
 from swimnomad.nomad.rights import SECTIONS
 
 LEVELS = ("deny", "read", "write", "scale")
 """`scale` is about jobs; elsewhere it is taken and allows nothing."""
 _CHECKED = {"agent": "Agent", "node": "Node", "operator": "Operator", "quota": "Quota"}
-_LABELLED = ("namespace", "host_volume")
+_LABELLED = ("namespace", "host_volume", "node_pool")
 _KNOWN = (*_CHECKED, *_LABELLED, "plugin")
 
 CACHED_MAX = 512
@@ -27,6 +28,11 @@ CACHED_MAX = 512
 
 def rules_flaw(rules: str) -> str:
     """Why rules are refused, in Nomad's words where the mistake is in a level or a capability."""
+    with suppress(ConfigError, RecursionError):  # Reported below.
+        if rules and any(
+            one.get("capabilities") for one in blocks_of(_read(rules).get("operator"))
+        ):
+            return 'swimnomad does not support "capabilities" in the operator block: use "policy"'
     if (flaw := _why_unreadable(rules)) or not rules:
         return flaw
     sections = _read(rules)
@@ -71,6 +77,12 @@ def namespace_rules(rules: str) -> tuple[NamedRule, ...]:
     return tuple(named_rules(sections_of(rules), "namespace"))
 
 
+@lru_cache(CACHED_MAX)
+def pool_rules(rules: str) -> tuple[NamedRule, ...]:
+    """Return the `node_pool` blocks of a policy."""
+    return tuple(named_rules(sections_of(rules), "node_pool"))
+
+
 def sections_of(rules: str) -> Mapping[str, object]:
     """What stands in rules, by section; nothing if they cannot be read."""
     return {} if _why_unreadable(rules) or not rules else _read(rules)
@@ -85,7 +97,7 @@ def _read(rules: str) -> dict[str, object]:
 def _lowered(tree: Tree, section: str | None = None) -> Tree:
     """The tree with small letters in all keys, since `Agent { Policy = "deny" }` denies, too.
 
-    Only the names of namespaces and volumes stay as they are.
+    Only the names of namespaces, volumes and node pools stay as they are.
     """
     match tree:
         case Object(line, entries):

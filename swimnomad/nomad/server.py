@@ -27,7 +27,7 @@ from swimnomad.errors import OperationError
 from swimnomad.nomad.acl_requests import ACLRequests
 from swimnomad.nomad.catalog_requests import CatalogRequests
 from swimnomad.nomad.event_stream import state_events
-from swimnomad.nomad.failures import PERMISSION_DENIED, RequestFailed, uncoded
+from swimnomad.nomad.failures import PERMISSION_DENIED, TOKEN_EXPIRED, RequestFailed, uncoded
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.host import describe_host
 from swimnomad.nomad.identifiers import uuid_flaw
@@ -35,6 +35,7 @@ from swimnomad.nomad.jobs.reads import JobReads
 from swimnomad.nomad.jobs.writes import JobWrites
 from swimnomad.nomad.monitor import OpenMonitors, known_level, own_log
 from swimnomad.nomad.node_links import NodeLink
+from swimnomad.nomad.node_pools import NodePoolRequests
 from swimnomad.nomad.node_reach import NodeReach
 from swimnomad.nomad.node_requests import NodeRequests
 from swimnomad.nomad.operator_requests import OperatorRequests
@@ -111,11 +112,12 @@ class ServerRequests:
         work = JobReads(services, forwarding, replicated, access)
         catalog = CatalogRequests(services, forwarding, replicated, access)
         nodes = NodeRequests(core, services, forwarding, replicated, jobs)
-        acl = ACLRequests(services, forwarding, replicated, access, config.authoritative_region)
+        acl = ACLRequests(services, forwarding, replicated, access, config)
+        pools = NodePoolRequests(services, forwarding, replicated, access, nodes, work)
         operators = OperatorRequests(core, services, forwarding, replicated)
         snapshots = SnapshotRequests(services, forwarding, replicated)
         self._handlers = handlers_of(
-            self, status, nodes, acl, operators, snapshots, jobs, work, catalog
+            self, status, nodes, acl, operators, snapshots, jobs, work, catalog, pools
         )
 
     def forget_link(self, link: NodeLink) -> None:
@@ -243,7 +245,7 @@ class ServerRequests:
         try:
             await self._access.check(request)
         except OperationError as error:
-            code = 403 if str(error) == PERMISSION_DENIED else None
+            code = 403 if str(error) in (PERMISSION_DENIED, TOKEN_EXPIRED) else None
             raise RemoteStreamFailed(str(error), code=code) from None
 
     async def _ask_node(self, request: Targeted[Reply]) -> Reply:

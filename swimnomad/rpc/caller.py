@@ -50,6 +50,7 @@ _REFUSED_WHOLE: Final = frozenset(
         failures.NO_PATH_TO_REGION,
         failures.NO_PATH_TO_NODE,
         failures.TOKEN_NOT_FOUND,
+        failures.TOKEN_EXPIRED,
         failures.PERMISSION_DENIED,
         failures.UNKNOWN_NODE_VERSION,
         failures.NODE_LACKS_RPC,

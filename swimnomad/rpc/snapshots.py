@@ -30,7 +30,7 @@ from swimnomad.api.operators import (
 )
 from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.nomad.archive import ARCHIVE_BYTES_MAX
-from swimnomad.nomad.failures import PERMISSION_DENIED, TOKEN_NOT_FOUND, RequestFailed
+from swimnomad.nomad.failures import ACL_REFUSALS, RequestFailed
 from swimnomad.rpc.caller import was_refused
 from swimnomad.rpc.failures import CONNECTION_LOST, RpcFailed
 from swimnomad.rpc.service import FileTransfer, Peer, TransferHandler
@@ -212,7 +212,7 @@ def _refusal(kind: type[Told], error: Exception) -> Told:
     """The reply that tells an error."""
     text = str(error)
     status = error.status if isinstance(error, RequestFailed) else 500
-    for refusal in (PERMISSION_DENIED, TOKEN_NOT_FOUND):
+    for refusal in ACL_REFUSALS:
         if text.endswith(refusal):
             text, status = refusal, 403
     return kind(code=status, error=text or "unknown error")

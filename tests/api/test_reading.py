@@ -41,7 +41,8 @@ def test_what_has_another_shape_is_no_answer(value: object) -> None:
 
 def test_a_body_says_what_servers_do_not_set_themselves() -> None:
     fields = [field.encode_name for field in msgspec.structs.fields(body_type(Token))]
-    assert sorted(fields) == ["AccessorID", "Global", "Name", "Policies", "Type"]
+    expiry = ["ExpirationTTL", "ExpirationTime"]
+    assert sorted(fields) == ["AccessorID", *expiry, "Global", "Name", "Policies", "Type"]
     assert msgspec.convert({"Name": "x"}, body_type(Token)).type is msgspec.UNSET
 
 

@@ -514,6 +514,14 @@ def test_a_token_is_made_with_its_policies(site: Site) -> None:
     assert site.agent.requests[0].json()["Policies"] is None
 
 
+def test_a_token_is_created_with_a_ttl(site: Site) -> None:
+    answers = {"PUT /v1/acl/token": recorded("acl-token")}
+    words = ("acl", "token", "create", "--policy", "a", "--ttl")
+    assert site.ask(answers, *words, "90m").status == 0
+    assert site.agent.requests[0].json()["ExpirationTTL"] == "1h30m0s"
+    assert site.ask(answers, *words, "0s").status == 2
+
+
 def test_tokens_are_listed_without_secrets(site: Site) -> None:
     outcome = site.ask({TOKENS: recorded("acl-tokens")}, "acl", "token", "list")
     heading, first, *rest = outcome.out.splitlines()

@@ -34,7 +34,7 @@ BEGIN, END = "<!-- roles -->\n", "<!-- end of roles -->\n"
 
 ALL_READ = "\n".join(
     f'{section} {{ policy = "read" }}'
-    for section in ("agent", "node", "operator", 'namespace "default"')
+    for section in ("agent", "node", "operator", 'namespace "default"', 'node_pool "*"')
 )
 ROLES: Mapping[str, str] = {
     "no token": "",
@@ -48,6 +48,12 @@ ROLES: Mapping[str, str] = {
 
 SINGLE = {right: uuid(20 + number) for number, right in enumerate(Right)}
 """Secrets of tokens that allow one thing, and what it implies."""
+
+BOTH = {
+    "/v1/node/pool/NAME/nodes": "node_pool:read and node:read",
+    "/v1/node/pool/NAME/jobs": "node_pool:read and namespace:list-jobs",
+}
+"""Requests that need two permissions, which no single token above shows."""
 
 STREAMS = ("/v1/swimnomad/events", "/v1/agent/monitor", "/v1/event/stream?topic=Node")
 """Answers without an end."""
@@ -90,6 +96,16 @@ SAMPLES: Mapping[str, Sequence[Sample]] = {
         Sample(AUTOPILOT, method, AUTOPILOT) for method in ("GET", "PUT")
     ),
     "/v1/namespace/{name}": (Sample("/v1/namespace/NAME", "GET", "/v1/namespace/default"),),
+    **{
+        f"/v1/node/pool/{{name}}{part}": (
+            Sample(f"/v1/node/pool/NAME{part}", "GET", f"/v1/node/pool/default{part}"),
+        )
+        for part in ("", "/nodes", "/jobs")
+    },
+    **{
+        path: tuple(Sample(target, "GET", target) for target in (path, f"{path}?type=csi"))
+        for path in ("/v1/plugins", "/v1/volumes")
+    },
     "/v1/scaling/policy/{name:path}": (
         Sample("/v1/scaling/policy/ID", "GET", f"/v1/scaling/policy/{uuid(5)}"),
     ),
@@ -157,10 +173,10 @@ def served(*, acl: bool, anonymous: bool = False) -> Starlette:
     for right, secret in SINGLE.items():
         if right is not Right.MANAGEMENT:
             section, level = right.value.split(":")
-            name = f"{section}-{level}"
+            name = f"{section}-{level}".replace("_", "-")
             rules[name], secrets[name] = f'{section} {{ policy = "{level}" }}', secret
-            if section == "namespace":
-                rules[name] = f'namespace "*" {{ capabilities = ["{level}"] }}'
+            if section in ("namespace", "node_pool"):
+                rules[name] = f'{section} "*" {{ capabilities = ["{level}"] }}'
     policies = tuple(Policy(name=name, rules=text) for name, text in rules.items())
     tokens = [
         Token(accessor_id=uuid(100 + number), secret_id=secret, type=CLIENT, policies=(name,))
@@ -204,6 +220,8 @@ async def needed_for(sample: Sample) -> str:
     """The least that a token must allow."""
     if await is_served(app_for(sample, acl=True), sample, ""):
         return "nothing"
+    if sample.shown in BOTH:
+        return BOTH[sample.shown]
     for right, secret in SINGLE.items():
         if await is_served(app_for(sample, acl=True), sample, secret):
             return right.value

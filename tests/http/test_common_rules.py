@@ -185,7 +185,9 @@ async def test_every_answer_varies_by_encoding(one: Served) -> None:
         response = await one.get(path)
         is_for_pages = path == "/v1/client/stats"
         assert response.headers["vary"] == "Accept-Encoding" + ", Origin" * is_for_pages
-        assert not [name for name in response.headers if name.startswith("x-nomad")]
+        # An empty list needs no server, but Go clients fail on one without an index.
+        if path not in ("/v1/plugins", "/v1/volumes"):
+            assert not [name for name in response.headers if name.startswith("x-nomad")]
 
 
 async def test_configured_headers_are_on_every_answer_of_the_api() -> None:

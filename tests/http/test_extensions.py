@@ -96,7 +96,7 @@ async def test_callers_learn_their_rights_without_being_refused() -> None:
     app = served(acl=True)
     for secret, rights, problem in (
         ("", [], ""),
-        (uuid(2), ["agent:read", *reads_jobs, "node:read", "operator:read"], ""),
+        (uuid(2), ["agent:read", *reads_jobs, "node:read", "node_pool:read", "operator:read"], ""),
         (uuid(4), everything, ""),
         (uuid(9), [], "ACL token not found"),
     ):

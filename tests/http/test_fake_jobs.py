@@ -202,7 +202,7 @@ async def test_the_largest_job_can_be_replaced_at_once():
         (job(TaskGroups=[{}] * 10**5), 400, "at most 500 task groups"),
         (job(TaskGroups=[{"Tasks": [{}] * 10**5}]), 400, "at most 500 tasks"),
         (job(Update={"HealthCheck": "x" * 10**5}), 400, "more than 64 characters"),
-        (job(Datacenters=None), 500, "Missing job datacenters"),
+        (job(Datacenters=[""]), 500, "Job datacenter must be non-empty string"),
         (job(-1), 500, "count can't be negative"),
         (job(10**12), 500, "more than 200 tasks"),
         (job(Update={"Canary": 1}), 500, "Fake jobs cannot have canaries"),

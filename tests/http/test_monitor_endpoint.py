@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 import trio
 
+from swimnomad.api.acl import TokenFound
 from swimnomad.config.agent import AgentConfig
 from swimnomad.config.blocks import AclConfig, ClientConfig
 from swimnomad.http.app import create_app
@@ -195,8 +196,8 @@ async def test_a_server_shows_nothing_to_a_token_that_nobody_knows() -> None:
     node_core = ClientNode(node(), "global", random.Random(0))
     refusing = Agent(config, None, world.start(config).services, node=node_core)
 
-    async def nobody(secret_id: str) -> None:
-        return None
+    async def nobody(secret_id: str) -> TokenFound:
+        return TokenFound()
 
     refusing.access._tokens.token = nobody  # type: ignore[union-attr, method-assign]
     response = await call(create_app(refusing), "GET", PATH, headers={"X-Nomad-Token": uuid(90)})

@@ -69,7 +69,6 @@ async def test_the_settings_of_the_scheduler_are_kept_and_changed_on_condition()
         ("PUT", f"node/{uuid(1)}/drain?enable=x", None, 400, "invalid enable value"),
         ("PUT", f"node/{uuid(9)}/evaluate", None, 500, "node not found"),
         ("GET", "namespace/other", None, 404, "Namespace not found"),
-        ("PUT", "search", {"Prefix": "a"}, 500, "context must be one of [allocs jobs nodes "),
         ("PUT", "search", {"Context": "x"}, 500, "context must be one of [allocs jobs nodes "),
     ],
 )

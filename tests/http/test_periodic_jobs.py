@@ -208,3 +208,19 @@ async def test_periodic_and_other_jobs_do_not_mix():
 async def test_a_bad_periodic_job_is_refused_with_its_cause(body, text):
     status, said = await refused(JobSite(), "PUT", "/v1/jobs", body)
     assert (status, text in said) == (500, True), said
+
+
+async def test_the_earliest_of_several_expressions_is_due():
+    hour = 3600 * NANOSECONDS
+    both = Periodic(specs=("0 7 * * *", "0 3 * * *"))
+    assert [next_launch(both, after * hour) // hour for after in (0, 3, 7)] == [3, 7, 27]
+    site = JobSite()
+    for body, text in [
+        (periodic(Specs=["@daily"]), "Only cron or crons may be used"),
+        (periodic("", Specs=["@daily", "x"]), 'Invalid cron spec "x"'),
+        (periodic("", Specs=["@daily"] * 9), "at most 8 cron expressions"),
+    ]:
+        assert text in (await refused(site, "PUT", "/v1/jobs", body))[1]
+    await site.write("jobs", periodic("", Specs=["@yearly", EACH_MINUTE]))
+    await site.settle(60)
+    assert len(await children(site)) == 1

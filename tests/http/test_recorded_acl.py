@@ -188,7 +188,8 @@ async def test_the_answer_is_the_recorded_one(exchange: dict[str, Any], tmp_path
     elif isinstance(recorded["body"], dict) and "cut_to_keys" in recorded["body"]:
         assert sorted(ours.json) == recorded["body"]["cut_to_keys"]
     elif exchange["request"]["path"] == "/v1/nodes":  # the node here has few attributes
-        assert [set(each) for each in ours.json] == [set(each) for each in recorded["body"]]
+        later = {"NodePool"}
+        assert [set(each) for each in ours.json] == [{*each, *later} for each in recorded["body"]]
     else:
         volatile = set(exchange["volatile"])
         assert comparable(ours.json, volatile) == comparable(recorded["body"], volatile)

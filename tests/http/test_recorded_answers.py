@@ -43,6 +43,9 @@ DIFFERENT: dict[str, tuple[str, ...]] = {
 
 TASKS = "this version runs no client tasks, and so describes no drivers and resources"
 
+ADDED = {"/v1/nodes": ("/*/NodePool",), "/v1/node": ("/NodePool",)}
+"""Fields of later Nomad versions; `test_later_versions.py` checks their values."""
+
 ABSENT = {
     "/v1/agent/self": {
         "/config/Version/Revision": "the revision of Nomad's source is not ours",
@@ -171,7 +174,7 @@ def comparable(body: Json, exchange: dict[str, Any], kind: str) -> Json:
         re.sub("/[0-9]+(?=/|$)", "/*", pointer.removeprefix("/body"))
         for pointer in exchange["volatile"]
     ]
-    return without(body, "", {*ABSENT.get(topic, ()), *volatile})
+    return without(body, "", {*ABSENT.get(topic, ()), *ADDED.get(topic, ()), *volatile})
 
 
 def in_voters_order(found: dict[str, Any]) -> dict[str, Any]:

@@ -96,6 +96,7 @@ async def test_nodes_are_listed_as_recorded() -> None:
             "ModifyIndex": 7,
             "Name": "c1",
             "NodeClass": "",
+            "NodePool": "default",
             "SchedulingEligibility": "eligible",
             "Status": "ready",
             "StatusDescription": "",
@@ -166,6 +167,7 @@ RECORDED_FIELDS = {
     "ModifyIndex",
     "Name",
     "NodeClass",
+    "NodePool",
     "NodeResources",
     "Reserved",
     "ReservedResources",
@@ -437,10 +439,11 @@ async def test_health_is_shown_as_recorded() -> None:
     found = await site(raft_protocol=3, health=lambda: health)
     response = await found.get("/v1/operator/autopilot/health")
     assert response.text == (
-        '{"FailureTolerance":0,"Healthy":true,"Servers":[{"LastContact":"0s","ID":"r3",'
+        '{"FailureTolerance":0,"Healthy":true,"Leader":"r3",'
+        '"Servers":[{"LastContact":"0s","ID":"r3",'
         '"Name":"r3.global","Address":"127.0.61.3:4647","SerfStatus":"alive","Version":"1.0.4",'
         '"Leader":true,"LastTerm":2,"LastIndex":6,"Healthy":true,"Voter":true,'
-        '"StableSince":"2026-11-23T09:19:04Z"}]}'
+        '"StableSince":"2026-11-23T09:19:04Z"}],"Voters":["r3"]}'
     )
     health = RegionHealth(healthy=False, servers=(one,))
     assert (await found.get("/v1/operator/autopilot/health")).status == 429

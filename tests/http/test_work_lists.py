@@ -134,3 +134,25 @@ async def test_nodes_in_a_list_have_resources_only_if_these_are_asked_for():
     (short,), (whole,) = await one.read("nodes"), await one.read("nodes?resources=true")
     assert not details.keys() & short.keys()
     assert {key: whole[key] for key in details} == details
+
+
+@pytest.mark.parametrize("body", [{}, {"Prefix": "0000"}, {"Context": ""}, b"null"])
+async def test_a_search_without_a_context_searches_all(body):
+    one = JobSite(1)
+    matches = (await one.write("search", body))["Matches"]
+    assert (matches["nodes"], matches["jobs"]) == ([uuid(1)], None)
+
+
+@pytest.mark.parametrize("kind", ["plugins", "volumes"])
+async def test_only_csi_lists_need_a_permission(kind):
+    one = JobSite(acl=True)
+    assert await one.read(kind) == await one.read(f"{kind}?type=host") == []
+    assert (await one.get(f"/v1/{kind}?type=csi")).status == 403
+
+
+async def test_any_prefix_selects_allocations():
+    one = JobSite()
+    await one.write("jobs", job(1))
+    (alloc,) = await one.read("allocations")
+    assert await one.read(f"allocations?prefix={alloc['ID'][0]}") == [alloc]
+    assert await one.read("allocations?prefix=zz") == []

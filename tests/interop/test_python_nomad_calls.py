@@ -11,7 +11,7 @@ import pytest
 import requests
 import wsproto
 
-from swimnomad.nomad.failures import NO_JOBS
+from swimnomad.nomad.failures import NO_JOBS, UnsupportedFeature
 from swimnomad.testing import running_cluster
 from tests.http.job_support import job
 from tests.interop.test_python_nomad import Refused, library
@@ -19,14 +19,20 @@ from tests.nomad.state.state_support import uuid
 
 pytestmark = pytest.mark.live
 
+
+def unsupported(feature):
+    return 501, UnsupportedFeature(feature).reason
+
+
 REFUSALS = {
     (501, NO_JOBS): """allocation.stop client.allocation. client.cat. client.gc_ client.ls.
         client.read_at. client.stat. client.stream_ deployment.deployment_ deployment.fail
         deployment.pause deployment.promote job.deregister job.dispatch job.evaluate job.periodic
-        job.plan job.re job.stable jobs.parse jobs.register namespace.create namespace.delete
-        namespace.update validate.""",
+        job.plan job.re job.stable jobs.parse jobs.register""",
+    unsupported("custom namespaces"): "namespace.create namespace.delete namespace.update",
     (501, "Nomad Enterprise only endpoint"): "sentinel.",
-    (404, ""): "variable search.fuzzy",  # of later versions
+    unsupported("variables"): "variable",
+    unsupported("fuzzy search"): "search.fuzzy",
     (404, "alloc not found"): "allocation.get",
     (404, "deployment not found"): "deployment.get_deployment(",
     (404, "eval not found"): "evaluation.get_evaluation",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
+import msgspec
 import pytest
 
 from swimnomad.api.acl import (
@@ -45,6 +46,10 @@ def test_few_operations_ask_for_no_right() -> None:
         "Node.GetClientAllocs",
         "Node.Register",
         "Node.UpdateStatus",
+        "NodePool.GetNodePool",
+        "NodePool.List",
+        "NodePool.ListJobs",
+        "NodePool.ListNodes",
         "Region.List",
         "Status.HasNodeConn",
         "Status.Leader",
@@ -101,7 +106,7 @@ class Servers:
     def access(self) -> Access:
         config = AclConfig(enabled=True, token_ttl=30.0, policy_ttl=60.0)
         tokens = ClientTokens(self.ask, lambda: self.now, "global", config)
-        return Access(tokens, is_debug_open=False)
+        return Access(tokens, lambda: self.now, is_debug_open=False)
 
 
 async def test_a_client_asks_servers_and_remembers() -> None:
@@ -161,10 +166,22 @@ async def test_a_client_remembers_so_much_and_no_more() -> None:
 
 async def test_without_acls_everybody_may_do_everything_but_look_inside() -> None:
     """acl-26"""
-    access = Access(None, is_debug_open=False)
+    access = Access(None, lambda: 0.0, is_debug_open=False)
     assert await access.rights_of("abc") is EVERYTHING
     await access.check(StatusMembers(token="abc"))
     with pytest.raises(OperationError, match="Permission denied"):
         access.check_debug()
-    Access(None, is_debug_open=True).check_debug()
+    Access(None, lambda: 0.0, is_debug_open=True).check_debug()
     Servers().access().check_debug()
+
+
+async def test_a_cached_token_expires_without_servers() -> None:
+    servers = Servers()
+    servers.token = msgspec.structs.replace(TOKEN, expiration_time_ns=10 * 10**9)
+    access = servers.access()
+    await access.require(TOKEN.secret_id, Right.AGENT_READ)
+    servers.are_there = False
+    for now in (11.0, 100.0):  # Within the cache TTL, and after it.
+        servers.now = now
+        with pytest.raises(OperationError, match="ACL token expired"):
+            await access.require(TOKEN.secret_id, Right.AGENT_READ)

@@ -30,7 +30,7 @@ from swimnomad.nomad.state.commands import (
     DeletePolicies,
     DeleteTokens,
     UpsertPolicies,
-    UpsertTokens,
+    upsert_tokens,
 )
 from swimnomad.nomad.state.limits import policy_flaw, token_flaw
 from swimnomad.nomad.state.store import StateStore
@@ -143,7 +143,7 @@ class _GlobalTokens:
         return token_flaw(record)
 
     def upsert(self, records: Iterable[Record]) -> Command:
-        return UpsertTokens(tuple(each for each in records if isinstance(each, Token)))
+        return upsert_tokens(tuple(each for each in records if isinstance(each, Token)))
 
     def delete(self, keys: tuple[str, ...]) -> Command:
         return DeleteTokens(keys)

@@ -28,7 +28,13 @@ from swimnomad.api.operators import AutopilotConfig, RegionHealth
 from swimnomad.config.gossip_keys import fingerprint
 from swimnomad.nomad.duties.autopilot import HealthTable, clean_up
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
-from swimnomad.nomad.duties.garbage import COLLECTION_INTERVAL, NODE_THRESHOLD, forgetting
+from swimnomad.nomad.duties.garbage import (
+    COLLECTION_INTERVAL,
+    NODE_THRESHOLD,
+    TOKEN_THRESHOLD,
+    expired_tokens,
+    forgetting,
+)
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL, HeartbeatDeadlines
 from swimnomad.nomad.duties.messages import (
     AskStats,
@@ -234,6 +240,7 @@ class DutyNode:
                 self._look_at_deadlines(now)
             case DutyTimer.GARBAGE:
                 self._forget_nodes()
+                self._delete_expired_tokens()
             case _:
                 assert_never(timer)
 
@@ -321,5 +328,11 @@ class DutyNode:
         down_since = self._wall_time() - self._node_threshold
         for command in forgetting(self._view.state, down_since):
             text = f"forgetting client nodes that are down: count={len(command.node_ids)}"
+            self._effects.append(Log("info", text))
+            self._propose(command)
+
+    def _delete_expired_tokens(self) -> None:
+        for command in expired_tokens(self._view.state, self._wall_time() - TOKEN_THRESHOLD):
+            text = f"deleting expired ACL tokens: count={len(command.accessor_ids)}"
             self._effects.append(Log("info", text))
             self._propose(command)

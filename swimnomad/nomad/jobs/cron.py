@@ -21,6 +21,7 @@ from swimnomad.api.job_records import NomadJob
 from swimnomad.names import Value
 
 SPEC_CHARS_MAX: Final = 256
+SPECS_MAX: Final = 8
 _MACROS: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
@@ -45,6 +46,12 @@ class Periodic(Value, frozen=True, rename="pascal"):
     spec_type: str = "cron"
     prohibit_overlap: bool = False
     time_zone: str = ""
+    specs: tuple[str, ...] | None = None
+
+    @property
+    def expressions(self) -> tuple[str, ...]:
+        """The cron expressions: `spec`, or `specs` of later Nomad versions."""
+        return (self.spec,) if self.spec else self.specs or ()
 
 
 def periodic_of(job: NomadJob) -> Periodic | None:
@@ -67,15 +74,20 @@ def periodic_flaws(job: NomadJob) -> Iterator[str]:
         _zone(periodic.time_zone)
     except (zoneinfo.ZoneInfoNotFoundError, ValueError, OSError):
         yield f'Invalid time zone "{periodic.time_zone}"'
-    if not periodic.spec:
+    if not periodic.expressions:
         yield "Must specify a spec"
+    elif periodic.spec and periodic.specs:
+        yield "Only cron or crons may be used"
+    elif len(periodic.expressions) > SPECS_MAX:
+        yield f"A periodic job has at most {SPECS_MAX} cron expressions"
     elif periodic.spec_type != "cron":
         yield f'Unknown periodic specification type "{periodic.spec_type}"'
     else:
-        try:
-            _times(periodic.spec, _EPOCH)
-        except (CronSimError, ValueError) as error:
-            yield f'Invalid cron spec "{periodic.spec[:SPEC_CHARS_MAX]}": {error}'
+        for spec in periodic.expressions:
+            try:
+                _times(spec, _EPOCH)
+            except (CronSimError, ValueError) as error:
+                yield f'Invalid cron spec "{spec[:SPEC_CHARS_MAX]}": {error}'
 
 
 @lru_cache(maxsize=1024)
@@ -88,17 +100,23 @@ def next_launch(periodic: Periodic | None, after: int) -> int:
     if periodic is None or not periodic.enabled:
         return 0
     now, zone = after // NANOSECONDS, _zone(periodic.time_zone)
+    due = (_next_time(spec, now, zone) for spec in periodic.expressions)
+    return min(filter(None, due), default=0) * NANOSECONDS
+
+
+def _next_time(spec: str, now: int, zone: datetime.tzinfo) -> int:
+    """Return the first Unix time after `now` that matches an expression; 0 if there is none."""
     clock = datetime.datetime.fromtimestamp(now, zone)
     # If the clock is about to be set back, readings that have passed will occur again.
     setback = datetime.timedelta(seconds=clock.replace(fold=1).timestamp() - now)
     due: list[int] = []
     # The search treats the readings as UTC, because cronsim has other rules for daylight saving.
-    for reading in _times(periodic.spec, clock.replace(tzinfo=datetime.UTC) - setback):
+    for reading in _times(spec, clock.replace(tzinfo=datetime.UTC) - setback):
         instants = _instants(reading, zone)
         due += [one for one in instants if one > now]
         if instants and instants[0] > now:
             break
-    return min(due, default=0) * NANOSECONDS
+    return min(due, default=0)
 
 
 def _instants(reading: datetime.datetime, zone: datetime.tzinfo) -> list[int]:

@@ -17,6 +17,7 @@ from swimnomad.api.job_records import (
     Evaluation,
     NomadJob,
 )
+from swimnomad.nomad.failures import coded
 from swimnomad.nomad.replicated import Replicated
 from swimnomad.nomad.services import Services
 from swimnomad.nomad.state.commands import ChangeWork
@@ -108,9 +109,19 @@ class JobDraft:
         )
         return self.put(evaluation, **fields)
 
-    def evaluate_job(self, reason: str) -> str:
-        """Add an evaluation and return its ID, unless the job is periodic: that has none."""
-        return "" if self.job and self.job.periodic is not None else self.evaluate(reason).id
+    def evaluate_job(self, reason: str, priority: int = 0) -> str:
+        """Add an evaluation and return its ID, unless the job is periodic: that has none.
+
+        A `priority` other than 0 overrides that of the job.
+
+        Raises:
+            RequestFailed: The priority is out of range.
+        """
+        if not 0 <= priority <= 100:
+            raise coded(400, "Eval priority must be between 1 and 100 inclusively")
+        if self.job and self.job.periodic is not None:
+            return ""
+        return self.evaluate(reason, **({"priority": priority} if priority else {})).id
 
     def purge(self) -> None:
         """Delete all versions of the job."""

@@ -13,6 +13,7 @@ Source: nomad v1.0.4, scheduler/reconcile.go, computeGroup.
 from __future__ import annotations
 
 from collections import Counter
+from functools import cache, partial
 from typing import Final
 
 from swimnomad.api.job_records import (
@@ -26,7 +27,7 @@ from swimnomad.api.job_records import (
 )
 from swimnomad.api.nodes import DrainStrategy, Node
 from swimnomad.nomad.jobs.draft import JobDraft
-from swimnomad.nomad.jobs.specs import TASKS_MAX, resources_of
+from swimnomad.nomad.jobs.specs import TASKS_MAX, allows_datacenter, resources_of
 from swimnomad.nomad.state.records import DOWN, ELIGIBLE, READY
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.work import THIS_ENTRY
@@ -39,11 +40,11 @@ NODE_DOWN: Final = "alloc is lost since its node is down"
 
 def ready_nodes(state: StateStore, job: NomadJob) -> list[Node]:
     """The nodes that may get new allocations of a job."""
+    is_allowed = cache(partial(allows_datacenter, job))
     return [
         node
         for node in state.nodes()
-        if (node.status, node.eligibility) == (READY, ELIGIBLE)
-        and node.datacenter in job.datacenters
+        if (node.status, node.eligibility) == (READY, ELIGIBLE) and is_allowed(node.datacenter)
     ]
 
 
@@ -122,6 +123,7 @@ class _GroupPlan:
             deployment if deployment and group.name in deployment.task_groups else None
         )
         self._nodes = ready_nodes(draft.state, job)
+        self._is_allowed = cache(partial(allows_datacenter, job))
         self._names = [f"{job.id}.{group.name}[{number}]" for number in range(group.count)]
 
     def carry_out(self) -> int:
@@ -175,7 +177,7 @@ class _GroupPlan:
 
     def _can_update_in_place(self, alloc: Allocation) -> bool:
         old, node = self._draft.version(alloc.job_version), self._draft.state.node(alloc.node_id)
-        if not (old and node and alloc.is_active and node.datacenter in self._job.datacenters):
+        if not (old and node and alloc.is_active and self._is_allowed(node.datacenter)):
             return False
         wanted = _what_runs(self._job, self._group)
         return any(_what_runs(old, group) == wanted for group in old.task_groups)

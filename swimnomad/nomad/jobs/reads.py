@@ -13,7 +13,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from swimnomad.api.fields import ApiRecord, first_field
+from swimnomad.api.fields import ApiRecord, first_field, to_json
 from swimnomad.api.job_records import (
     BLOCKED,
     COMPLETE,
@@ -74,7 +74,7 @@ from swimnomad.incremental import Incremental, collect
 from swimnomad.nomad.access import Access
 from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.forwarding import Forwarding
-from swimnomad.nomad.identifiers import key_of, prefix_flaw, uuid_flaw
+from swimnomad.nomad.identifiers import key_of, uuid_flaw
 from swimnomad.nomad.jobs.diffs import job_diff
 from swimnomad.nomad.jobs.periodic import children_of
 from swimnomad.nomad.jobs.scaling import scale_status
@@ -102,7 +102,7 @@ class JobReads:
 
         def look(work: WorkView) -> Incremental[tuple[JobStub, ...]]:
             found = (work.job(one) for one in work.job_ids() if one.startswith(request.prefix))
-            return collect(found, lambda job: job and _job_stub(work, job))
+            return collect(filter(None, found), partial(_job_stub, work, meta=request.meta))
 
         return await self._read(request, None, look)
 
@@ -157,16 +157,26 @@ class JobReads:
         return msgspec.structs.replace(found, diffs=diffs or None)
 
     async def evaluations(self, request: EvalList) -> EvalsFound:
-        """Evaluations by prefix."""
-        return await self._read(
-            request, Evaluation, lambda work: _by_prefix(work, Evaluation, request.prefix)
-        )
+        """List evaluations by prefix, job and status."""
+
+        def if_matching(one: Evaluation) -> Evaluation | None:
+            matches = request.job in ("", one.job_id) and request.status in ("", one.status)
+            return one if matches else None
+
+        def look(work: WorkView) -> Incremental[tuple[Evaluation, ...]]:
+            found = yield from _by_prefix(work, Evaluation, request.prefix)
+            return (yield from collect(found, if_matching))
+
+        return await self._read(request, Evaluation, look)
 
     async def evaluation(self, request: EvalGetEval) -> EvalFound:
         """One evaluation."""
-        return await self._read(
-            request, Evaluation, lambda work: self._look_up(work, Evaluation, request.eval_id)
-        )
+
+        def look(work: WorkView) -> Evaluation | None:
+            found = self._look_up(work, Evaluation, request.eval_id)
+            return _with_related(work, found) if found and request.related else found
+
+        return await self._read(request, Evaluation, look)
 
     async def job_evaluations(self, request: JobEvaluations) -> EvalsFound:
         """The evaluations of a job."""
@@ -304,14 +314,10 @@ def look_up(work: WorkTables, kind: type[W], uuid: str) -> W | None:
     Raises:
         RequestFailed: The identifier is no UUID.
     """
-    _check_key(kind, uuid_flaw(uuid))
-    return work.get(kind, uuid.lower())
-
-
-def _check_key(kind: type[W], flaw: str) -> None:
-    if flaw:
+    if flaw := uuid_flaw(uuid):
         what = TABLE_OF[kind].removesuffix("s")
         raise RequestFailed(f"{what} lookup failed: index error: {flaw}")
+    return work.get(kind, uuid.lower())
 
 
 def _from_index_1(found: Found) -> Found:
@@ -320,7 +326,7 @@ def _from_index_1(found: Found) -> Found:
 
 
 def _by_prefix(work: WorkView, kind: type[W], prefix: str) -> Incremental[tuple[W, ...]]:
-    _check_key(kind, prefix_flaw(prefix))
+    # Nomad rejects a prefix that is not whole hexadecimal bytes, but version 0.1.0 accepted it.
     key = key_of(prefix)
     return tuple((yield from work.scan(kind, lambda one: key_of(one.id).startswith(key))))
 
@@ -330,9 +336,11 @@ def _stub(kind: type[Stub], record: ApiRecord, **given: Any) -> Stub:  # noqa: A
     return kind(**copied, **given)
 
 
-def _job_stub(work: WorkView, job: NomadJob) -> JobStub:
+def _job_stub(work: WorkView, job: NomadJob, *, meta: bool) -> JobStub:
     flags = {"periodic": job.periodic is not None, "parameterized_job": False}
-    return _stub(JobStub, job, job_summary=_summary(work, job), **flags)
+    return _stub(
+        JobStub, job, job_summary=_summary(work, job), meta=job.meta if meta else None, **flags
+    )
 
 
 def _stubs(
@@ -340,6 +348,16 @@ def _stubs(
 ) -> Incremental[tuple[AllocStub, ...]]:
     hidden = {} if resources else {"allocated_resources": None}
     return collect(allocs, lambda one: _stub(AllocStub, one, **hidden))
+
+
+def _with_related(work: WorkView, evaluation: Evaluation) -> Evaluation:
+    """Attach the evaluations that are linked to this one, directly or through others."""
+    others = {one.id: one for one in work.find(Evaluation, evaluation.job_id)}
+    chain = [others.pop(evaluation.id)]
+    for one in chain:
+        links = (one.previous_eval, one.next_eval, one.blocked_eval)
+        chain.extend(others.pop(link) for link in links if link in others)
+    return msgspec.structs.replace(evaluation, related_evals=tuple(map(to_json, chain[1:])))
 
 
 def _with_job(work: WorkView, alloc: Allocation) -> Allocation:

@@ -5,10 +5,13 @@ Source: nomad v1.0.4, nomad/job_endpoint.go, Register, validateJobUpdate.
 
 from __future__ import annotations
 
+import msgspec
 from msgspec.structs import replace
 
-from swimnomad.api.job_records import NomadJob
+from swimnomad.api.fields import Json
+from swimnomad.api.job_records import NomadJob, TaskGroup
 from swimnomad.api.jobs import JobRegister
+from swimnomad.api.nodes import DEFAULT_POOL
 from swimnomad.api.operations import DEFAULT_NAMESPACE
 from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.jobs.draft import JobDraft
@@ -29,7 +32,7 @@ def register(request: JobRegister, draft: JobDraft, reason: str = "job-register"
     if flaws := list(job_flaws(job)):
         raise RequestFailed(errors_text(flaws))
     if request.enforce_index:
-        _check_index(request.job_modify_index, known)
+        check_index(request.job_modify_index, known)
     if known is None and len(draft.state.work.job_ids()) >= JOBS_MAX:
         raise RequestFailed(
             f"no more than {JOBS_MAX} jobs are allowed; `system gc` forgets old ones"
@@ -38,22 +41,44 @@ def register(request: JobRegister, draft: JobDraft, reason: str = "job-register"
         raise RequestFailed(f'cannot update job from type "{known.type}" to "{job.type}"')
     if known and _kind(known) != _kind(job):
         raise RequestFailed(f"cannot update {_kind(known)} job to being {_kind(job)}")
-    if known and request.preserve_counts:
-        counts = {group.name: group.count for group in known.task_groups}
-        groups = [replace(one, count=counts.get(one.name, one.count)) for one in job.task_groups]
-        return register(JobRegister(job=replace(job, task_groups=tuple(groups))), draft)
-    job = replace(job, namespace=DEFAULT_NAMESPACE, consul_token="", vault_token="")
+    if known and (request.preserve_counts or request.preserve_resources):
+        old = {group.name: group for group in known.task_groups}
+        groups = tuple(_preserved(request, one, old.get(one.name, one)) for one in job.task_groups)
+        merged = replace(job, task_groups=groups)
+        return register(JobRegister(job=merged, eval_priority=request.eval_priority), draft)
+    job = replace(
+        job,
+        namespace=DEFAULT_NAMESPACE,
+        datacenters=job.datacenters or ("*",),
+        # One spelling for each default, so that a job which is read and sent back is unchanged.
+        node_pool="" if job.node_pool == DEFAULT_POOL else job.node_pool,
+        consul_namespace=job.consul_namespace or None,
+        consul_token="",
+        vault_token="",
+    )
     job = with_whole_policies(job)
     if known is None or not is_same_spec(job, known):
         draft.add_version(job)
-    return draft.evaluate_job(reason)
+    return draft.evaluate_job(reason, request.eval_priority)
+
+
+def _preserved(request: JobRegister, new: TaskGroup, old: TaskGroup) -> TaskGroup:
+    """Return the new group with the count and the task resources that the request preserves."""
+    if request.preserve_counts:
+        new = replace(new, count=old.count)
+    if not request.preserve_resources:
+        return new
+    old_tasks, tasks = (msgspec.convert(group.tasks, list[Json]) for group in (old, new))
+    kept = {task["Name"]: {"Resources": task.get("Resources", {})} for task in old_tasks}
+    return replace(new, tasks=tuple(task | kept.get(task["Name"], {}) for task in tasks))
 
 
 def _kind(job: NomadJob) -> str:
     return "non-periodic" if job.periodic is None else "periodic"
 
 
-def _check_index(wanted: int, known: NomadJob | None) -> None:
+def check_index(wanted: int, known: NomadJob | None) -> None:
+    """Reject a write unless the job's modify index is `wanted`; 0 requires that there is no job."""
     if wanted == (known.job_modify_index if known else 0):
         return
     if known is None:

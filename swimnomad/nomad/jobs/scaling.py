@@ -14,6 +14,7 @@ from swimnomad.api.job_records import RUNNING, Allocation, NomadJob, ScalingEven
 from swimnomad.api.jobs import GroupScale, JobScale, ScaleStatus
 from swimnomad.nomad.failures import coded
 from swimnomad.nomad.jobs.draft import JobDraft
+from swimnomad.nomad.jobs.registration import check_index
 from swimnomad.nomad.jobs.scaling_policies import policy_of
 from swimnomad.nomad.jobs.specs import job_flaws
 from swimnomad.nomad.state.work import WorkView
@@ -41,6 +42,8 @@ def scale(request: JobScale, draft: JobDraft) -> str:
     group = next((one for one in job.task_groups if one.name == name), None)
     if group is None:
         raise coded(400, f'task group "{name}" specified for scaling does not exist in job')
+    if count is not None and request.job_modify_index:
+        check_index(request.job_modify_index, job)
     event = ScalingEvent(
         group=name,
         time=draft.now,

@@ -11,6 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from swimnomad.api.job_records import NomadJob, TaskGroup
+from swimnomad.api.nodes import ALL_POOL, DEFAULT_POOL
 from swimnomad.names import Value
 from swimnomad.nomad.jobs.cron import periodic_flaws
 from swimnomad.nomad.jobs.scaling_policies import policy_flaws
@@ -20,6 +21,8 @@ TASKS_MAX: Final = 200
 """Tasks in all allocations of a job: replacing them all must fit into one log entry."""
 JOB_BYTES_MAX: Final = 65_536
 NAME_BYTES_MAX: Final = 64
+LIMIT_PREFIX: Final = "Fake jobs cannot have"
+"""Start of the validation errors that Nomad would not report."""
 
 
 class _Resources(Value, frozen=True, rename={"cpu": "CPU", "memory_mb": "MemoryMB"}):
@@ -68,6 +71,26 @@ def child_id(parent_id: str, seconds: str) -> str:
     return f"{parent_id}/periodic-{seconds}"
 
 
+def allows_datacenter(job: NomadJob, datacenter: str) -> bool:
+    """Return whether a datacenter matches one of the job's, in which `*` matches any text."""
+    return any(_matches(pattern, datacenter) for pattern in job.datacenters)
+
+
+def _matches(pattern: str, text: str) -> bool:
+    # Not fnmatch: Nomad has no other wildcard, and compiling many patterns would block the agent.
+    if "*" not in pattern:
+        return pattern == text
+    first, *middle, last = pattern.split("*")
+    if not text.startswith(first):
+        return False
+    rest = text[len(first) :]
+    for part in filter(None, middle):
+        _, found, rest = rest.partition(part)
+        if not found:
+            return False
+    return rest.endswith(last)
+
+
 def is_same_spec(one: NomadJob, other: NomadJob) -> bool:
     """Whether two jobs differ only in what servers set."""
     names = "status status_description stable version submit_time scaling_events last_launch"
@@ -77,14 +100,13 @@ def is_same_spec(one: NomadJob, other: NomadJob) -> bool:
 
 def job_flaws(job: NomadJob) -> Iterator[str]:
     """All that is wrong with a job; in Nomad's words where Nomad refuses it too."""
-    for what, value in (
-        ("ID", job.id),
-        ("name", job.name),
-        ("datacenters", job.datacenters),
-        ("task groups", job.task_groups),
-    ):
+    for what, value in (("ID", job.id), ("name", job.name), ("task groups", job.task_groups)):
         if not value:
             yield f"Missing job {what}"
+    if "" in job.datacenters:
+        yield "Job datacenter must be non-empty string"
+    if job.node_pool not in ("", DEFAULT_POOL, ALL_POOL):
+        yield f'job "{job.id}" is in nonexistent node pool "{job.node_pool}"'
     if " " in job.id:
         yield "Job ID contains a space"
     if job.type not in ("service", "batch", "system"):
@@ -93,7 +115,7 @@ def job_flaws(job: NomadJob) -> Iterator[str]:
         yield "Job priority must be between [1, 100]"
     try:
         if limit := _limit_passed(job):
-            yield f"Fake jobs cannot have {limit}"
+            yield f"{LIMIT_PREFIX} {limit}"
             return
         yield from periodic_flaws(job)
         yield from _name_flaws("Job task group", [group.name for group in job.task_groups])

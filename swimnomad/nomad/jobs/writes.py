@@ -44,7 +44,7 @@ from swimnomad.api.jobs import (
 from swimnomad.api.nodes import Node
 from swimnomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_of
 from swimnomad.incremental import collect
-from swimnomad.nomad.failures import RequestFailed, coded, no_jobs
+from swimnomad.nomad.failures import NO_JOBS, RequestFailed, coded, no_jobs
 from swimnomad.nomad.forwarding import Forwarding
 from swimnomad.nomad.jobs import deployments, scaling
 from swimnomad.nomad.jobs.cron import periodic_of
@@ -53,7 +53,7 @@ from swimnomad.nomad.jobs.periodic import launch
 from swimnomad.nomad.jobs.plans import plan
 from swimnomad.nomad.jobs.reads import look_up
 from swimnomad.nomad.jobs.registration import register
-from swimnomad.nomad.jobs.specs import job_flaws
+from swimnomad.nomad.jobs.specs import LIMIT_PREFIX, job_flaws
 from swimnomad.nomad.joining import errors_text
 from swimnomad.nomad.replicated import Replicated
 from swimnomad.nomad.services import Services
@@ -93,15 +93,21 @@ class JobWrites:
     # --- jobs ---------------------------------------------------------------------------------
 
     async def validate(self, request: JobValidate) -> JobValidated:
-        """Check a job."""
+        """Check a job. A server that fakes no jobs does this too, and adds a warning."""
 
         async def answer() -> JobValidated:
             flaws = tuple(job_flaws(request.job or NomadJob()))
+            if not self._fakes_jobs:
+                flaws = tuple(flaw for flaw in flaws if not flaw.startswith(LIMIT_PREFIX))
             return JobValidated(
-                validation_errors=flaws or None, error=errors_text(flaws) if flaws else ""
+                # Nomad always sets this; the `nomad` command reads false as "no connection".
+                driver_config_validated=True,
+                validation_errors=flaws or None,
+                error=errors_text(flaws) if flaws else "",
+                warnings="" if self._fakes_jobs else NO_JOBS,
             )
 
-        return await self._at_leader(request, answer)
+        return await self._forwarding.at_leader(request, answer)
 
     async def plan(self, request: JobPlan) -> JobPlanned:
         """Say what registering a job would do."""
@@ -124,7 +130,7 @@ class JobWrites:
             if job is None:
                 return ""
             draft.add_version(replace(job, stop=True))
-            eval_id = draft.evaluate_job("job-deregister")
+            eval_id = draft.evaluate_job("job-deregister", request.eval_priority)
             if request.purge:
                 draft.purge()
             return eval_id

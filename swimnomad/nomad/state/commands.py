@@ -100,9 +100,19 @@ class DeletePolicies(Command, frozen=True):
 
 
 class UpsertTokens(Command, frozen=True):
-    """Write tokens, by accessor. The secret and the time of a known one stay."""
+    """Write tokens, by accessor. An existing one keeps its secret and its times."""
 
     tokens: tuple[Token, ...]
+
+
+class UpsertExpiringTokens(UpsertTokens, frozen=True):
+    """`UpsertTokens` with a token that expires. Older servers skip it rather than the expiry."""
+
+
+def upsert_tokens(tokens: tuple[Token, ...]) -> UpsertTokens:
+    """Return the command that writes these tokens."""
+    expires = any(token.expiration_time_ns for token in tokens)
+    return UpsertExpiringTokens(tokens) if expires else UpsertTokens(tokens)
 
 
 class DeleteTokens(Command, frozen=True):
@@ -175,6 +185,7 @@ KINDS: Final[dict[int, type[Command]]] = {
     32: SetClusterId,
     64 | IGNORABLE: SetKeyring,
     65 | IGNORABLE: ChangeWork,
+    66 | IGNORABLE: UpsertExpiringTokens,
 }
 VERSION: Final = 1
 """Of every kind so far."""

@@ -61,7 +61,11 @@ class LaterTables(Value, frozen=True, kw_only=True):
 
 
 class Image(Value, frozen=True, kw_only=True):
-    """All tables; records in the order of their keys."""
+    """All tables; records in the order of their keys.
+
+    Tokens that expire have a field of their own, which older versions skip. In `tokens` those
+    versions would treat them as permanent.
+    """
 
     last_index: Index
     indexes: Mapping[str, Index]
@@ -72,6 +76,12 @@ class Image(Value, frozen=True, kw_only=True):
     cluster: ClusterId | None = None
     keyring: KeyringRecord | None = None
     later: LaterTables | msgspec.UnsetType = msgspec.UNSET
+    expiring_tokens: tuple[Token, ...] = ()
+
+    @property
+    def all_tokens(self) -> tuple[Token, ...]:
+        """Permanent and expiring tokens."""
+        return self.tokens + self.expiring_tokens
 
     @property
     def all_indexes(self) -> dict[str, int]:
@@ -188,14 +198,14 @@ def _flaw(image: Image) -> str:
     for policy in image.policies:
         if flaw := policy_flaw(policy):
             return f"policy {policy.name!r}: {flaw}"
-    for token in image.tokens:
+    for token in image.all_tokens:
         if flaw := token_flaw(token):
             return f"token {token.accessor_id!r}: {flaw}"
     return (
         _count_flaw("nodes", (key_of(node.id) for node in image.nodes), NODES_MAX)
         or _count_flaw("policies", (policy.name for policy in image.policies), POLICIES_MAX)
-        or _count_flaw("tokens", (key_of(t.accessor_id) for t in image.tokens), TOKENS_MAX)
-        or _count_flaw("secrets", (key_of(t.secret_id) for t in image.tokens), TOKENS_MAX)
+        or _count_flaw("tokens", (key_of(t.accessor_id) for t in image.all_tokens), TOKENS_MAX)
+        or _count_flaw("secrets", (key_of(t.secret_id) for t in image.all_tokens), TOKENS_MAX)
     )
 
 

@@ -33,6 +33,7 @@ from swimnomad.nomad.state.commands import (
     SetNodeEligibility,
     SetNodeStatus,
     SetSchedulerConfig,
+    UpsertExpiringTokens,
     UpsertPolicies,
     UpsertTokens,
     decode_command,
@@ -103,6 +104,7 @@ class StateStore:
             UpsertPolicies: self._upsert_policies,
             DeletePolicies: self._delete_policies,
             UpsertTokens: self._upsert_tokens,
+            UpsertExpiringTokens: self._upsert_tokens,
             DeleteTokens: self._delete_tokens,
             BootstrapAcl: self._bootstrap_acl,
             SetAutopilot: self._set_autopilot,
@@ -147,7 +149,8 @@ class StateStore:
                 indexes={},
                 nodes=tuple(self._nodes),
                 policies=tuple(self._policies),
-                tokens=tuple(self._tokens),
+                tokens=tuple(one for one in self._tokens if not one.expiration_time_ns),
+                expiring_tokens=tuple(one for one in self._tokens if one.expiration_time_ns),
                 autopilot=self._autopilot,
                 cluster=self._cluster,
                 keyring=self._keyring,
@@ -175,9 +178,9 @@ class StateStore:
         """Replace the whole state by an image that was read."""
         self._nodes = Records({key_of(node.id): node for node in image.nodes})
         self._policies = Records({policy.name: policy for policy in image.policies})
-        self._tokens = Records({key_of(token.accessor_id): token for token in image.tokens})
+        self._tokens = Records({key_of(token.accessor_id): token for token in image.all_tokens})
         self._accessors = {
-            key_of(token.secret_id): key_of(token.accessor_id) for token in image.tokens
+            key_of(token.secret_id): key_of(token.accessor_id) for token in image.all_tokens
         }
         self._autopilot = image.autopilot
         self._cluster = image.cluster
@@ -417,6 +420,8 @@ class StateStore:
             token,
             secret_id=known.secret_id,
             create_time_ns=known.create_time_ns,
+            expiration_time_ns=known.expiration_time_ns,
+            expiration_ttl=known.expiration_ttl,
             create_index=known.create_index,
         )
 

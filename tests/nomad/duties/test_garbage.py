@@ -6,13 +6,18 @@ import pytest
 
 from swimnomad.config.agent import AgentConfig
 from swimnomad.errors import UsageError
-from swimnomad.nomad.duties.garbage import BATCH_MAX, COLLECTION_INTERVAL, NODE_THRESHOLD
+from swimnomad.nomad.duties.garbage import (
+    BATCH_MAX,
+    COLLECTION_INTERVAL,
+    NODE_THRESHOLD,
+    TOKEN_THRESHOLD,
+)
 from swimnomad.nomad.duties.messages import LeadBegan, LeadEnded, Propose
 from swimnomad.nomad.duties.settings import node_threshold
-from swimnomad.nomad.state.commands import DeregisterNodes, RegisterNode
+from swimnomad.nomad.state.commands import DeregisterNodes, RegisterNode, upsert_tokens
 from tests.nomad.consensus_fakes import apply
 from tests.nomad.duties.duty_support import EPOCH, World, member, only, peer, world
-from tests.nomad.state.state_support import node, uuid
+from tests.nomad.state.state_support import node, token, uuid
 
 
 def down_since(*ages: float) -> World:
@@ -59,3 +64,13 @@ def test_the_threshold_is_that_of_the_configuration(text: str, seconds: float) -
     assert node_threshold(config) == seconds
     with pytest.raises(UsageError, match="'soon' is not a duration"):
         node_threshold(AgentConfig(foreign={"server.node_gc_threshold": "soon"}))
+
+
+def test_the_leader_deletes_a_token_an_hour_after_it_expires() -> None:
+    found = down_since()
+    expiring = token(1, expiration_time_ns=int(EPOCH + found.now) * 10**9)
+    apply(found.view.state, upsert_tokens((expiring, token(2))))
+    found.pass_time(TOKEN_THRESHOLD - COLLECTION_INTERVAL)
+    assert len(list(found.view.state.tokens())) == 2
+    found.pass_time(2 * COLLECTION_INTERVAL)
+    assert [each.name for each in found.view.state.tokens()] == ["token 2"]

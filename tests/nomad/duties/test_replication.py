@@ -282,3 +282,12 @@ def test_who_leads_no_more_asks_no_more() -> None:
     (first,) = only(AskRegion, found.feed(LeadBegan()))
     assert first.request.min_index == 0
     assert not isinstance(first.request, ACLGetPolicies)
+
+
+async def test_a_global_token_is_copied_with_its_expiry() -> None:
+    found = await regions(MANAGER.secret_id)
+    expiring = token(2, is_global=True, expiration_time_ns=2 * 10**18, expiration_ttl=60.0)
+    apply(found.there.state, UpsertTokens((expiring,)))
+    await found.settle()
+    copy = found.leader.view.state.token(expiring.accessor_id)
+    assert (copy.expiration_time_ns, copy.expiration_ttl) == (2 * 10**18, 60.0)

@@ -26,6 +26,7 @@ PROGRAMS = {
     "go": "Go, or requirements/go.txt",
     "ip": "the Debian package iproute2",
     "nft": "the Debian package nftables",
+    "nomad": "the conda-forge package nomad, version 1.11.3",
     "openssl": "the Debian package openssl",
     "serf": "the Debian package serf",
 }

@@ -1,4 +1,4 @@
-# One server after the other freezes for a while, before the last one has recovered. Does it spread?
+# Four servers pause for 15 s each, overlapping. Are the healthy ones marked failed too?
 #
 # A cascade: a hypervisor suspends its guests in turn, or a slow disk stalls one agent after the
 # other. Each node that resumes finds its timers overdue and its probes unanswered, while the next

@@ -1,4 +1,4 @@
-# Nodes come and go all the time. Does the cluster converge again?
+# Nodes crash and restart all the time. Does the cluster converge again?
 #
 # As in a pool of spot machines, or with a faulty deployment: every 6 s a random node is killed, and
 # it restarts 8 s later without its data. Messages about failures, returns and refutations overlap,

@@ -1,4 +1,4 @@
-# A server dies, and nobody does anything. Is it still a member a minute later?
+# A server dies and no operator steps in. Is it still a member a minute later?
 #
 # With Nomad's own timings gossip needs half a minute and more to declare a server failed. Every ten
 # seconds the leader looks for such members (Nomad calls that Autopilot). As long as a clear

@@ -1,4 +1,4 @@
-# A machine's clock jumps. Is any node declared failed?
+# A machine's clock jumps. Is any node marked failed?
 #
 # A virtual machine is suspended and resumed, or a hypervisor corrects its guest: the clock from
 # which a node takes its timeouts is a minute ahead at once. All timers of node-2 are due in one

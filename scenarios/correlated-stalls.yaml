@@ -1,4 +1,4 @@
-# Half of the nodes stall at the same moment, again and again. Is a running node declared failed?
+# Half of the nodes stall at the same moment, repeatedly. Is any node marked failed?
 #
 # Reproduces dskit#1034, correlated stalls: nodes that share a machine, a disk or a CPU quota stall
 # together. For the running nodes, half of the helpers of an indirect probe do not answer either.

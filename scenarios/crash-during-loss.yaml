@@ -1,4 +1,4 @@
-# A node dies while datagrams get lost in bursts. What do other settings change?
+# A node dies during bursts of packet loss. How fast is it detected, and does any node flap?
 #
 # Made for `swimnomad sweep`: shorter probe intervals and smaller suspicion multipliers find a dead
 # node sooner, and declare more of the living ones failed. No check counts those; the sweep does.

@@ -1,4 +1,4 @@
-# One node is half cut off, and no node has Lifeguard. How many false suspicions follow?
+# One node receives few packets, and Lifeguard is off. Which nodes are marked failed?
 #
 # Reproduces consul#5928 and consul#5567 as they were before Lifeguard: the same node-20 as in
 # detached-node.yaml, which sends normally but receives little. Without local health it probes and

@@ -1,4 +1,4 @@
-# One node is half cut off: it can send but receives little. Does it disturb the whole cluster?
+# One node can send but receives few packets. With Lifeguard, is any node marked failed?
 #
 # Reproduces consul#5928 (a single semi-detached instance causes a gossip storm), consul#5567 and
 # consul#742, with Lifeguard on. node-20 loses four fifths of the datagrams that it is sent and has

@@ -1,4 +1,4 @@
-# A user event is fired while a quarter of all datagrams is lost. Do all nodes get it?
+# A user event is sent while 25% of UDP packets are lost. Do all nodes get it?
 #
 # Serf gossips events like all messages: each node sends a message a few times to random others.
 # There are many copies, so losing some does not matter. A node that missed all of them gets the

@@ -1,4 +1,4 @@
-# The cluster that `swimnomad explore` is tried on: small, fast, and without steps of its own.
+# Does a small cluster without faults converge? A starting point for `swimnomad explore`.
 #
 #   swimnomad explore explore-base --runs 2000
 #

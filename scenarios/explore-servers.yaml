@@ -1,4 +1,4 @@
-# Servers for `swimnomad explore`: they elect a leader, and clients write to them.
+# Do three servers without faults keep every write? A starting point for `swimnomad explore`.
 #
 #   swimnomad explore explore-servers --runs 2000
 #

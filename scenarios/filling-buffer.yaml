@@ -1,4 +1,4 @@
-# The same delays twice: mixed, then as they come on a real link. Why does the order matter?
+# The same delays twice: shuffled, then in their recorded order. Does the node flap?
 #
 # When much is sent over a link with a large buffer, the buffer fills, and every later packet waits
 # (bufferbloat). Such delays are correlated: most of the time there are none, then for a while every

@@ -1,4 +1,4 @@
-# How long does a dead server count for the majority?
+# Two of five servers die and are forced out. Do the Raft peers follow?
 #
 # Raft and gossip each have a list of servers. One that failed stays in both, since it might return;
 # but it counts for the quorum: of five servers with two dead ones, no third may fail. `force-leave`

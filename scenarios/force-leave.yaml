@@ -1,4 +1,4 @@
-# A dead server will not come back. How is it removed from the list?
+# Two dead servers will not come back. What do force-leave and prune do to their entries?
 #
 # A failed member stays in all lists for a day and more, because it might return; until then the
 # others keep trying to reach it. `force-leave` tells the cluster that it is gone for good: the

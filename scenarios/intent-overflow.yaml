@@ -1,4 +1,4 @@
-# Many nodes leave at once and the queue of intents is short. Do the others hear of it?
+# Many nodes leave at once and the intent queue is short. Are leaves mistaken for crashes?
 #
 # Reproduces consul#9927 and consul#7960, "Intent queue depth exceeds limit, dropping messages!". A
 # leave is an intent that Serf gossips. Intents wait in a queue, which is cut to its maximum now and

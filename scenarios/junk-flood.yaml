@@ -1,4 +1,4 @@
-# Junk arrives at the gossip port. Does it disturb the server?
+# Junk floods the gossip port. Is a crash still detected, and does any node flap?
 #
 # A port scanner, a misdirected log shipper, or an attacker: five hundred datagrams of random bytes
 # a second for 20 s. Each is parsed, found invalid, counted and dropped; nothing that a stranger

@@ -1,4 +1,4 @@
-# The gossip key is changed while a tenth of all datagrams is lost. Does any node lose contact?
+# The gossip key is rotated while 10% of UDP packets are lost. Does any node lose contact?
 #
 # A key is rotated in three steps: all nodes install the new one, all encrypt with it, all remove
 # the old one. Each is a Serf query, and after a lost query or a lost reply a node may not have done

@@ -1,4 +1,4 @@
-# One server dies without a word. How long until everybody knows?
+# One server crashes. How long until all peers know?
 #
 # A member that is killed cannot send a leave message. Some other member happens to probe it, gets
 # no answer, asks helpers, and then suspects it: a suspicion gives the suspected member time to

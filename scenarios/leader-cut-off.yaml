@@ -1,4 +1,4 @@
-# The leader and one more server are cut off from the other three. Which side accepts writes?
+# The leader and one follower are partitioned from three servers. Is a write lost?
 #
 # The three are a majority: they hear from no leader, and elect one. The old leader goes on until it
 # notices that most do not answer; that takes half a second, and then it knows of no leader, too.

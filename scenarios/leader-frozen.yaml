@@ -1,4 +1,4 @@
-# The leader freezes for four and a half seconds, and still believes that it leads when it resumes.
+# The leader pauses for 4.5 s. How long is there no leader, and is a write lost?
 #
 # A process can freeze without dying: a virtual machine is moved, a disk hangs, somebody presses
 # Ctrl-Z. The others elect a new leader after a second or two. The old one notices nothing. When it

@@ -1,4 +1,4 @@
-# A server leaves while half of the cluster cannot hear it. How do they see it?
+# A server leaves while half of the cluster cannot hear it. How do they list it in the end?
 #
 # The leave message reaches only the near side: there node-1 has left. For the far side it failed
 # long ago, like every node of the near side. After the heal a push/pull carries the leave over. It

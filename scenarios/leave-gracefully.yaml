@@ -1,4 +1,4 @@
-# A server leaves properly. Is that mistaken for a crash?
+# A server leaves gracefully. Is that mistaken for a crash?
 #
 # A node that leaves announces it, waits until the message has had time to spread, and then stops.
 # The others list it as `left`, never as `failed`, so there is no alert. In kill-one.yaml it takes

@@ -1,4 +1,4 @@
-# Every fifth datagram is lost, in both directions. Is any node declared failed?
+# 20% of UDP packets are lost on every link. Is a live node marked failed?
 #
 # One unanswered probe does not make a member fail: helpers probe it on other paths, the prober
 # tries once more over TCP, where the kernel retransmits, and a suspected member hears of the

@@ -1,4 +1,4 @@
-# The whole cluster is restarted at once. Why do some members stay failed although they run?
+# Half of the nodes restart and forget a crash. Is the crashed node accepted when it returns?
 #
 # Reproduces memberlist#311: in a pool of thousands that was restarted at one go, some members
 # remained dead for others for a long time while running undisturbed.

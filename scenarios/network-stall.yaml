@@ -1,4 +1,4 @@
-# Nothing gets through for eight seconds, for all nodes at once. Is anybody declared failed?
+# No packets get through for 8 s, for all nodes at once. Is any node marked failed?
 #
 # Reproduces istio#60955 and dskit#1034: while endpoints change, the proxies of a service mesh accept
 # connections that they cannot complete. Probes, indirect probes and the TCP fallback fail together,

@@ -1,4 +1,4 @@
-# One node in a hundred loses four fifths of what it sends. Do the member lists stay stable?
+# One node in a hundred loses 80% of the UDP packets it sends. Do member lists stay stable?
 #
 # Reproduces figure 10 of the paper on Rapid (Suresh et al., USENIX ATC 2018): 80 % of the packets
 # that one per cent of the nodes send are lost. Most probes of it fail, most of its refutations get

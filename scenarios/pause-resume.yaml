@@ -1,4 +1,4 @@
-# A server freezes, as in a long garbage collection, and resumes. Which nodes are declared failed?
+# A server pauses, as in a long garbage collection, and resumes. Which nodes are marked failed?
 #
 # For the others a frozen process and a dead one look alike, and after a while they declare it
 # failed. When it resumes, all its timers are overdue and a burst of datagrams waits for it. With

@@ -1,4 +1,4 @@
-# Do our servers go through the same states as recorded ones of real Nomad?
+# A history recorded on real Nomad is replayed. When is the crash detected, and how does it end?
 #
 # Three servers of Nomad 1.0.4, with the clean-up of dead servers switched off, were recorded while
 # things happened to one of them: an operator forced it out while it was alive, which it refuted at

@@ -1,4 +1,4 @@
-# Servers are upgraded one after the other. Is any of them declared failed?
+# Five servers are restarted in turn, waiting for convergence. Is any of them marked failed?
 #
 # The proper way to restart a cluster: a server leaves, is started again, and only when all agree
 # again does the next one go. A server that leaves is `left`, never `failed`, so there is no alert.
@@ -21,29 +21,12 @@ cluster:
 steps:
   - after: converged
     timeout: 60s
-    leave: node-1
-  - after: 2s
-    restart: node-1
-  - after: converged
-    timeout: 60s
-    leave: node-2
-  - after: 2s
-    restart: node-2
-  - after: converged
-    timeout: 60s
-    leave: node-3
-  - after: 2s
-    restart: node-3
-  - after: converged
-    timeout: 60s
-    leave: node-4
-  - after: 2s
-    restart: node-4
-  - after: converged
-    timeout: 60s
-    leave: node-5
-  - after: 2s
-    restart: node-5
+    rolling:
+      wait: converged
+      timeout: 60s
+      steps:
+        - leave: each
+        - {after: 2s, restart: each}
     id: last
 expect:
   - status: {of: "*", as: [alive, left, none]}

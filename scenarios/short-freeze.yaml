@@ -1,4 +1,4 @@
-# A server freezes for a few seconds. Why is it not declared failed?
+# A server pauses for a few seconds. How close does it come to being marked failed?
 #
 # A frozen process answers no probes, so to the others it looks dead. They do not declare it failed at
 # once. First it is a suspect, and has a few seconds to say that it is alive. Here it resumes within

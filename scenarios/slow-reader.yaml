@@ -1,4 +1,4 @@
-# A server's process gets hardly any processor time. Does it suspect healthy nodes?
+# A server's process is starved of CPU. Does it get healthy nodes marked failed?
 #
 # Reproduces consul#1212 and the experiments of Lifeguard (Dadgar, Phillips and Currey, 2017),
 # section 5: a node that is alive but slow. Whatever arrives at node-5, and each of its timers,

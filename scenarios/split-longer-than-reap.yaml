@@ -1,4 +1,4 @@
-# A partition lasts longer than failed members are kept. Do the two sides find each other?
+# A partition outlasts the reaping of failed members. What brings the two sides together?
 #
 # Answers serf#605, "can serf recover a single cluster following a long network partition?". As long
 # as a failed member is in the list, others try to reconnect to it, and one contact is enough to

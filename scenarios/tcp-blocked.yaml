@@ -1,4 +1,4 @@
-# A firewall lets UDP through but not TCP. Why does everything look fine, for hours?
+# A firewall blocks TCP to one node. Is it marked failed, and can it rejoin after a restart?
 #
 # Reproduces serf#498: two agents logged "Push/Pull failed: i/o timeout" all day long, and yet each
 # listed the other as alive. That is correct: probes and gossip use UDP, and a member that answers

@@ -1,4 +1,4 @@
-# Two clusters share a network, and a machine moves from one to the other. What keeps them apart?
+# A machine moves between two clusters that have different labels. Do they stay separate?
 #
 # As in two-clusters-merge.yaml (memberlist#241, mimir#6187) the machine of a-3 dies and is given to
 # the other cluster, with the same address and without data. But here each cluster has a label. It

@@ -1,4 +1,4 @@
-# Two clusters share a network, and a machine moves from one to the other. Why do they merge?
+# A machine moves between two clusters that have no labels. Do they merge into one?
 #
 # Reproduces memberlist#241: addresses of pods are reused. A pod of one Alertmanager cluster came
 # back with an address that had belonged to a member of another, and the two lists became one.

@@ -24,7 +24,7 @@ steps:
     event: quiet
     id: quiet
   - after: 120s
-    partition: {side: "eu-*", against: "us-*"}
+    partition: {side: europe, against: america}
     id: cut
   - after: {status: {of: "us-*", as: failed, seen-by: "eu-*"}}
     timeout: 300s

@@ -1,4 +1,4 @@
-# A firewall lets TCP through but not UDP, and probes do not fall back to TCP. What happens?
+# A firewall blocks UDP to one node, and probes have no TCP fallback. Which nodes flap?
 #
 # Reproduces serf#283 as it was reported in 2015: the member fails, returns with the next push/pull
 # or attempt to reconnect, both over TCP, and fails again, endlessly. A cycle of about 30 s in the

@@ -1,4 +1,4 @@
-# A firewall lets TCP through but not UDP. Does the server behind it flap?
+# A firewall blocks UDP to one node. Does it flap, and how late does it learn of a crash?
 #
 # Reproduces serf#283 (and serf#216, which calls it the most frequent support request): a rule was
 # written for TCP only. Probes and gossip use UDP, so the member failed; push/pulls use TCP, so half

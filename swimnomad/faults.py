@@ -12,7 +12,7 @@ from __future__ import annotations
 import math
 import random
 from bisect import bisect_right
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from types import MappingProxyType
 from typing import Annotated, Literal
 
@@ -39,6 +39,9 @@ QUANTILES_MAX = 1000
 """Shares of one measured distribution."""
 LINES_MAX = 65_536
 """Remote hosts that one fault keeps apart; those beyond share one line."""
+RETRANSMISSION_TIMEOUT = 0.2
+"""Seconds until TCP retransmits a lost segment, doubled each time: Linux's minimum."""
+LOSSES_IN_A_ROW_MAX = 5
 MTU_MIN = 68
 """Bytes of an IP packet that every link carries (RFC 791)."""
 RATE_MAX = 1e12
@@ -235,6 +238,16 @@ class Line:
         self._turn += 1
         return latency.sample(rng, self._turn - 1)
 
+    def retransmissions(
+        self, loss: float, burst: Burst | None, rng: random.Random
+    ) -> Iterator[float]:
+        """Yield the timeout, in seconds, for each loss of the next TCP segment."""
+        for attempt in range(LOSSES_IN_A_ROW_MAX):
+            is_lost = bool(loss) and rng.random() < loss
+            if not is_lost and (burst is None or not self.loses(burst, rng)):
+                return
+            yield RETRANSMISSION_TIMEOUT * 2**attempt
+
     def wait(self, bandwidth: Bandwidth, size: int, now: float, *, lossless: bool) -> float | None:
         """Seconds until `size` bytes are through the line, or None if its queue is full."""
         waiting = max(self._free_at - now, 0.0)
@@ -266,7 +279,8 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
     `hosts`: the remote IP addresses it applies to; empty means all. `direction`: traffic that the
     node receives (`in`), sends (`out`) or both. `transport`: `udp`, `tcp`, both. Probabilities are
     0 … 1 for each datagram; TCP knows only `blocked`, `held`, `latency` and `bandwidth`: the kernel
-    hides the rest. `bandwidth` is for simulated worlds; live agents refuse it.
+    hides the rest. With transport `tcp`, `loss` and `burst` delay segments by their
+    retransmissions. `bandwidth` is for simulated worlds; live agents refuse it.
     """
 
     hosts: tuple[str, ...] = ()
@@ -436,6 +450,11 @@ class FaultTable:
                     _through(rule.fault, line, _delayed(rule.fault, line, one, rng), now)
                     for one in deliveries
                 ]
+                if rule.fault.transport == "tcp":
+                    wait = sum(line.retransmissions(rule.fault.loss, rule.fault.burst, rng))
+                    deliveries = [
+                        Delivery(min(one.delay + wait, DELAY_MAX), one.data) for one in deliveries
+                    ]
                 continue
             if exceeds_mtu(rule.fault.mtu, len(data), remote):
                 return ()

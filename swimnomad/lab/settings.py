@@ -17,7 +17,7 @@ from swimnomad.scenario.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.model import NodeStep, Scenario, StepKind
 from swimnomad.scenario.settings import SETTING_KINDS
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.requests import RepeatStep
+from swimnomad.scenario.steps.loops import LoopStep
 from swimnomad.scenario.targets import TARGET_FIELDS
 from swimnomad.scenario.units import write_duration, write_share
 from swimnomad.scenario.validate_cluster import cluster_problems, size_problems
@@ -96,7 +96,7 @@ def describe_steps(backend: str) -> list[Json]:
             "arguments": _arguments(kind),
         }
         for word, kind in STEPS.items()
-        if kind is not RepeatStep and (backend == "sim" or kind.LIVE)
+        if not issubclass(kind, LoopStep) and (backend == "sim" or kind.LIVE)
     ]
 
 

@@ -13,14 +13,13 @@ from typing import Literal, NamedTuple
 
 import numpy as np
 
+from swimnomad.faults import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
 from swimnomad.scale.arrays import Ints, Mask, Times, where
 
 Delay = Callable[[np.random.Generator, int], Times]
 """Draws a number of one-way delays."""
 Transport = Literal["udp", "tcp"]
 
-RETRANSMISSION_TIMEOUT = 0.2
-LOSSES_IN_A_ROW_MAX = 5
 DIAL_WAITS = (1.0, 2.0, 4.0, 8.0, 16.0, 32.0, np.inf)
 """Seconds after each unanswered SYN."""
 
@@ -58,7 +57,7 @@ class ModelFault:
     until: float = np.inf
     transport: Literal["udp", "tcp", "both"] = "both"
     loss: float = 0.0
-    """Of datagrams."""
+    """Fraction of lost packets. A TCP segment is retransmitted, so it is only late."""
     delay: Delay | None = None
     is_blocked: bool = False
     is_held: bool = False
@@ -119,10 +118,15 @@ class ModelNetwork:
             for number in where(np.bincount(links) > 0):
                 chosen = where(links == number)
                 delays[chosen] = self._delays(paths.links[number], transport, len(chosen))
-        if any(fault.delay for fault in self.faults):
+        has_loss = transport == "tcp" and any(fault.loss for fault in self.faults)
+        if has_loss or any(fault.delay for fault in self.faults):
             for fault, hit in self._hits(transport, sent, senders, receivers):
                 if fault.delay is not None:
                     delays[hit] += fault.delay(self._rng, len(hit))
+                if has_loss and fault.loss:
+                    self._retransmit(
+                        delays, hit[self._rng.random(len(hit)) < fault.loss], fault.loss
+                    )
         return sent + delays
 
     def _delays(self, link: ModelLink, transport: Transport, count: int) -> Times:
@@ -132,11 +136,15 @@ class ModelNetwork:
         lost = where(self._rng.random(count) < link.loss)
         if transport == "udp":
             delays[lost] = np.inf
-            return delays
+        else:
+            self._retransmit(delays, lost, link.loss)
+        return delays
+
+    def _retransmit(self, delays: Times, lost: Ints, loss: float) -> None:
+        """Add the timeouts of lost TCP segments to their delays; each may be lost again."""
         for attempt in range(LOSSES_IN_A_ROW_MAX if len(lost) else 0):
             delays[lost] += RETRANSMISSION_TIMEOUT * 2**attempt
-            lost = lost[self._rng.random(len(lost)) < link.loss]
-        return delays
+            lost = lost[self._rng.random(len(lost)) < loss]
 
     def _hits(
         self, transport: Transport, sent: Times, senders: Ints, receivers: Ints

@@ -123,6 +123,7 @@ class AgentsBackend(Backend):
         """Name in the pool to name in the scenario."""
         self._real_serf: frozenset[str] = frozenset()
         """The nodes that do not tell what they send."""
+        self._has_raft = False
         self._watcher: AgentsWatch | None = None
         """The observer of the run; None if there is none."""
 
@@ -139,6 +140,7 @@ class AgentsBackend(Backend):
         self._zero = time.time()
         self._nursery.start_soon(self._busy.run)
         self._real_serf = frozenset(cluster.real_serf)
+        self._has_raft = cluster.raft
         self._facts.close_calls.is_followed = not self._real_serf  # which does not tell
         if self._facts.observer is not NOBODY:
             places = {name: self._fleet.place(name) for name in names}
@@ -362,6 +364,19 @@ class AgentsBackend(Backend):
             found[name] = Usage(int(messages), int(sent))
         return found
 
+    async def collect_warnings(self) -> None:
+        """Ask the running agents how many probes succeeded only over TCP."""
+
+        async def ask(name: str) -> None:
+            with trio.move_on_after(RAFT_TIMEOUT), suppress(OperationError):
+                count = (await self.gossip(name))["Counters"].get("stream_only_contact", 0)
+                self._facts.warnings.add("tcp-only-probe", count=count)
+
+        async with plain_nursery() as nursery:
+            for name in self._facts.running:
+                if name not in self._real_serf:
+                    nursery.start_soon(ask, name)
+
     def busy_seconds(self) -> float:
         """For how long all processors of this machine were busy."""
         return round(self._busy.seconds, 3)
@@ -375,6 +390,8 @@ class AgentsBackend(Backend):
         return await self._request("GET", name, "/v1/swimnomad/gossip")
 
     def _gone(self, name: str) -> None:
+        if self._facts.lives[name] != "paused":
+            self._facts.leadership.stepped_down(self.now, name)
         if self._watcher is not None:
             self._watcher.teller.leaders.gone(self.now, name)
 
@@ -410,8 +427,17 @@ class AgentsBackend(Backend):
             self._saw(now, name, member["Name"], SEEN_BY_STATUS.get(member["Status"]))
         if self._watcher is not None:
             await self._watcher.begin(name, self._zero)
+        if self._watcher is not None or self._has_raft:
             for server, view in (await self.raft_views((name,))).items():
-                self._watcher.name_leader(self.now, server, view)
+                self._note_leadership(self.now, server, is_leader=view.leader == server)
+                if self._watcher is not None:
+                    self._watcher.name_leader(self.now, server, view)
+
+    def _note_leadership(self, time: float, name: str, *, is_leader: bool) -> None:
+        if is_leader and self._has_raft:
+            self._facts.leadership.elected(time, name, self._facts.pool_of(name))
+        else:
+            self._facts.leadership.stepped_down(time, name)
 
     async def _follow(
         self, name: str, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
@@ -446,6 +472,11 @@ class AgentsBackend(Backend):
             self._facts.saw_user_event(time, observer, event.name)
         elif word == "query-replied" and (subject := self._members.get(event.node)):
             self._facts.saw_reply(time, subject, event.name)
+        elif word == "self-refuted" and event.claim != "alive":
+            self._facts.warnings.add("refutation", observer)
+        elif word == "leader-changed":
+            is_leader = event.leader == str(self._fleet.place(observer).rpc)
+            self._note_leadership(time, observer, is_leader=is_leader)
         if self._watcher is not None:
             self._watcher.teller.note(time, observer, event)
         elif word == "suspicion-ended" and (subject := self._members.get(event.node)):

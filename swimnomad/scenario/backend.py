@@ -208,6 +208,10 @@ class Backend(Protocol):
         """What all nodes have sent, the dead included; None if that is not known here."""
         return None
 
+    async def collect_warnings(self) -> None:
+        """Add the warnings that nodes only count to the facts. Called once, at the end."""
+        return
+
     def busy_seconds(self) -> float | None:
         """For how long the machine kept nodes waiting; None where time itself would wait."""
         return None

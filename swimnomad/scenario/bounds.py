@@ -62,10 +62,14 @@ class ConvergenceBound(Value, frozen=True):
     reconnect: float
 
     @property
+    def detection(self) -> float:
+        """The part of the bound in which all nodes mark a silent member failed."""
+        return self.probing + self.suspicion_max + self.spread
+
+    @property
     def total(self) -> float:
         """The bound."""
-        detection = self.probing + self.suspicion_max
-        return detection + self.spread + self.push_pull + self.push_pull_delay + self.reconnect
+        return self.detection + self.push_pull + self.push_pull_delay + self.reconnect
 
 
 def convergence_bound(

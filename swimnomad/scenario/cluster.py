@@ -34,6 +34,8 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     """How many, or their names."""
     regions: dict[str, Nodes] = msgspec.field(default_factory=dict)
     """Region to its nodes; if given, it replaces `nodes`."""
+    zones: dict[str, Nodes] = msgspec.field(default_factory=dict)
+    """Zone to its nodes; if given, it replaces `nodes`. All zones are in one region."""
     profile: Literal["lan", "wan", "local", "nomad", "paper"] = "local"
     scale: float = 1.0
     """Factor on every duration of the profile."""
@@ -60,20 +62,26 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     @property
     def groups(self) -> dict[str, int | tuple[str, ...]]:
         """Region to its nodes."""
+        if self.zones:
+            return {"global": tuple(self.node_places)}
         return self.regions or {"global": self.nodes}
 
     @property
     def sizes(self) -> dict[str, int]:
         """Region to number of nodes."""
-        return {
-            region: nodes if isinstance(nodes, int) else len(nodes)
-            for region, nodes in self.groups.items()
-        }
+        if self.zones:  # Without listing the names: their number may be over the limit.
+            return {"global": sum(map(size_of, self.zones.values()))}
+        return {region: size_of(nodes) for region, nodes in self.groups.items()}
 
     @property
     def node_regions(self) -> dict[str, str]:
         """Short name of every node to its region, in order of boot."""
         return _node_regions(tuple(self.groups.items())).copy()
+
+    @property
+    def node_places(self) -> dict[str, str]:
+        """The zone of every node, or its region if there are no zones, in boot order."""
+        return _node_regions(tuple((self.zones or self.groups).items())).copy()
 
     def expected_servers(self, name: str) -> int:
         """How many servers a region begins with: those that a node of it can be elected by."""
@@ -84,7 +92,8 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     @property
     def real_serf(self) -> tuple[str, ...]:
         """The nodes that are real Serf agents."""
-        meant = [one for target in self.kind.serf for one in matching(target, self.node_regions)]
+        places = self.node_places
+        meant = [one for target in self.kind.serf for one in matching(target, places, places)]
         return tuple(dict.fromkeys(meant))
 
     def bound(self, nodes: int) -> ConvergenceBound:
@@ -94,12 +103,18 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     def label_of(self, name: str) -> str:
         """The label that a node boots with for the first time; empty if none."""
         for label, targets in self.labels.items():
-            if any(matching(one, (name,)) for one in targets):
+            places = _node_regions(tuple((self.zones or self.groups).items()))
+            if any(matching(one, (name,), places) for one in targets):
                 return label
         return ""
 
 
-@lru_cache(maxsize=1)  # a million names take half a second, and are asked for several times
+def size_of(nodes: Nodes) -> int:
+    """Return the number of nodes, given as a count or as names."""
+    return nodes if isinstance(nodes, int) else len(nodes)
+
+
+@lru_cache(maxsize=2)  # a million names take half a second, and are asked for several times
 def _node_regions(groups: tuple[tuple[str, int | tuple[str, ...]], ...]) -> dict[str, str]:
     numbered = node_names({region: its if isinstance(its, int) else 0 for region, its in groups})
     if all(isinstance(nodes, int) for _, nodes in groups):

@@ -30,7 +30,11 @@ from typing import Literal, TypeVar
 
 from swimnomad.names import Value
 from swimnomad.overlay import Overlay
+from swimnomad.scenario.agent_warnings import AgentWarnings
 from swimnomad.scenario.close_calls import CloseCall, CloseCalls
+from swimnomad.scenario.fault_log import Fault, FaultLog
+from swimnomad.scenario.flaps import FlapLog, FlapTracker
+from swimnomad.scenario.leadership import Leadership
 from swimnomad.scenario.outages import Cause, Outage, Outages
 from swimnomad.scenario.pair_watch import Allowed, KindOf, PairWatch
 from swimnomad.scenario.targets import OfStep
@@ -42,6 +46,7 @@ Seen = Literal["alive", "failed", "left", "none"]
 """How an observer sees a member; `none`: not in its list."""
 DEAD: Container[str] = frozenset(("failed", "left", "none"))
 ALIVE: Container[str] = frozenset(("alive",))
+FAULT_OF_LIFE: Mapping[Life, str] = {"paused": "pause", "killed": "kill", "left": "leave"}
 ERRORS_KEPT_MAX = 1000
 Begun = TypeVar("Begun")
 
@@ -69,6 +74,8 @@ class Facts:
         """Labels of nodes that have one; nodes with different labels are in different clusters."""
         self.regions: dict[str, str] = {}
         """Region of every node."""
+        self.places: dict[str, str] = {}
+        """Zone of every node, or its region if it is in no zone."""
         self.hits: dict[str, tuple[str, ...]] = {}
         """Id of a step to the nodes it acted upon, when it was done last."""
         self.ended: set[str] = set()
@@ -78,10 +85,20 @@ class Facts:
         """Kills, pauses and partitions, and who noticed."""
         self.detections: list[float] = []
         """Seconds from a kill to each observer's report, of all kills."""
+        self.kills_detected = 0
+        """Number of kills that at least one peer reported."""
         self.false_positives: list[Report] = []
         self.excused_reports = 0
         """Reports that a living member failed which are no false positives: it was disturbed."""
         self.close_calls = CloseCalls()
+        self.faults = FaultLog(excuse_grace)
+        self.life_faults: dict[str, Fault] = {}
+        """The pause, kill or leave of each node that is not running."""
+        self.flaps = FlapLog()
+        self.leadership = Leadership()
+        self.warnings = AgentWarnings()
+        self.wrong_addresses: dict[str, set[str]] = {}
+        """Nodes whose name has had several addresses, each with the peers that have a wrong one."""
         self.observer = NOBODY
         """The observer of the run. Notified here of lives, errors and ends of suspicions.
         Backends, which know more about that, report to it what nodes see of each other."""
@@ -98,6 +115,7 @@ class Facts:
         self.listeners: list[Callable[[Report], None]] = []
         self.history = History()
         """What clients have written and read."""
+        self._flap_tracker = FlapTracker(self.flaps, self.faults, self.peer_views)
         self._grace = excuse_grace
         self._excused: dict[str, float] = {}
         self.converged = self.watch(self.expected_view, 0.0, self.kind_of)
@@ -122,6 +140,11 @@ class Facts:
         """Names of the nodes that run and are in the cluster of a node, itself included."""
         return [one for one in self.running if not self.is_apart(one, name)]
 
+    def peer_views(self, name: str) -> list[Seen]:
+        """Return the status that each running peer gives a node."""
+        peers = (one for one in self.running_with(name) if one != name)
+        return [self.views[peer].get(name, "none") for peer in peers]
+
     def hit_by(self, step: OfStep) -> list[str]:
         """The nodes that a step acted upon, or all others; nobody before it was done."""
         hit = self.hits.get(step.step)
@@ -137,6 +160,10 @@ class Facts:
         for watch in self.watches:
             if watch.follows_steps:
                 watch.recount(now)
+
+    def pool_of(self, name: str) -> str:
+        """Return the name of the servers that elect a leader with this one: region and label."""
+        return "/".join(filter(None, (self.regions.get(name), self.labels.get(name))))
 
     def groups(self, names: Iterable[str]) -> list[list[str]]:
         """The nodes that are servers of one region, and of one cluster, with each other."""
@@ -173,10 +200,47 @@ class Facts:
                 self.end_excuse(now, (name,))
             if life in ("killed", "left"):
                 self.ended.add(name)
+            self._note_life(now, name, life)
             self.lives[name] = life
             self.observer.life(now, name, self.regions.get(name, ""), life)
         for watch, before_it in zip(self.watches, counted, strict=True):
             watch.add_pairs(now, watch.count_pairs_of(lives), before_it)
+
+    def _note_life(self, now: float, name: str, life: Life) -> None:
+        """Update the faults, flaps and leadership of a node whose process changes state."""
+        if (ended := self.life_faults.pop(name, None)) is not None:
+            ended.end = now
+        if life in FAULT_OF_LIFE:
+            self.life_faults[name] = self.faults.add(Fault(FAULT_OF_LIFE[life], now, (name,)))
+        self.leadership.set_paused(now, name, is_paused=life == "paused")
+        if life == "paused":
+            self._flap_tracker.paused(now, name)
+        elif life in ("killed", "left"):
+            self._flap_tracker.exited(now, name)
+            for observers in self.wrong_addresses.values():
+                observers.discard(name)
+        if life == "killed":  # A leader that leaves keeps leading until it has handed over.
+            self.leadership.stepped_down(now, name)
+
+    def moves(self, name: str) -> None:
+        """Note that a dead node is about to restart at a new address."""
+        self.wrong_addresses[name] = {one for one, views in self.views.items() if name in views}
+
+    def saw_address(self, now: float, observer: str, subject: str, *, is_right: bool) -> None:
+        """Note whether a peer has the current address of a node in `wrong_addresses`."""
+        observers = self.wrong_addresses[subject]
+        if (observer not in observers) == is_right or observer == subject:
+            return
+        observers ^= {observer}
+        # With any other status the view is wrong, or right, at either address.
+        if self.views.get(observer, {}).get(subject) == "alive":
+            for watch in self.watches:
+                watch.recount(now)
+
+    def has_wrong_address(self, observer: str, subject: str) -> bool:
+        """Return whether a peer has a running node at an address where it is not."""
+        is_wrong = observer in self.wrong_addresses.get(subject, ())
+        return is_wrong and self.lives.get(subject) == "running"
 
     def all_see_all(self, now: float) -> None:
         """The running nodes begin with views that are true."""
@@ -221,6 +285,8 @@ class Facts:
         report = Report(now, observer, subject, seen)
         if seen == "failed":
             self._on_failed(report)
+        elif before == "failed":
+            self._flap_tracker.unmarked(now, observer, subject)
         views[subject] = seen
         for watch in self.watches:
             watch.observe(now, observer, subject, before, seen)
@@ -291,7 +357,11 @@ class Facts:
         for outage in self.outages.report(report.time, observer, subject):
             if outage.cause == "kill":
                 self.detections.append(outage.reported[observer])
-        if life not in ("running", "paused") or self.is_apart(observer, subject):
+                self.kills_detected += len(outage.reported) == 1
+        if life in ("absent", "killed") or self.is_apart(observer, subject):
+            return
+        self._flap_tracker.marked_failed(report.time, observer, subject)
+        if life == "left":
             return
         if life == "paused" or self._is_excused(subject, report.time):
             self.excused_reports += 1
@@ -305,6 +375,8 @@ class Facts:
 
     def kind_of(self, subject: str) -> Hashable:
         """All that `expected_view` asks about a subject."""
+        if subject in self.wrong_addresses:
+            return subject
         return self.lives.get(subject), self.labels.get(subject, "")
 
     def expected_view(self, observer: str, subject: str) -> Container[str] | None:
@@ -314,7 +386,9 @@ class Facts:
             return None
         match lives.get(subject, "absent"):
             case "running":
-                return DEAD if self.is_apart(observer, subject) else ALIVE
+                if self.is_apart(observer, subject):
+                    return DEAD
+                return () if observer in self.wrong_addresses.get(subject, ()) else ALIVE
             case "killed" | "left":
                 return DEAD
             case _:

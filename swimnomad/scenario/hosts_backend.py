@@ -32,8 +32,8 @@ from swimnomad.scenario.kept_files import run_folder
 from swimnomad.scenario.model import Scenario
 from swimnomad.scenario.relaying import ForwardingObserver, Told
 from swimnomad.scenario.result import Result
+from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.machines import StarveStep
-from swimnomad.scenario.validate import all_steps
 from swimnomad.scenario.watching import NOBODY, OnProgress, RunObserver, say_nothing
 from swimnomad.serf.inputs import KeyAction
 

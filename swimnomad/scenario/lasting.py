@@ -11,7 +11,7 @@ round before; with one, each round's ends by itself.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import partial
 from typing import Literal
@@ -23,6 +23,7 @@ from swimnomad.scenario.agenda import Agenda
 from swimnomad.scenario.backend import Backend
 from swimnomad.scenario.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.facts import Facts
+from swimnomad.scenario.fault_log import Fault
 from swimnomad.scenario.links import LinkRule, standing_rules
 
 NodeFault = Literal["starve", "disk", "skew"]
@@ -56,7 +57,11 @@ class LastingFaults:
         """The step in hand: its id, or a name made of its place."""
         self.title = ""
         """The same for people, in errors."""
+        self.word = ""
+        """Its word in scenario files."""
         self._turns = 0
+        self._logged: dict[Cause, Fault] = {}
+        """The entry of each active fault in the fault log."""
         self._rules: dict[str, LinkRule] = {}
         """Name of the fault to what it does."""
         self._causes: dict[str, Cause] = {}
@@ -70,7 +75,7 @@ class LastingFaults:
 
     async def install_network(self, network: NetworkSpec) -> None:
         """Put what the network does to packets at the nodes, once they run."""
-        names, has_links = self.cluster.node_regions, self.backend.name == "sim"
+        names, has_links = self.cluster.node_places, self.backend.name == "sim"
         self._standing = standing_rules(network, names, has_links=has_links)
         await self.install()
 
@@ -92,17 +97,19 @@ class LastingFaults:
             name = f"{name}~{cause.turn}"  # that of an earlier round ends in its own time
         self._rules[name] = rule
         self._causes[name] = cause
+        self._log(cause, rule.faulty, frozenset(rule.peers) if rule.is_cut else None)
         await self.install()
         self._end_later(lasting, cause)
 
     def add_node_fault(
-        self, fault: NodeFault, names: Iterable[str], lasting: float | None = None
+        self, fault: NodeFault, names: Sequence[str], lasting: float | None = None
     ) -> None:
         """Note what the step in hand has done to nodes, to be mended."""
         cause = self._next_cause()
         for name in names:
             self._node_faults.pop((fault, name), None)
             self._node_faults[fault, name] = cause
+        self._log(cause, names)
         self._end_later(lasting, cause)
 
     async def heal(self, steps: Sequence[str]) -> tuple[str, ...]:
@@ -116,6 +123,7 @@ class LastingFaults:
         healed = await self._clear_link_faults(rules)
         keys = [key for key, cause in self._node_faults.items() if not steps or cause.rule in steps]
         await self._clear_node_faults(keys)
+        self._log_ends()
         return healed
 
     async def install(self) -> None:
@@ -171,6 +179,19 @@ class LastingFaults:
         """The node's process is dead, and its faults with it."""
         self._installed = {key: fault for key, fault in self._installed.items() if key[0] != node}
 
+    def _log(
+        self, cause: Cause, nodes: Sequence[str] | None, other_side: Collection[str] | None = None
+    ) -> None:
+        self._log_ends()  # The new fault may have replaced an earlier one.
+        faulty = None if nodes is None else frozenset(nodes)
+        fault = Fault(self.word, self.backend.now, faulty, other_side)
+        self._logged[cause] = self.facts.faults.add(fault)
+
+    def _log_ends(self) -> None:
+        active = {*self._causes.values(), *self._node_faults.values()}
+        for cause in [one for one in self._logged if one not in active]:
+            self._logged.pop(cause).end = self.backend.now
+
     def _next_cause(self) -> Cause:
         self._turns += 1
         return Cause(self.step, self._turns)
@@ -186,6 +207,7 @@ class LastingFaults:
             await self._clear_link_faults(rules)
         keys = [key for key, one in self._node_faults.items() if one == cause]
         await self._clear_node_faults(keys)
+        self._log_ends()
 
     async def _clear_link_faults(self, rules: Sequence[str]) -> tuple[str, ...]:
         """Take rules away; returns the nodes that they were about."""

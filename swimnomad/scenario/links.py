@@ -46,6 +46,21 @@ class LinkRule(Value, frozen=True):
     is_stall: bool = False
     """Whether it is a failing of the network that nodes must live with: if one is reported failed,
     that is a false positive."""
+    tcp_fault: LinkFault | None = None
+    """What happens to TCP in addition, if `fault` is about UDP only."""
+
+    @property
+    def is_cut(self) -> bool:
+        """Whether it is a partition, or blocks all traffic in both directions as one does."""
+        is_total = self.fault.blocked and self.fault.transport == self.direction == "both"
+        return self.is_partition or (is_total and not self.is_stall)
+
+    @property
+    def faulty(self) -> tuple[str, ...] | None:
+        """The nodes that it singles out; None if it affects the whole network."""
+        if self.is_cut or not self.for_all:
+            return self.targets
+        return None if self.with_all else self.peers
 
     def faults(
         self, host_of: Callable[[str], str], everybody: Sequence[str]
@@ -74,6 +89,9 @@ class LinkRule(Value, frozen=True):
             hosts = tuple(host_of(peer) for peer in others or () if peer != name)
             if hosts or others is None:  # no hosts would mean all hosts
                 faults[name, direction] = replace(self.fault, hosts=hosts, direction=direction)
+                if self.tcp_fault is not None:
+                    tcp_fault = replace(self.tcp_fault, hosts=hosts, direction=direction)
+                    faults[name, f"{direction}-tcp"] = tcp_fault
 
         for name in targets:
             if self.direction != "out":
@@ -103,9 +121,9 @@ def stall_rule(
 
 
 def stall_text(packets: Stalled, who: str, others: str = "") -> str:
-    """What a stall does, for people: `lose all packets of node-1`."""
-    whose = f"between {who} and {others}" if others else f"of {who}"
-    return f"{'lose' if packets == 'lost' else 'hold'} all packets {whose}"
+    """Describe a stall: `drop all packets to and from node-1`."""
+    whose = f"between {who} and {others}" if others else f"to and from {who}"
+    return f"{'drop' if packets == 'lost' else 'hold'} all packets {whose}"
 
 
 def standing_rules(

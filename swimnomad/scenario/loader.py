@@ -36,7 +36,7 @@ from swimnomad.scenario.problem import Problem, Problems
 from swimnomad.scenario.quantities import Duration, Settings
 from swimnomad.scenario.reading import Reader, is_empty, parse_or
 from swimnomad.scenario.steps import STEPS
-from swimnomad.scenario.steps.requests import RepeatStep
+from swimnomad.scenario.steps.loops import LoopStep
 from swimnomad.scenario.units import parse_duration
 from swimnomad.scenario.validate import problems
 from swimnomad.scenario.validate_form import (
@@ -54,6 +54,8 @@ from swimnomad.suggestions import choices
 BACKENDS = ("sim", "live", "hosts", "compose")
 """Where a scenario runs on the real protocol."""
 ALL_BACKENDS = (*BACKENDS, "model")
+RECURRENCES = 5
+"""Default of `times` for a fault with `every`, in a file that has no `duration`."""
 Word = TypeVar("Word", StepKind, CheckKind)
 _Entry = TypeVar("_Entry", TimedStep, Expectation)
 _ENTRY_KEY = re.compile(r"(steps|expect)\[(\d+)\]")
@@ -181,8 +183,9 @@ def _load(
     parser = _Parser(reader, folder)
     scenario = parser.scenario(root, name)
     with parser.errors.collect():
-        if scenario.cluster.regions and "cluster.nodes" in reader.lines:
-            reader.fail_at("cluster.nodes", "found beside regions; allowed is one of them")
+        for places in ("regions", "zones"):
+            if getattr(scenario.cluster, places) and "cluster.nodes" in reader.lines:
+                reader.fail_at("cluster.nodes", f"found beside {places}; allowed is one of them")
         if on:
             reader.report(parser.certain(problems(scenario, on)))
     parser.errors.raise_any()
@@ -205,6 +208,7 @@ class _Parser:
         self._reader = reader
         self._folder = folder
         self.errors = Errors()
+        self._has_duration = False
         self._is_complete = True
         self._knows_nodes = True
         """False if a part that was left out may define nodes."""
@@ -215,6 +219,7 @@ class _Parser:
         """Return the parts of a scenario that can be read, and record errors for the others."""
         found = self._reader.pairs(root, "")
         parts: dict[str, Any] = {"name": name}
+        self._has_duration = "duration" in found
         for key, node in found.items():
             with self.errors.collect():
                 parts[key] = self._section(found, key, node)
@@ -341,8 +346,14 @@ class _Parser:
             reader.fail(where, key, reason)
         if reason := why_misplaced(kind, word, found, known[word], others):
             reader.fail(where, key, reason)
-        read = self._steps if known[word] is RepeatStep else None
-        args: Word = reader.struct(where, known[word], key, steps=read)
+        special = {"steps": self._steps, "wait": self._after}
+        is_loop = issubclass(known[word], LoopStep)
+        args: Word = reader.struct(where, known[word], key, special if is_loop else None)
+        is_endless = (
+            isinstance(args, StepKind) and args.period and getattr(args, "times", 0) is None
+        )
+        if is_endless and not self._has_duration:
+            return msgspec.structs.replace(args, times=RECURRENCES)
         return args
 
     def _steps(self, node: yaml.Node, key: str) -> tuple[TimedStep, ...]:

@@ -7,6 +7,7 @@ nodes that the step of this id acted upon), `not of crash`.
 
 from __future__ import annotations
 
+import math
 from collections.abc import Mapping, Sequence
 from copy import copy
 from types import ModuleType
@@ -20,10 +21,11 @@ from swimnomad.scenario.facts import Facts
 from swimnomad.scenario.problem import Problems
 from swimnomad.scenario.scene import Judgement, Scene
 from swimnomad.scenario.step_context import StepContext
-from swimnomad.scenario.targets import some_names
+from swimnomad.scenario.targets import matching, some_names
 from swimnomad.scenario.units import show_seconds, show_short
 from swimnomad.scenario.watching import Life
 
+ROUNDING = 1e-9
 STEP_TIMEOUT = 300.0
 """Seconds that a step waits for its condition by default."""
 
@@ -52,13 +54,33 @@ class StepKind(Value, frozen=True, rename=_key):
     """Whether others should report the nodes as failed afterwards."""
     TAKES_TIME: ClassVar[bool] = False
     """Whether it is done only when a node reports so."""
+    DISTURBS: ClassVar[bool] = True
+    """Whether it can change member lists or leadership."""
+    RECURS: ClassVar[bool] = False
+    """Whether it has the arguments `for`, `every` and `times`."""
     TEXT: ClassVar[str] = ""
-    """What it does to some nodes, in a few words: `freeze {who}`. Arguments are `{step.name}`."""
+    """A description that starts with a verb: `pause {who}`. Arguments are `{step.name}`."""
 
     @property
     def length(self) -> float:
         """Seconds after which its effect ends by itself; 0 if it does not."""
         return getattr(self, "lasting", None) or 0.0
+
+    @property
+    def period(self) -> float:
+        """Seconds from one injection of a recurring fault to the next; 0 if it does not recur."""
+        return (getattr(self, "every", None) or 0.0) if self.RECURS else 0.0
+
+    def injections(self, remaining: float) -> int:
+        """Return how often it is executed, with `remaining` seconds of `duration` left."""
+        if not self.period:
+            return 1
+        return getattr(self, "times", None) or max(math.ceil(remaining / self.period - ROUNDING), 1)
+
+    @property
+    def span(self) -> float:
+        """Seconds until the last effect of one injection has ended by itself."""
+        return self.length
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """What is wrong with the arguments, beyond their types, ranges and targets.
@@ -138,6 +160,11 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     EXPECTED: ClassVar[str] = ""
     """What it wants, for people. Arguments are `{check.name}`."""
 
+    @property
+    def expects_health(self) -> bool:
+        """Whether this check of kind `state` passes in a healthy cluster."""
+        return True
+
     def problems(self, survey: Survey, key: str) -> Problems:
         """What is wrong with the arguments, beyond their types and targets.
 
@@ -163,6 +190,10 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
         """Seconds, computed for so many nodes, in which it must hold again."""
         return cluster.bound(count).total
+
+    def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
+        """Return the seconds that a fault may take to affect this check, with `count` nodes."""
+        return cluster.bound(count).detection
 
     def waits_from(self, facts: Facts, now: float) -> float:
         """From when on things count for a step that begins to wait now."""
@@ -237,7 +268,7 @@ class TimedStep(Value, frozen=True):
         return word_of(type(self.args))
 
     def text(self, nodes: Sequence[str]) -> str:
-        """What it did to some nodes, in a few words: `freeze node-1 for 5 s`."""
+        """What it did to some nodes, in a few words: `pause node-1 for 5 s`."""
         text, length = self.args.text(some_names(nodes)), self.args.length
         return f"{text} for {show_short(length)}" if length else text
 
@@ -285,6 +316,15 @@ class Scenario(Setup, frozen=True):
     """The cluster stands still so long before anything else, and from then on its traffic is
     measured; 0: neither. No part of files: who compares backends sets it."""
 
+    @property
+    def waits_for_effects(self) -> bool:
+        """Whether the run continues after its last step until that has had its effect.
+
+        Otherwise a file with no checks, or one that counts flaps, would end before anything shows.
+        """
+        counts_flaps = any(one.word == "flaps" for one in self.expect)
+        return not self.duration and (counts_flaps or not self.expect)
+
 
 class Survey:
     """A scenario while it is checked: what stands before the value in hand."""
@@ -296,7 +336,13 @@ class Survey:
         """The backend."""
         self.names = dict(scenario.cluster.node_regions)
         """The nodes there are by now, each with its region."""
+        self.places = scenario.cluster.node_places
+        """The same nodes, each with its zone if it has one, or else its region."""
         self.steps: dict[str, TimedStep] = {}
         """Dotted name to each step so far, those of repeats included."""
         self.ids: dict[str, TimedStep] = {}
         """Id to its step."""
+
+    def matching(self, targets: Sequence[str]) -> set[str]:
+        """Return the nodes so far that names, globs, zones and regions mean."""
+        return {name for one in targets for name in matching(one, self.names, self.places)}

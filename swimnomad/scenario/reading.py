@@ -16,7 +16,7 @@ from __future__ import annotations
 import re
 import types
 import typing
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Mapping
 from functools import cache, partial
 from itertools import pairwise
 from pathlib import Path
@@ -203,11 +203,11 @@ class Reader:
         node: _Node,
         kind: type[msgspec.Struct],
         key: str,
-        steps: Callable[[_Node, str], object] | None = None,
+        special: Mapping[str, Callable[[_Node, str], object]] | None = None,
     ) -> Any:  # noqa: ANN401 - a `kind`
         """The mapping at a node, or what its short form stands for, as a struct.
 
-        `steps` reads the field of this name, if there is one.
+        `special` has the readers of fields whose types this class does not know.
         """
         short = getattr(kind, "SHORT", None)
         fields, hints = fields_of(kind), _types_of(kind)
@@ -232,8 +232,8 @@ class Reader:
                     self.fail(value, full, f"{written} is an alias of {name}; remove one of them")
                 field = fields[name]
                 self._aliases[f"{key}.{name}"] = self._aliases[f"{key}.{field.encode_name}"] = full
-                if steps is not None and name == "steps":
-                    values[name] = steps(value, full)
+                if special is not None and name in special:
+                    values[name] = special[name](value, full)
                 else:
                     values[field.name] = self.read(value, hints[field.name], full)
         # An unknown key is often the missing one, misspelled.

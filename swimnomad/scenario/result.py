@@ -10,13 +10,14 @@ import msgspec
 
 from swimnomad.names import Value
 from swimnomad.scenario.close_calls import CloseCall
+from swimnomad.scenario.flaps import Flap
 
 
 class CheckResult(Value, frozen=True):
     """One expectation: what was wanted and what was found, both for people.
 
     `after_s`: seconds from its step until it held (if that started processes, from when they ran);
-    null unless it had to hold within a time, and did.
+    null unless it had to hold within a time, and did. `limit_s`: that time, or null.
     """
 
     name: str
@@ -24,6 +25,7 @@ class CheckResult(Value, frozen=True):
     expected: str
     measured: str
     after_s: float | None = None
+    limit_s: float | None = None
 
 
 class Detection(Value, frozen=True):
@@ -65,6 +67,9 @@ class Result(Value, frozen=True):
     since it was frozen, cut off or restarted lately; `reserve_s`: the least time left at a
     refutation if twice as many and one more had confirmed the suspicions that were confirmed, below
     0 if only their absence saved a member; null where nodes do not tell, or without a refutation.
+
+    `flaps`: the number of `flap_episodes` that are not across a partition; `warnings`: the number
+    of agent warnings by kind, null on the model; `summary`: the sentences that open the result.
     """
 
     scenario: str
@@ -87,6 +92,10 @@ class Result(Value, frozen=True):
     convergence_s: float | None = None
     excused_reports: int = 0
     reserve_s: float | None = None
+    flaps: int = 0
+    flap_episodes: tuple[Flap, ...] = ()
+    warnings: dict[str, int] | None = None
+    summary: tuple[str, ...] = ()
 
     def to_json(self) -> builtins.bytes:
         """The JSON object, fields in this order."""

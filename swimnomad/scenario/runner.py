@@ -17,91 +17,29 @@ from typing import NoReturn
 import msgspec
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.scenario.agenda import Action, Agenda
+from swimnomad.scenario.agenda import Agenda
 from swimnomad.scenario.backend import Backend
+from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
+from swimnomad.scenario.executed import ExecutedStep
 from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.model import CheckKind, Condition, Expectation, Scenario, TimedStep
+from swimnomad.scenario.fault_log import NETWORK_LOSS, Fault
+from swimnomad.scenario.model import Condition, Scenario, TimedStep
 from swimnomad.scenario.result import CheckResult, Result, detection_of
-from swimnomad.scenario.scene import Judgement, Scene
 from swimnomad.scenario.stalls import StallSource
 from swimnomad.scenario.step_context import StepContext
 from swimnomad.scenario.steps.links import HealStep
+from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 from swimnomad.scenario.steps.nodes import ChurnStep
-from swimnomad.scenario.steps.requests import RepeatStep
+from swimnomad.scenario.summary import Summary
 from swimnomad.scenario.traffic import TrafficMeter
 from swimnomad.scenario.units import show_seconds
 from swimnomad.scenario.watching import NOBODY
-from swimnomad.texts import printable
 
 POLL = 0.1
-COSTLY_POLL = 1.0
-STARTING = ("start", "restart")
-"""Steps that take real processes a while and simulated ones none."""
-EPSILON = 1e-9
-"""Seconds by which a deadline may be missed: the clock is a float."""
 
 
 class StepFailed(Exception):
     """A step could not be done; the run goes no further."""
-
-
-class Pending:
-    """An expectation that is not decided yet."""
-
-    def __init__(self, expectation: Expectation, origin: float) -> None:
-        self.expectation = expectation
-        self._origin = origin
-        self.check: CheckKind | None = None
-        """At work from its step on, or from the beginning."""
-        self.start = 0.0
-        self.acted = 0.0
-        """When what it is about had happened: the start, or later if processes had to start."""
-        self.deadline = math.inf
-        self.judged_at = -math.inf
-        self.has_looked = False
-        """Whether the check ever had anything to look at."""
-        self.result: CheckResult | None = None
-
-    @property
-    def is_open(self) -> bool:
-        """Whether the run must go on for its sake; those of the end wait for the others."""
-        timed = self.expectation.within is not None or self.expectation.at is not None
-        return timed and self.result is None
-
-    @property
-    def due(self) -> float:
-        """When it is decided at the latest; infinity if only the end of the run decides it."""
-        at = self.expectation.at
-        return self.deadline if at is None else self._origin + at
-
-    async def judge(self) -> Judgement:
-        """What the check says now."""
-        assert self.check is not None
-        judgement = await self.check.judge()
-        self.has_looked = self.has_looked or judgement.looked
-        return judgement
-
-    def decide(
-        self, passed: bool, when: str, after: float | None = None, *, hint: str = ""
-    ) -> None:
-        """Note the outcome; a check that never had anything to look at has failed.
-
-        Args:
-            passed: Whether it holds.
-            when: When it had to, in words.
-            after: Seconds until it did, if that was what it was given time for.
-            hint: What to change if it does not hold.
-        """
-        check = self.check
-        assert check is not None
-        measured = check.measured() if self.has_looked else "there was nothing to look at"
-        if hint and self.has_looked and not passed:
-            measured = f"{measured}; {hint}"
-        passed = passed and self.has_looked
-        expected = f"{check.expected()}, {when}"
-        after = None if after is None else round(after, 6)
-        word = self.expectation.word
-        self.result = CheckResult(word, passed, printable(expected), printable(measured), after)
 
 
 class Runner:
@@ -133,14 +71,20 @@ class Runner:
         self._origin = scenario.settle
         """When the story begins: times in the file count from then on."""
         self._traffic = TrafficMeter(backend, facts)
-        self._pending = [Pending(one, self._origin) for one in scenario.expect]
-        self._late: list[tuple[str, Action]] = []
-        """Ids of steps whose fault must end before a check begins, and what begins it."""
+        self._checker = Checker(
+            scenario, backend, facts, self._agenda, self._node_count, self._converged_since
+        )
         self._failures: list[CheckResult] = []
         self._in_force: Collection[str] = ()
         """Steps whose faults last, as who watches the run knows."""
         self._calm_since = self._origin
         """When the last thing was done to the cluster."""
+        self._executed: list[ExecutedStep] = []
+        self._recurring: dict[str, TimedStep] = {}
+        """Recurring faults that no heal has stopped, by the place of their step."""
+        network = scenario.network
+        if network.loss or any(link.loss for link in network.links):
+            facts.faults.add(Fault(NETWORK_LOSS, -math.inf, None))
 
     async def run(self) -> Result:
         """Carry out the scenario; `wall_seconds` of the result is left at 0.
@@ -158,14 +102,13 @@ class Runner:
                 while self._agenda.next_time < math.inf:
                     await self.wait_until(self._agenda.next_time)
                     await self._do_agenda()  # for what was due already: then no time passes
-                if not scenario.expect and not scenario.duration:
-                    # No check keeps the run going, so give the last step time to take effect.
-                    bound = scenario.cluster.bound(len(self._facts.lives)).total
-                    await self.wait_until(self._calm_since + bound)
+                if scenario.waits_for_effects:
+                    await self._wait_for_effects()
             except StepFailed:
                 pass  # noted among the failures; what was expected is still judged
             await self._finish()
-            return await self._result()
+            result = await self._result()
+            return msgspec.structs.replace(result, summary=self._summarize(result, is_over=True))
         finally:
             await backend.close()
 
@@ -181,6 +124,7 @@ class Runner:
         labels = {name: scenario.cluster.label_of(name) for name in names}
         self._facts.labels.update({name: label for name, label in labels.items() if label})
         self._facts.regions.update(names)
+        self._facts.places.update(scenario.cluster.node_places)
         self._facts.set_lives(0.0, dict.fromkeys(names, "running"))
         await backend.open(scenario.cluster, scenario.network)
         await self._context.lasting.install_network(scenario.network)
@@ -189,10 +133,7 @@ class Runner:
         if scenario.settle:
             await self.wait_until(self._origin)
             await self._traffic.begin()
-        for pending in self._pending:
-            expectation = pending.expectation
-            if not expectation.of and (expectation.within is None or not scenario.steps):
-                await self._begin(pending, self._scene(self._origin))
+        await self._checker.open()
 
     async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
         """Wait until the step is due, and do it; returns the nodes that it acted upon.
@@ -216,31 +157,22 @@ class Runner:
         title = f"{label} ({step.word})"
         self._tell(title)
         self._observer.step_begins(self._backend.now, step.word)
-        # Before it is done: a leave takes seconds, and what is seen meanwhile must count.
-        begun = [pending for pending in self._pending if self._belongs(pending, step)]
-        late = [pending for pending in begun if _waits_for_end(pending.expectation, step)]
-        begun = [pending for pending in begun if pending not in late]
-        for pending in begun:
-            await self._begin(pending, self._scene(self._backend.now, step.word, place))
+        checks = await self._checker.before_step(step, place)
         start = self._backend.now
         hit: tuple[str, ...] = ()
         try:
             if isinstance(step.args, RepeatStep):
                 hit = await self._repeat(step, step.args, label, place)
+            elif isinstance(step.args, RollingStep):
+                hit = await self._roll(step, step.args, label, place)
             else:
-                hit = await self._perform(step, place)
+                hit = await self._inject(step, place)
             self._calm_since = self._backend.now
-            for pending in late:
-                self._begin_later(pending, step, place)
-            if isinstance(step.args, HealStep):
-                await self._begin_healed(step.args.step)
-            if step.word in STARTING:
-                for pending in begun:
-                    pending.acted = self._backend.now
+            await self._checker.after_step(step, place, checks, self._end_of(step, start))
         except (OperationError, UsageError) as error:
-            for pending in begun:
+            for pending in checks:
                 pending.check = None
-            self._fail_step(title, "is done", str(error))
+            self._fail_step(title, "the step succeeds", str(error))
         finally:
             self._tell_step(step, place, start, hit)
         return hit
@@ -256,14 +188,63 @@ class Runner:
         """
         start = self._backend.now
         self._observer.step_begins(start, step.word)
-        hit = await self._perform(step, place)
+        hit = await self._inject(step, place)
         self._calm_since = self._backend.now
         self._tell_step(step, place, start, hit)
         return hit
 
+    def summary(self) -> tuple[str, ...]:
+        """Return the sentences that summarize the run so far."""
+        return self._summarize(self._figures(), is_over=False)
+
     def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
         """Return the two sides of each active partition."""
         return self._context.lasting.partitions()
+
+    async def _inject(self, step: TimedStep, place: str) -> tuple[str, ...]:
+        """Execute a step that is not a loop, and schedule its recurrences; return its nodes."""
+        start = self._backend.now
+        hit = await self._execute(step, place)
+        if isinstance(step.args, HealStep):
+            self._stop_recurring(step.args.step)
+        elif step.args.period:
+            self._recurring[place] = step
+            self._recur(step, place, start, self._injections(step, start) - 1)
+        return hit
+
+    def _injections(self, step: TimedStep, start: float) -> int:
+        return step.args.injections(self._origin + self._scenario.duration - start)
+
+    def _recur(self, step: TimedStep, place: str, previous: float, remaining: int) -> None:
+        """Schedule the next of the remaining injections of a recurring fault."""
+        due = previous + step.args.period
+
+        async def inject() -> None:
+            if place not in self._recurring:
+                return
+            start = self._backend.now
+            # Skip a round in which another step has killed or paused the target.
+            with suppress(UsageError):
+                self._tell_step(step, place, start, await self._execute(step, place))
+            self._recur(step, place, due, remaining - 1)
+
+        if remaining > 0:
+            self._agenda.add(due, f"{place} ({step.word})", inject)
+
+    def _stop_recurring(self, ids: Sequence[str]) -> None:
+        """Stop the recurring faults that a heal of these steps, or of all steps, ends."""
+        for place, step in list(self._recurring.items()):
+            if step.args.ENDED_BY == "heal" and (not ids or step.id in ids):
+                del self._recurring[place]
+
+    async def _execute(self, step: TimedStep, place: str) -> tuple[str, ...]:
+        """Execute a step once and log it for the summary; return its nodes."""
+        start, faults = self._backend.now, self._facts.faults.all
+        known = len(faults)
+        hit = await self._perform(step, place)
+        fault = faults[known] if len(faults) > known else None
+        self._executed.append(ExecutedStep(step.args, start, hit, fault))
+        return hit
 
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
         """Do one step; returns the nodes that it acted upon.
@@ -277,9 +258,12 @@ class Runner:
         context.acting = step.id
         context.lasting.step = step.id or f"step-{place}"
         context.lasting.title = f"{place} ({step.word})"
-        hit = await args.do(context, place)
-        context.note_hit(hit)
-        context.acting = ""
+        context.lasting.word = step.word
+        try:
+            hit = await args.do(context, place)
+            context.note_hit(hit)
+        finally:
+            context.acting = ""
         return hit
 
     def _tell_step(self, step: TimedStep, place: str, start: float, hit: tuple[str, ...]) -> None:
@@ -302,13 +286,6 @@ class Runner:
         self._in_force = in_force
         self._observer.cut(now, lasting.isolated())
 
-    def _belongs(self, pending: Pending, step: TimedStep) -> bool:
-        """Whether an expectation counts from this step; without a name it is the last one."""
-        of = pending.expectation.of
-        if pending.check is not None or pending.result is not None:
-            return False
-        return step.id == of if of else step is self._scenario.steps[-1]
-
     async def _repeat(
         self, repeat: TimedStep, args: RepeatStep, label: str, place: str
     ) -> tuple[str, ...]:
@@ -322,6 +299,35 @@ class Runner:
                     self._facts.set_hits(self._backend.now, repeat.id, tuple(hit))
             await self.wait_until(start + args.every)
         return tuple(hit)
+
+    async def _roll(
+        self, rolling: TimedStep, args: RollingStep, label: str, place: str
+    ) -> tuple[str, ...]:
+        names = await self._select(args)
+        for first in range(0, len(names), args.batch):
+            label_here = f"{label}, batch {first // args.batch + 1}"
+            if first:
+                await self.wait_for(args.between_batches, label_here)
+            now, done = self._backend.now, first + args.batch
+            self._facts.set_hits(now, BATCH_ID, names[first:done])
+            if rolling.id:
+                self._facts.set_hits(now, rolling.id, names[:done])
+            end = now
+            for number, step in enumerate(args.batch_steps, 1):
+                await self.do(step, f"{label_here}, step {number}", f"{place}.{number}")
+                end = max(end, self._end_of(step, self._backend.now))
+            # A batch is not done until its faults with `for` have ended.
+            await self.wait_until(end)
+        return names
+
+    async def _select(self, args: RollingStep) -> tuple[str, ...]:
+        """Return the nodes of a rolling step, in the order of their turns."""
+        return self._context.choose((await self._context.settled(args)).target)
+
+    def _end_of(self, step: TimedStep, start: float) -> float:
+        """Return when the last fault of a step that started at `start` ends by itself."""
+        repeats = (self._injections(step, start) - 1) * step.args.period
+        return self._backend.now + repeats + step.args.span
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
         """Wait until a step is due; see `do`."""
@@ -338,7 +344,7 @@ class Runner:
                     args = await self._context.settled(args)
                 except UsageError as error:
                     self._fail_step(label, f"after {word}", str(error))
-                scene = self._scene(args.waits_from(self._facts, self._backend.now))
+                scene = self._checker.scene(args.waits_from(self._facts, self._backend.now))
                 with self._facts.briefly(partial(args.begun, scene)) as check:
                     while not (await check.judge()).holds:
                         if self._backend.now >= limit - EPSILON:
@@ -353,18 +359,19 @@ class Runner:
         """Let time pass, judging what is pending all the while."""
         backend = self._backend
         while backend.now < time - EPSILON:
-            due = [p.due for p in self._pending if p.is_open and p.due > backend.now]
-            due.append(max(self._agenda.next_time, backend.now))
+            due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
             await backend.wait_until(min(time, backend.now + POLL, *due))
             await self._do_agenda()
-            await self._judge_pending()
+            await self._checker.judge()
 
     async def _do_agenda(self) -> None:
         while entry := self._agenda.take(self._backend.now + EPSILON):
+            if entry.disturbs:
+                await self._checker.supersede()
             try:
                 await entry.action()
             except (OperationError, UsageError) as error:
-                self._note_failure(f"step {entry.step}", "goes on", str(error))
+                self._note_failure(f"step {entry.step}", "the step succeeds", str(error))
                 if not self._is_endless:
                     raise StepFailed from None
             if entry.disturbs:
@@ -372,117 +379,28 @@ class Runner:
                 if self._observer is not NOBODY:
                     self._tell_faults()
 
-    async def _judge_pending(self) -> None:
-        now = self._backend.now
-        for pending in self._pending:
-            if pending.result is not None or pending.check is None:
-                continue
-            expectation = pending.expectation
-            if expectation.at is not None:
-                if now >= pending.due - EPSILON:
-                    judgement = await pending.judge()
-                    self._decide(pending, judgement.holds, f"at {show_seconds(expectation.at)}")
-                continue
-            rest = min(pending.judged_at + COSTLY_POLL, pending.deadline)
-            if pending.check.IS_COSTLY and now < rest - EPSILON:
-                continue
-            pending.judged_at = now
-            if expectation.within is not None:
-                await self._judge_within(pending, now)
-            elif expectation.always:
-                judgement = await pending.judge()
-                if not judgement.holds or judgement.broken is not None:
-                    self._decide(pending, False, "always")
+    def _node_count(self) -> int:
+        return len(self._facts.lives)
 
-    async def _judge_within(self, pending: Pending, now: float) -> None:
-        judgement = await pending.judge()
-        since = now if judgement.since is None else judgement.since
-        when = f"within {show_seconds(pending.deadline - pending.start)}"
-        if judgement.holds and judgement.looked and since <= pending.deadline + EPSILON:
-            self._decide(pending, True, when, max(since - pending.acted, 0.0))
-        elif now >= pending.deadline - EPSILON:
-            self._decide(pending, False, when)
+    def _converged_since(self) -> float | None:
+        return self._facts.converged.holds_since
 
-    def _decide(
-        self, pending: Pending, passed: bool, when: str, after: float | None = None, hint: str = ""
-    ) -> None:
-        """Note the outcome, as `Pending.decide` does, and tell who watches the run."""
-        pending.decide(passed, when, after, hint=hint)
-        assert pending.result is not None
-        self._observer.check(self._backend.now, pending.result)
-
-    async def _begin(self, pending: Pending, scene: Scene) -> None:
-        """Set the check to work; its time counts from the start of the scene."""
-        expectation, start = pending.expectation, scene.start
-        if expectation.word == "load":
-            usage = await self._backend.usage()
-            scene = msgspec.structs.replace(scene, usage=usage)
-        pending.check = expectation.args.begun(scene)
-        pending.start = pending.acted = start
-        if expectation.within == "bound":
-            pending.deadline = start + self._time_needed(expectation.args)
-        elif expectation.within is not None:
-            pending.deadline = start + expectation.within
-
-    def _begin_later(self, pending: Pending, step: TimedStep, place: str) -> None:
-        """Set the check to work when the fault of its step has ended."""
-
-        async def begin() -> None:
-            if pending.check is None:  # in a repeat, the first round to end counts
-                await self._begin(pending, self._scene(self._backend.now, step.word, place))
-
-        end = self._backend.now + step.args.length
-        self._agenda.add(end, f"{place} ({step.word})", begin)
-        self._late.append((step.id, begin))
-
-    async def _begin_healed(self, steps: Sequence[str]) -> None:
-        """Begin the checks that wait for faults that a heal has ended: of some steps, or all."""
-        for step, begin in self._late:
-            if not steps or step in steps:
-                await begin()
-
-    def _time_needed(self, check: CheckKind) -> float:
-        """Seconds that were computed for a check."""
-        return check.time_needed(self._scenario.cluster, len(self._facts.lives))
+    async def _wait_for_effects(self) -> None:
+        """Wait until peers can have reacted to the last step, then until they have converged."""
+        bound = self._scenario.cluster.bound(self._node_count())
+        await self.wait_until(self._calm_since + bound.detection)
+        limit = self._calm_since + bound.total
+        while self._converged_since() is None and self._backend.now < limit - EPSILON:
+            await self.wait_until(min(self._backend.now + POLL, limit))
 
     async def _finish(self) -> None:
         """Go on until everything with a time is decided, then judge the rest."""
         self._agenda.clear()
-        undecided = [one.expectation.word for one in self._pending if one.is_open and one.check]
-        if undecided:
+        if undecided := self._checker.undecided():
             self._tell(f"waiting until these are decided: {', '.join(dict.fromkeys(undecided))}")
-        while any(pending.is_open and pending.check for pending in self._pending):
+        while self._checker.undecided():
             await self.wait_until(self._backend.now + POLL)
-        for pending in self._pending:
-            if pending.result is not None:
-                continue
-            if pending.check is None:
-                word, found = pending.expectation.word, "the run ended before it could begin"
-                pending.result = CheckResult(word, False, "is checked", found)
-                self._observer.check(self._backend.now, pending.result)
-                continue
-            judgement = await pending.judge()
-            if pending.expectation.always:
-                self._decide(pending, judgement.holds and judgement.broken is None, "always")
-            else:
-                hint = self._why_too_soon(pending.expectation)
-                self._decide(pending, judgement.holds, "at the end", hint=hint)
-
-    def _why_too_soon(self, expectation: Expectation) -> str:
-        """Why a check that does not hold at the end had no time to, and how to give it some."""
-        word, steps, now = expectation.word, self._scenario.steps, self._backend.now
-        needed, passed = self._time_needed(expectation.args), now - self._calm_since
-        kind = expectation.args.KIND
-        if kind not in ("state", "news", "story") or passed >= needed:
-            return ""
-        since = "its last step" if steps else "the cluster was started"
-        duration = f"`duration: {math.ceil(now - self._origin + needed)}s` at the top"
-        ways = duration
-        # From the last step on: what was sent or seen before that would not count.
-        if kind == "state" and (not steps or expectation.of in ("", steps[-1].id)):
-            within = "bound" if expectation.args.HAS_BOUND else f"{math.ceil(needed)}s"
-            ways = f"`within: {within}` beside {word}, or {duration}"
-        return f"the run ended {show_seconds(passed)} after {since}, too soon; add {ways}"
+        await self._checker.finish(self._calm_since)
 
     def _fail_step(self, label: str, expected: str, measured: str) -> NoReturn:
         self._note_failure(label, expected, measured)
@@ -493,14 +411,24 @@ class Runner:
         self._failures.append(failure)
         self._observer.check(self._backend.now, failure)
 
-    def _scene(self, start: float, word: str = "", place: str = "") -> Scene:
-        cluster = self._scenario.cluster
-        return Scene(self._facts, self._backend, cluster, start, word=word, place=place)
-
     async def _result(self) -> Result:
-        checks = [*self._failures, *(p.result for p in self._pending if p.result)]
-        total = await self._backend.total_usage()
-        facts = self._facts
+        """Return the result without its summary, including what the backend must be asked for."""
+        backend = self._backend
+        await backend.collect_warnings()
+        total = await backend.total_usage()
+        return msgspec.structs.replace(
+            self._figures(),
+            journal_sha256=backend.journal_sha256(),
+            messages=total.messages if total is not None else None,
+            bytes=total.bytes if total is not None else None,
+            load=await self._traffic.end(),
+            busy_seconds=backend.busy_seconds(),
+        )
+
+    def _figures(self) -> Result:
+        """Return the part of the result that follows from the facts so far."""
+        checks = [*self._failures, *self._checker.results()]
+        facts, since = self._facts, self._converged_since()
         calls = facts.close_calls
         return Result(
             scenario=self._scenario.name,
@@ -510,31 +438,30 @@ class Runner:
             checks=tuple(checks),
             wall_seconds=0.0,
             cluster_seconds=round(self._backend.now - self._origin, 6),
-            nodes=len(facts.lives),
-            journal_sha256=self._backend.journal_sha256(),
+            nodes=self._node_count(),
+            journal_sha256=None,
             detection=detection_of(facts.detections),
             false_positives=len(facts.false_positives),
-            messages=total.messages if total is not None else None,
-            bytes=total.bytes if total is not None else None,
-            load=await self._traffic.end(),
-            busy_seconds=self._backend.busy_seconds(),
+            messages=None,
+            bytes=None,
             close_calls=calls.count if calls.is_followed else None,
             closest_call=calls.closest,
-            convergence_s=self._convergence(),
+            convergence_s=None if since is None else round(max(since - self._calm_since, 0.0), 6),
             excused_reports=facts.excused_reports,
             reserve_s=calls.reserve if self._backend.name == "sim" else None,
+            flaps=facts.flaps.count,
+            flap_episodes=facts.flaps.episodes,
+            warnings=dict(facts.warnings.counts.most_common()),
         )
 
-    def _convergence(self) -> float | None:
-        """Seconds from the last thing done to the cluster until all views were true for good."""
-        since = self._facts.converged.holds_since
-        return None if since is None else round(max(since - self._calm_since, 0.0), 6)
-
-
-def _waits_for_end(expectation: Expectation, step: TimedStep) -> bool:
-    """Whether a check counts from the end of its step's fault.
-
-    When that begins nobody has noticed anything: all is well at once, which would say nothing.
-    """
-    is_timed = step.args.ENDED_BY == "heal" and step.args.length > 0
-    return is_timed and expectation.within is not None and expectation.args.RECOVERS
+    def _summarize(self, result: Result, *, is_over: bool) -> tuple[str, ...]:
+        return Summary(
+            scenario=self._scenario,
+            result=result,
+            facts=self._facts,
+            steps=self._executed,
+            now=self._backend.now,
+            converged_since=self._converged_since(),
+            is_over=is_over,
+            has_failed_step=bool(self._failures),
+        ).sentences()

@@ -8,7 +8,9 @@ from swimnomad.names import Value
 from swimnomad.scenario.backend import Backend, Usage
 from swimnomad.scenario.cluster import ScenarioCluster
 from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.targets import Names, OfStep, of_step
+from swimnomad.scenario.pair_watch import PairWatch
+from swimnomad.scenario.targets import Names, OfStep, of_step, some_names
+from swimnomad.scenario.units import show_seconds
 
 EXAMPLES_SHOWN_MAX = 3
 
@@ -46,8 +48,9 @@ class Scene(Value, frozen=True):
 def some(items: Sequence[str], between: str = ", ") -> str:
     """The first few of a list and the number of the others, for people."""
     more = len(items) - EXAMPLES_SHOWN_MAX
-    shown = between.join(items[:EXAMPLES_SHOWN_MAX])
-    return f"{shown} and {more} more" if more > 0 else shown
+    if more <= 1:
+        return between.join(items)
+    return f"{between.join(items[:EXAMPLES_SHOWN_MAX])} and {more} more"
 
 
 def grouped(claims: Iterable[tuple[str, str, str]], form: str, plural: str = "") -> str:
@@ -77,7 +80,7 @@ class TargetNodes:
     def __init__(self, targets: Sequence[str], facts: Facts) -> None:
         self.targets = tuple(targets)
         self._facts = facts
-        self._names = Names([one for one in targets if of_step(one) is None])
+        self._names = Names([one for one in targets if of_step(one) is None], facts.places)
         self._steps = [step for one in targets if (step := of_step(one)) is not None]
         self._hits: dict[OfStep, tuple[tuple[str, ...], frozenset[str]]] = {}
 
@@ -104,15 +107,42 @@ class TargetNodes:
         return (name in known[1]) != step.others
 
 
-def named(targets: Sequence[str]) -> str:
-    """Targets as part of a sentence."""
-    return ", ".join(map(_named, targets))
+def since_text(seconds: float) -> str:
+    """Return `after 4.87 s`, or `throughout` for a check that has passed since it started."""
+    return f"after {show_seconds(seconds)}" if seconds > 0 else "throughout"
 
 
-def see(targets: Sequence[str]) -> str:
-    """`named` as the subject of `see`."""
-    is_one = len(targets) == 1 and of_step(targets[0]) is None and not set(targets[0]) & set("*?[")
-    return f"{named(targets)} {'sees' if is_one else 'see'}"
+def wrong_views(watch: PairWatch, facts: Facts) -> str:
+    """Describe the first few views that a watch does not allow."""
+    wrong = [
+        (observer, _with_life(subject, facts), _status_text(observer, subject, seen, facts))
+        for observer, subject, seen in watch.differences(facts.lives)
+    ]
+    listed = grouped([one for one in wrong if one[2]], "{} lists {}{}", "{} list {}{}")
+    missing = [one for one in wrong if not one[2]]
+    absent = grouped(missing, "{} does not list {}{}", "{} do not list {}{}")
+    return "; ".join(filter(None, (listed, absent)))
+
+
+def _with_life(name: str, facts: Facts) -> str:
+    life = facts.lives[name]
+    return name if life == "running" else f"{name} ({life})"
+
+
+def _status_text(observer: str, subject: str, seen: str, facts: Facts) -> str:
+    if seen == "none":
+        return ""
+    at = " at an outdated address" if facts.has_wrong_address(observer, subject) else ""
+    return f" as {seen}{at}"
+
+
+def named(targets: Sequence[str], facts: Facts, everyone: str = "all nodes") -> str:
+    """Return targets as part of a sentence, with the names of the nodes if there are few."""
+    if tuple(targets) == ("*",):
+        return everyone
+    meant = TargetNodes(targets, facts)
+    names = [name for name in facts.lives if name in meant]
+    return some_names(names) if names else ", ".join(map(_named, targets))
 
 
 def _named(target: str) -> str:

@@ -20,7 +20,7 @@ from swimnomad.faults import Bandwidth, Latency
 from swimnomad.names import Value
 from swimnomad.scenario.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
-from swimnomad.scenario.model import CheckKind, StepKind, TimedStep
+from swimnomad.scenario.model import CheckKind, Condition, StepKind, TimedStep
 from swimnomad.scenario.problem import fields_of
 from swimnomad.scenario.reading import LATENCIES, QUANTILES, TRACES
 from swimnomad.scenario.settings import SETTING_KINDS
@@ -65,6 +65,7 @@ def scenario_schema() -> Json:
     definitions["latency"] = _latency()
     definitions["bandwidth"] = _bandwidth()
     definitions["settings"] = _mapping({name: _kind(kind) for name, kind in SETTING_KINDS.items()})
+    definitions["after"] = _after()
     definitions["step"] = _words(STEPS, _step_keys())
     definitions["expectation"] = _words(CHECKS, _expectation_keys())
     return {
@@ -94,17 +95,22 @@ def scenario_schema() -> Json:
     }
 
 
-def _step_keys() -> Json:
+def _after() -> Json:
+    """Return the schema of a duration or a condition to wait for."""
     condition = {word: _arguments(CHECKS[word]) for word in CONDITIONS}
     return {
+        "oneOf": [
+            _ref("duration"),
+            {"enum": list(CONDITIONS)},
+            {**_mapping(condition), "minProperties": 1, "maxProperties": 1},
+        ]
+    }
+
+
+def _step_keys() -> Json:
+    return {
         "at": _ref("duration"),
-        "after": {
-            "oneOf": [
-                _ref("duration"),
-                {"enum": list(CONDITIONS)},
-                {**_mapping(condition), "minProperties": 1, "maxProperties": 1},
-            ]
-        },
+        "after": _ref("after"),
         "timeout": _ref("duration"),
         "id": _kind(str),
         "background": _kind(bool),
@@ -170,6 +176,8 @@ def _kind(kind: Any) -> Json:  # noqa: ANN401 - any type of the model
     origin, arguments = typing.get_origin(kind), typing.get_args(kind)
     if origin is Annotated:
         return _annotated(arguments[1])
+    if Condition in arguments:
+        return _ref("after")
     if origin in (typing.Union, types.UnionType):
         options = [one for one in arguments if one is not type(None)]
         return {"anyOf": [*map(_kind, options), _NOTHING]}

@@ -67,7 +67,7 @@ from swimnomad.sim.world import World
 from swimnomad.swim.effects import Event
 from swimnomad.swim.events import JoinFinished
 from swimnomad.swim.inputs import Join, Leave
-from swimnomad.swim.remarks import Remark, SuspicionEnded
+from swimnomad.swim.remarks import BroadcastsDropped, Remark, StreamOnlyContact, SuspicionEnded
 from swimnomad.wire.keyring import Keyring
 
 if TYPE_CHECKING:
@@ -142,7 +142,7 @@ class SimBackend(Backend):
         guard_memory(self.world, sum(cluster.sizes.values()))
         self.cluster = self._make_cluster(cluster)
         self._clients = OutsideClients(self.cluster)
-        events = SimEvents(self._facts, self._names)
+        events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
         self._facts.close_calls.is_followed = True
         if self._facts.observer is not NOBODY:
@@ -152,9 +152,11 @@ class SimBackend(Backend):
             self.watch.follow_servers(self.cluster)
             events.add_handlers(self.watch.handlers)
         self._sites = sites_in_turn(network.sites)
+        if cluster.zones:
+            self.world.network.places.update(cluster.node_places)
         self._stand(*cluster.node_regions)
         self.world.network.default_link = default_link(network)
-        for way, link in links_of(network, cluster.node_regions):
+        for way, link in links_of(network, cluster.node_places):
             self.world.set_link(way.source, way.target, link, way.transport)
         self._names.update(
             {f"{name}.{region}": name for name, region in cluster.node_regions.items()}
@@ -505,6 +507,10 @@ class SimBackend(Backend):
             if subject is not None:
                 ended = msgspec.structs.replace(remark, node=subject)
                 self._facts.suspicion_ended(self.now, node, ended)
+        elif isinstance(remark, StreamOnlyContact):
+            self._facts.warnings.add("tcp-only-probe", node, self._names.get(remark.node, ""))
+        elif isinstance(remark, BroadcastsDropped):
+            self._facts.warnings.add("queue", node)
 
     def _keep_keys(self, name: str, keys: Sequence[bytes]) -> str:
         self._keys[name] = keys

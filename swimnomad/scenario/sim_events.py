@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping
 from typing import Any
 
+from swimnomad.names import host_of_ip
 from swimnomad.scenario.facts import Facts, Seen
 from swimnomad.serf.events import (
     MemberEvent,
@@ -15,10 +16,11 @@ from swimnomad.serf.events import (
     MessageDropped,
     NameConflict,
     QueryReplied,
+    QueueTooLong,
     UserEventReceived,
 )
 from swimnomad.swim.effects import Event
-from swimnomad.swim.events import InputDropped
+from swimnomad.swim.events import InputDropped, SelfRefuted
 
 Handler = Callable[[float, str, Any], None]
 """Called with the time, the node and its event."""
@@ -36,15 +38,21 @@ class SimEvents:
     Args:
         facts: Of the run.
         names: Names of members, as the protocol has them, to short ones; it may grow.
+        host_of: Returns the current IP address of a node.
     """
 
-    def __init__(self, facts: Facts, names: Mapping[str, str]) -> None:
+    def __init__(
+        self, facts: Facts, names: Mapping[str, str], host_of: Callable[[str], str]
+    ) -> None:
+        self._host_of = host_of
         self._facts = facts
         self._names = names
         self._handlers: dict[type[Event], tuple[Handler, ...]] = {
             **dict.fromkeys(SEEN, (self._on_member,)),
             **dict.fromkeys((InputDropped, MessageDropped), (self._on_dropped,)),
             NameConflict: (self._on_conflict,),
+            SelfRefuted: (self._on_refuted,),
+            QueueTooLong: (self._on_queue,),
             UserEventReceived: (self._on_user_event,),
             QueryReplied: (self._on_reply,),
         }
@@ -61,6 +69,9 @@ class SimEvents:
 
     def _on_member(self, now: float, node: str, event: MemberEvent) -> None:
         if subject := self._names.get(event.member.name):
+            if subject in self._facts.wrong_addresses:
+                is_right = host_of_ip(event.member.ip) == self._host_of(subject)
+                self._facts.saw_address(now, node, subject, is_right=is_right)
             self._facts.saw(now, node, subject, SEEN[type(event)])
 
     def _on_user_event(self, now: float, node: str, event: UserEventReceived) -> None:
@@ -71,8 +82,18 @@ class SimEvents:
             self._facts.saw_reply(now, replier, event.name)
 
     def _on_dropped(self, now: float, node: str, event: InputDropped | MessageDropped) -> None:
+        self._facts.warnings.add("dropped-message", node)
         self._facts.saw_error(now, node, event.reason)
 
     def _on_conflict(self, now: float, node: str, event: NameConflict) -> None:
         text = f"{event.existing} and {event.other} both claim the name {event.name}"
+        self._facts.warnings.add("name-conflict", self._names.get(event.name, event.name))
         self._facts.saw_error(now, node, text)
+
+    def _on_refuted(self, now: float, node: str, event: SelfRefuted) -> None:
+        if event.claim != "alive":  # An outdated `alive` after a restart is no accusation.
+            self._facts.warnings.add("refutation", node)
+
+    def _on_queue(self, now: float, node: str, event: QueueTooLong) -> None:
+        if event.dropped:
+            self._facts.warnings.add("queue", node)

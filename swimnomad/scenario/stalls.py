@@ -11,6 +11,7 @@ from functools import partial
 
 from swimnomad.errors import OperationError
 from swimnomad.scenario.cluster import NetworkSpec
+from swimnomad.scenario.fault_log import NETWORK_STALL, Fault
 from swimnomad.scenario.lasting import LastingFaults
 from swimnomad.scenario.links import LinkRule, stall_rule, stall_text
 from swimnomad.scenario.targets import some_names
@@ -56,6 +57,8 @@ class StallSource:
         rule, text = self._draw()
         if rule.targets and rule.peers and length:
             end = backend.now + length
+            nodes = None if rule.faulty is None else frozenset(rule.faulty)
+            self._lasting.facts.faults.add(Fault(NETWORK_STALL, backend.now, nodes, end=end))
             observer.stall(backend.now, f"{self._name}.{self._turn}", text, rule.targets, end)
             name = self._name if self._spec.of == "all" else f"{self._name}.{rule.targets[0]}"
             self._ends[name] = max(end, self._ends.get(name, 0.0))
@@ -66,8 +69,7 @@ class StallSource:
         """The nodes that the next one hits, and the same for people."""
         packets, facts = self._spec.packets, self._lasting.facts
         if ends := self._spec.between:
-            regions = {name: facts.regions.get(name, "") for name in facts.lives}
-            places = places_of(self._network, regions)
+            places = places_of(self._network, facts.places)
             first, second = (nodes_at((end,), places) for end in ends)
             return stall_rule(first, packets, peers=second), stall_text(packets, *ends)
         running = facts.running

@@ -56,7 +56,7 @@ class StepContext:
         """
         facts, lives = self.facts, lives or ANY_LIFE
         eligible = [name for name, life in facts.lives.items() if life in lives]
-        names = resolve(targets, list(facts.lives), eligible, self.rng)
+        names = resolve(targets, list(facts.lives), eligible, self.rng, facts.places)
         for name in names:
             if name not in eligible:
                 allowed = " or ".join(lives)
@@ -66,7 +66,7 @@ class StepContext:
 
     def draw(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
         """The nodes that targets mean, those of globs and random ones among the eligible."""
-        return resolve(targets, list(self.facts.lives), eligible, self.rng)
+        return resolve(targets, list(self.facts.lives), eligible, self.rng, self.facts.places)
 
     def seeds(self, name: str) -> list[str]:
         """The nodes that a booting node joins: the first few that run in its cluster."""

@@ -1,4 +1,4 @@
-"""Which nodes a target text means: a name, a glob, a number of random ones, or a role.
+"""Which nodes a target means: a name, a glob, a zone or region, random nodes, or a role.
 
 Roles are resolved only when a step begins: `leader`, `leader eu` (of one region), `of crash` (the
 nodes that the step `crash` acted on), `not of crash` (all others).
@@ -8,11 +8,13 @@ from __future__ import annotations
 
 import random
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from fnmatch import fnmatchcase
+from types import MappingProxyType
 from typing import NamedTuple
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.prose import listed, plural
 
 TARGET_FIELDS = ("target", "peers", "side", "against", "to", "by", "of")
 """Fields of arguments that name nodes."""
@@ -26,6 +28,9 @@ NO_NAME = "*?[ /.+"
 NAME_ALLOWED = "a name: letters, digits and hyphens"
 NAMES_SHOWN_MAX = 4
 """Nodes that are named in a sentence; more are counted."""
+Places = Mapping[str, str]
+"""The zone of each node, or its region if the cluster has no zones."""
+NO_PLACES: Places = MappingProxyType({})
 
 
 class OfStep(NamedTuple):
@@ -78,9 +83,8 @@ def some_names(nodes: Sequence[str]) -> str:
     if not nodes:
         return "no node"
     if len(nodes) > NAMES_SHOWN_MAX:
-        return f"{len(nodes)} nodes"
-    *others, last = nodes
-    return f"{', '.join(others)} and {last}" if others else last
+        return plural(len(nodes), "node")
+    return listed(nodes)
 
 
 def rewritten(text: str) -> str:
@@ -96,41 +100,51 @@ _SO_MANY = re.compile(r"random\W?(\d{1,5})|(\d{1,5})(?: random)?")
 _OTHER_WORDS = {"all": "'*'", "everybody": "'*'", "any": "random", "one": "random"}
 
 
-def matching(text: str, names: Iterable[str]) -> list[str]:
-    """The names that a name or glob means, in their order."""
+def matching(text: str, names: Iterable[str], places: Places = NO_PLACES) -> list[str]:
+    """Return the names that a node name, glob, zone or region means, in their order."""
     if text == "*":
         return list(names)
     if not is_glob(text):
-        return [text] if text in names else []
+        if text in names:
+            return [text]
+        # A node's name wins over a zone or region of the same name.
+        is_place = bool(places) and text not in places
+        return [name for name in names if places.get(name) == text] if is_place else []
     return [name for name in names if name == text or fnmatchcase(name, text)]
 
 
 class Names:
     """The names that targets mean, those of nodes not there yet included. Random means nobody."""
 
-    def __init__(self, targets: Sequence[str]) -> None:
+    def __init__(self, targets: Sequence[str], places: Places = NO_PLACES) -> None:
         self._targets = tuple(targets)
+        self._places = places
         self._known: dict[str, bool] = {}
 
     def __contains__(self, name: str) -> bool:
         """Whether a node is meant; remembered, for it is asked of every pair of nodes."""
         known = self._known.get(name)
         if known is None:
-            known = any(matching(one, (name,)) for one in self._targets)
+            known = any(matching(one, (name,), self._places) for one in self._targets)
             self._known[name] = known
         return known
 
 
 def resolve(
-    targets: Sequence[str], names: Sequence[str], eligible: Sequence[str], rng: random.Random
+    targets: Sequence[str],
+    names: Sequence[str],
+    eligible: Sequence[str],
+    rng: random.Random,
+    places: Places = NO_PLACES,
 ) -> list[str]:
     """The nodes that targets mean, each once.
 
     Args:
-        targets: Names, globs, `random`, `random 3`.
+        targets: Names, globs, zones, regions, `random`, `random 3`.
         names: Every node there is.
         eligible: Those that a glob or a random choice may hit; a name hits any.
         rng: For the choices.
+        places: The zone or region of each node.
 
     Raises:
         UsageError: If a target means nobody, or more at random than there are.
@@ -146,7 +160,7 @@ def resolve(
         elif target in names:
             found = [target]
         else:
-            found = matching(target, eligible)
+            found = matching(target, eligible, places)
         if not found:
             raise UsageError(f"{target}: there is no such node at this moment")
         chosen.update(dict.fromkeys(found))

@@ -158,12 +158,16 @@ def _positional(number: float) -> str:
 
 
 def show_seconds(seconds: float) -> str:
-    """A duration for people: three decimals below ten seconds, else one."""
-    return f"{seconds:.3f} s" if seconds < 10 else f"{seconds:.1f} s"
+    """Format a measured duration with three significant digits: `2.5 ms`, `4.87 s`, `60 min`."""
+    if 0 < seconds < 0.9995:
+        return f"{round(seconds * 1000, 2):.3g} ms"
+    if seconds < 999.5:
+        return f"{seconds:.3g} s"
+    return f"{seconds / 60:.3g} min" if seconds < 36_000 else f"{seconds / 3600:.3g} h"
 
 
 def show_short(seconds: float) -> str:
-    """Seconds as part of a sentence: `200 ms`, `5 s`."""
+    """Format a duration from a scenario file without rounding it: `200 ms`, `5 s`."""
     return f"{seconds * 1000:g} ms" if 0 < seconds < 1 else f"{seconds:g} s"
 
 
@@ -171,7 +175,7 @@ def show_latency(delay: Latency) -> str:
     """A distribution of delays as part of a sentence."""
     match delay.kind:
         case "trace":
-            return "as recorded"
+            return "recorded amounts"
         case "constant":
             return show_short(delay.a)
         case "uniform":

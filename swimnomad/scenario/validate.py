@@ -12,7 +12,8 @@ these into lines. The rules follow the file: what an earlier step named may be m
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+import math
+from collections.abc import Iterable, Sequence
 
 from swimnomad.faults import Latency
 from swimnomad.scenario.capacity import capacity_problems
@@ -30,8 +31,15 @@ from swimnomad.scenario.model import (
 )
 from swimnomad.scenario.modelled.vocabulary import model_problems
 from swimnomad.scenario.problem import Problem, Problems, key_of
+from swimnomad.scenario.steps.loops import (
+    BATCH_ID,
+    EACH,
+    LoopStep,
+    RepeatStep,
+    RollingStep,
+    all_steps,
+)
 from swimnomad.scenario.steps.nodes import StartStep
-from swimnomad.scenario.steps.requests import RepeatStep
 from swimnomad.scenario.targets import (
     TARGET_FIELDS,
     is_random,
@@ -83,10 +91,10 @@ class _Validator(Survey):
         ]
         later = [name for args in started for name in args.target]
         yield from _local(cluster_problems(scenario.cluster, self.on, later))
-        yield from _local(network_problems(scenario.network, self.names, self.on))
+        yield from _local(network_problems(scenario.network, self.places, self.on))
         for place, step in enumerate(scenario.steps):
             yield from self._step(step, f"steps[{place}]", is_repeated=False)
-        if (count := _count(scenario.steps)) > STEPS_MAX:
+        if (count := self._count(scenario.steps)) > STEPS_MAX:
             text = f"found {count} steps, repeats in full; allowed are up to {STEPS_MAX}"
             yield Problem("steps", text)
         for place, expectation in enumerate(scenario.expect):
@@ -127,6 +135,8 @@ class _Validator(Survey):
         yield from args.problems(self, key)
         if isinstance(args, RepeatStep):
             yield from self._repeated(args, key)
+        elif isinstance(args, RollingStep):
+            yield from self._rolling(args, key)
         yield from self._targets(args, key)
 
     def _arguments(self, args: StepKind, word: str, key: str) -> Problems:
@@ -147,6 +157,8 @@ class _Validator(Survey):
             yield Problem(f"{key}.delay", f"found {found}; allowed is above 0 s")
         if getattr(args, "lasting", None) == 0:
             yield Problem(f"{key}.for", "found 0 s; allowed is above 0 s")
+        if args.RECURS:
+            yield from _recurrence(args, key)
 
     def _raft(self, word: str, key: str) -> Problems:
         """Whether a step, a check or a target is possible with these servers."""
@@ -158,10 +170,36 @@ class _Validator(Survey):
         if 0 < args.every < length:
             text = f"found {args.every:g} s for a round that takes {length:g} s"
             yield Problem(f"{key}.every", text)
-        if not args.steps:
-            yield Problem(f"{key}.steps", "found none; a repeat has at least one step")
-        for place, inner in enumerate(args.steps):
-            if isinstance(inner.args, StartStep) and args.times > 1:
+        yield from self._inner_steps(args.steps, key, is_once=args.times == 1)
+
+    def _rolling(self, args: RollingStep, key: str) -> Problems:
+        self.ids[BATCH_ID] = between = args.between_batches
+        yield from self._inner_steps(args.batch_steps, key, is_once=False)
+        if isinstance(between.after, Condition):
+            yield from self._condition(between.after.args, f"{key}.wait")
+        elif args.timeout != STEP_TIMEOUT:
+            yield Problem(f"{key}.timeout", "needs a condition in `wait`, such as `converged`")
+        self.ids.pop(BATCH_ID, None)
+
+    def _count(self, steps: Iterable[TimedStep]) -> int:
+        """Return how many steps are executed, counting every round, batch and recurrence."""
+        total = 0
+        for step in steps:
+            args = step.args
+            if isinstance(args, RepeatStep):
+                total += 1 + args.times * self._count(args.steps)
+            elif isinstance(args, RollingStep):
+                nodes = len(self.matching(args.target)) or len(self.names)
+                total += 1 + math.ceil(nodes / max(args.batch, 1)) * self._count(args.steps)
+            else:
+                total += args.injections(self.scenario.duration)
+        return total
+
+    def _inner_steps(self, steps: Sequence[TimedStep], key: str, *, is_once: bool) -> Problems:
+        if not steps:
+            yield Problem(f"{key}.steps", "expected at least one step, got none")
+        for place, inner in enumerate(steps):
+            if isinstance(inner.args, StartStep) and not is_once:
                 text = "a node can be started only once; use restart"
                 yield Problem(f"{key}.steps[{place}]", text)
             yield from self._step(inner, f"{key}.steps[{place}]", is_repeated=True)
@@ -229,6 +267,7 @@ class _Validator(Survey):
         scenario = self.scenario
         return (
             scenario.duration > 0
+            or scenario.waits_for_effects
             or any(map(_step_takes_time, self.steps.values()))
             or any(one.within is not None or (one.at or 0.0) > 0 for one in scenario.expect)
         )
@@ -251,7 +290,7 @@ class _Validator(Survey):
                     if not 1 <= count <= len(self.names):
                         text = f"found {target!r}; allowed are 1 to {len(self.names)} nodes"
                         yield Problem(where, text)
-                elif target and not matching(target, self.names):
+                elif target and not matching(target, self.names, self.places):
                     yield Problem(where, self._unknown_target(target, key), is_local=True)
 
     def _unknown_target(self, target: str, key: str) -> str:
@@ -260,13 +299,17 @@ class _Validator(Survey):
         more = ", …" if len(names) > NAMES_SHOWN_MAX else ""
         some = f"{', '.join(names[:NAMES_SHOWN_MAX])}{more}"
         text = f"found {target!r}; allowed are names of nodes ({some}), globs, random"
+        if target == EACH:
+            return f"`{EACH}` can only be used inside `rolling`"
+        if self.cluster.zones or self.cluster.regions:
+            text += f", {', '.join(self.cluster.zones or self.cluster.regions)}"
         if target in self.ids:
             return f"{text}; for the nodes of that step write `of {target}`"
         if form := rewritten(target):
             return f"{text}; write `{form}`"
         if key.startswith("expect") and is_duration(target):
             return f"{text}; a time stands beside the check: `within: {target}`"
-        return text + did_you_mean(target, [*names, "random", "leader"])
+        return text + did_you_mean(target, [*names, *self.cluster.zones, "random", "leader"])
 
     def _late_target(self, target: str, key: str) -> Problems:
         """A target known only during the run: the leader, or the nodes of an earlier step."""
@@ -306,25 +349,24 @@ def _round_length(args: RepeatStep) -> float:
     return sum(_begin(step, 0.0) + _length(step) for step in args.steps)
 
 
-def _count(steps: Iterable[TimedStep]) -> int:
-    """How many steps are done, those of repeats counted for every round."""
-    return sum(
-        1 + (step.args.times * _count(step.args.steps) if isinstance(step.args, RepeatStep) else 0)
-        for step in steps
-    )
-
-
-def all_steps(steps: Iterable[TimedStep]) -> Iterable[TimedStep]:
-    """Every step, those of repeats included."""
-    for step in steps:
-        yield step
-        if isinstance(step.args, RepeatStep):
-            yield from all_steps(step.args.steps)
+def _recurrence(args: StepKind, key: str) -> Problems:
+    """Yield the problems with `every` and `times` of a fault that can recur."""
+    every, times = getattr(args, "every", None), getattr(args, "times", None)
+    if every is None:
+        if times is not None:
+            yield Problem(f"{key}.times", "needs `every`, the time between two faults")
+    elif not args.length:
+        yield Problem(f"{key}.every", "needs `for`, the duration of each fault")
+    elif every <= args.length:
+        text = f"must be longer than `for` ({args.length:g} s), got {every:g} s"
+        yield Problem(f"{key}.every", text)
+    elif times == 0:
+        yield Problem(f"{key}.times", "must be at least 1, got 0")
 
 
 def can_overlap(step: TimedStep) -> bool:
     """Whether the next step would have to wait for this one."""
-    return step.args.TAKES_TIME or isinstance(step.args, RepeatStep)
+    return step.args.TAKES_TIME or isinstance(step.args, LoopStep)
 
 
 def _step_takes_time(step: TimedStep) -> bool:
@@ -332,8 +374,6 @@ def _step_takes_time(step: TimedStep) -> bool:
         return step.after > 0
     if step.after is not None or (step.at or 0.0) > 0 or step.args.TAKES_TIME:
         return True
-    return (
-        getattr(step.args, "every", 0.0) > 0
-        if isinstance(step.args, RepeatStep)
-        else (step.args.length > 0)
-    )
+    if isinstance(step.args, RollingStep):
+        return bool(step.args.wait)
+    return step.args.every > 0 if isinstance(step.args, RepeatStep) else step.args.length > 0

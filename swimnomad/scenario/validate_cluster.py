@@ -52,11 +52,14 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
         text = f"found {cluster.scale:g}; allowed is a number above 0, up to 1000"
         yield Problem("cluster.scale", text)
     if cluster.regions and on not in SIMULATORS:
-        yield Problem("cluster.regions", f"not possible on {on}; use nodes")
+        yield Problem("cluster.regions", f"not possible on {on}; use nodes or zones")
     yield from _raft(cluster)
-    for region in cluster.regions:
-        if not is_name(region):
-            yield Problem(f"cluster.regions.{region}", "not a name for a region")
+    if cluster.zones and cluster.regions:
+        yield Problem("cluster.zones", "cannot be combined with regions; use one of them")
+    for kind, places in (("region", cluster.regions), ("zone", cluster.zones)):
+        for place in places:
+            if not is_name(place):
+                yield Problem(f"cluster.{kind}s.{place}", f"not a name for a {kind}")
     yield from _node_names(cluster)
     yield from _settings(cluster, on)
     if cluster.labels:
@@ -79,8 +82,9 @@ def _raft(cluster: ScenarioCluster) -> Problems:
 
 def _node_names(cluster: ScenarioCluster) -> Problems:
     seen: dict[str, str] = {}
-    for region, nodes in cluster.groups.items():
-        key = f"cluster.regions.{region}" if cluster.regions else "cluster.nodes"
+    section = "cluster.zones" if cluster.zones else "cluster.regions"
+    for region, nodes in (cluster.zones or cluster.groups).items():
+        key = f"{section}.{region}" if cluster.regions or cluster.zones else "cluster.nodes"
         for name in () if isinstance(nodes, int) else nodes:
             if not is_name(name):
                 yield Problem(key, f"found {name!r}; allowed is {NAME_ALLOWED}")
@@ -88,7 +92,7 @@ def _node_names(cluster: ScenarioCluster) -> Problems:
                 yield Problem(key, f"found {name!r} twice; a name is allowed once")
             seen[name] = region
     if len(cluster.node_regions) != sum(cluster.sizes.values()):
-        yield Problem("cluster.regions", "found a name that a numbered node has, too")
+        yield Problem(section, "found a name that a numbered node has, too")
 
 
 def _settings(cluster: ScenarioCluster, on: str) -> Problems:
@@ -113,7 +117,7 @@ def _labels(cluster: ScenarioCluster, names: Iterable[str]) -> Problems:
         if not targets:
             yield Problem(key, "found no node; allowed are names of nodes, globs")
         for target in targets:
-            found = [] if is_random(target) else matching(target, names)
+            found = [] if is_random(target) else matching(target, names, cluster.node_places)
             if not found:
                 text = f"found {target!r}; allowed are names of nodes, started later or not, globs"
                 yield Problem(key, text)
@@ -143,7 +147,7 @@ def _real_serf(cluster: ScenarioCluster, on: str, names: Sequence[str]) -> Probl
     """Whether some of the nodes can be real Serf agents."""
     key = "cluster.kind.serf"
     for target in cluster.kind.serf:
-        if not matching(target, names):
+        if not matching(target, names, cluster.node_places):
             yield Problem(key, f"found {target!r}; allowed are names of nodes, globs")
     if on != "hosts":
         yield Problem(key, f"real Serf agents are not possible on {on}; allowed is hosts")

@@ -30,7 +30,7 @@ from swimnomad.scenario.model import (
 from swimnomad.scenario.problem import fields_of, standard_key
 from swimnomad.scenario.reading import LATENCIES, QUANTILES
 from swimnomad.scenario.settings import SETTING_KINDS
-from swimnomad.scenario.steps.requests import RepeatStep
+from swimnomad.scenario.steps.loops import RepeatStep, RollingStep
 from swimnomad.scenario.units import write_bytes, write_duration, write_share, write_signed
 
 LINE_WIDTH = 100
@@ -47,7 +47,7 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
     if scenario.description:
         document["description"] = scenario.description
     cluster = scenario.cluster
-    size = {} if cluster.regions else {"nodes": _annotated(cluster.nodes, "nodes")}
+    size = {} if cluster.regions or cluster.zones else {"nodes": _annotated(cluster.nodes, "nodes")}
     # Said even where it is as usual: nobody should have to know the defaults of these.
     document["cluster"] = {**size, "profile": cluster.profile, **_fields(cluster)}
     if network := _fields(scenario.network):
@@ -112,15 +112,8 @@ def _step(step: TimedStep) -> dict[str, object]:
     written: dict[str, object] = {}
     if step.at is not None:
         written["at"] = write_duration(step.at)
-    match step.after:
-        case None:
-            pass
-        case Condition(word=word, args=args):
-            value = _arguments(args)
-            # A bare word, which only means a condition if nothing is said about it.
-            written["after"] = word if value == {} and word in CHECKS else {word: value}
-        case seconds:
-            written["after"] = write_duration(seconds)
+    if step.after is not None:
+        written["after"] = _after(step.after)
     if step.timeout != STEP_TIMEOUT:
         written["timeout"] = write_duration(step.timeout)
     written[step.word] = _arguments(step.args)
@@ -129,6 +122,14 @@ def _step(step: TimedStep) -> dict[str, object]:
     if step.background:
         written["background"] = True
     return written
+
+
+def _after(after: float | Condition) -> object:
+    if not isinstance(after, Condition):
+        return write_duration(after)
+    value = _arguments(after.args)
+    # A bare word, which only means a condition if nothing is said about it.
+    return after.word if value == {} and after.word in CHECKS else {after.word: value}
 
 
 def _expectation(expectation: Expectation) -> dict[str, object]:
@@ -151,6 +152,12 @@ def _arguments(args: StepKind | CheckKind) -> object:
         written: dict[str, object] = {"times": args.times}
         if args.every:
             written["every"] = write_duration(args.every)
+        return {**written, "steps": [_step(step) for step in args.steps]}
+    if isinstance(args, RollingStep):
+        written = _fields(msgspec.structs.replace(args, steps=(), wait=None))
+        del written["steps"]
+        if args.wait is not None:
+            written["wait"] = _after(args.wait)
         return {**written, "steps": [_step(step) for step in args.steps]}
     fields = _fields(args)
     short = standard_key(type(args), args.SHORT)

@@ -27,9 +27,6 @@ from swimnomad.names import Address, Value
 from swimnomad.sim.packet_log import PacketLog
 from swimnomad.sim.schedule import Schedule
 
-RETRANSMISSION_TIMEOUT = 0.2
-"""Seconds until TCP sends a lost segment again, doubled each time: Linux's minimum."""
-LOSSES_IN_A_ROW_MAX = 5
 HELD_MAX = 65_536
 """Datagrams that the faults of one node hold back; more are lost."""
 
@@ -308,15 +305,8 @@ class Network:
     def _add_trouble(self, delay: float, way: _Way, data: bytes) -> float:
         """What a segment's delay becomes by losses and a full line."""
         link = way.link
-        timeout = RETRANSMISSION_TIMEOUT
-        for _ in range(LOSSES_IN_A_ROW_MAX):
-            is_lost = bool(link.loss) and self.rng.random() < link.loss
-            if link.burst is not None and not is_lost:
-                is_lost = way.line.loses(link.burst, self.rng)
-            if not is_lost:
-                break
+        for timeout in way.line.retransmissions(link.loss, link.burst, self.rng):
             delay += timeout
-            timeout *= 2
         if link.bandwidth is not None:
             now = self.schedule.now
             delay += way.line.wait(link.bandwidth, len(data), now, lossless=True) or 0.0

@@ -16,8 +16,9 @@ from collections import deque
 from enum import Enum
 from typing import ClassVar, Protocol
 
+from swimnomad.faults import RETRANSMISSION_TIMEOUT
 from swimnomad.names import Address, Stream
-from swimnomad.sim.network import RETRANSMISSION_TIMEOUT, Endpoint, Network
+from swimnomad.sim.network import Endpoint, Network
 from swimnomad.sim.packet_log import Way
 from swimnomad.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 

@@ -53,13 +53,14 @@ def test_every_check_can_hold_and_fail() -> None:
         "{dissemination: {of: of crash, as: failed, max: 2s}, at: 15s}",
         "{dissemination: {of: of crash, as: failed, max: 1ms}, at: 15s}",
         *("{false-positives: 0, at: 15s}", "{false-positives: 0, at: 30s}"),
+        *("{flaps: 0, at: 15s}", "{flaps: 0, at: 30s}"),
         *("{agree: , at: 15s}", "{agree: , at: 30s}"),
         *("{health-score: 3, at: 15s}", "{health-score: 2, at: 30s}"),
     ]
     steps = "{kill: node-1, id: crash}, {at: 15s, stall: {for: 16s, target: node-2}}"
     for result in on_both(steps=steps, expect=", ".join(checks)):
         assert {check.name for check in result.checks} == set(vocabulary.CHECK_WORDS)
-        assert [check.passed for check in result.checks] == [True, False] * 7
+        assert [check.passed for check in result.checks] == [True, False] * 8
         assert result.detection.count == 7
     assert set(MODEL_CHECKS) == set(vocabulary.CHECK_WORDS)
 
@@ -67,7 +68,7 @@ def test_every_check_can_hold_and_fail() -> None:
 def test_both_sides_of_a_partition_are_detected_and_excused() -> None:
     steps, expect = "partition: 'node-[1-3]'", "{detected: , within: 60s}"
     for result in on_both(steps=steps, expect=expect):
-        assert result.checks[0].measured.startswith("30 reports after")
+        assert result.checks[0].measured.startswith("all 8 peers marked ")
         assert (result.false_positives, result.excused_reports) == (0, 30)
 
 
@@ -107,7 +108,7 @@ def test_traffic_is_that_of_the_exact_simulator() -> None:
         ("cluster", "overrides: {gossip_nodes: 500}", "gossip_nodes is 500"),
         ("network", "loss: 1%, burst: 3", "network.burst: not"),
         ("network", "latency: {trace: [1ms, 2ms]}", "use shuffled"),
-        ("network", "links: {between: [node-1, '*'], loss: 1%}", "between sites or regions"),
+        ("network", "links: {between: [node-1, '*'], loss: 1%}", "between sites, zones or regions"),
         ("steps", "repeat: {times: 1, steps: [leave: node-1]}", "repeat.steps[0].leave: not"),
         ("steps", "loss: {share: 1%, burst: 3}", "steps[0].loss.burst: not"),
         ("expect", "invariants", "expect[0].invariants: not"),

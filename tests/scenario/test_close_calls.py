@@ -7,7 +7,7 @@ import pytest
 
 from swimnomad.scenario.close_calls import CloseCall
 from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.report import summary_lines
+from swimnomad.scenario.report import report_lines
 from swimnomad.scenario.result import Result, detection_of
 from swimnomad.swim.remarks import SuspicionEnded
 
@@ -71,17 +71,15 @@ def outcome(**fields: object) -> Result:
     return msgspec.structs.replace(result, **fields)
 
 
-def test_the_summary_names_their_number_and_the_closest() -> None:
+def test_the_result_names_their_number() -> None:
     closest = CloseCall(14.0, "node-3", "node-1", 1.2, 2)
-    lines = summary_lines(outcome(close_calls=4, closest_call=closest))
-    assert (
-        "close calls: 4, the closest 1.200 s before node-1 would have been declared failed" in lines
-    )
-    assert "close calls: 0" in summary_lines(outcome(close_calls=0))
-    assert "close calls" not in "\n".join(summary_lines(outcome()))
+    lines = report_lines(outcome(close_calls=4, closest_call=closest))
+    assert lines[0].endswith("close calls: 4")
+    assert report_lines(outcome(close_calls=0))[0].endswith("close calls: 0")
+    assert "close calls" not in "\n".join(report_lines(outcome()))
 
 
 def test_the_summary_names_reports_that_are_excused() -> None:
-    lines = "\n".join(summary_lines(outcome(excused_reports=4)))
-    assert "false positives: 0\nexcused: 4 reports that a living member failed" in lines
-    assert "excused" not in "\n".join(summary_lines(outcome()))
+    lines = "\n".join(report_lines(outcome(excused_reports=4), verbose=True))
+    assert "false positives: 0\nduring a fault: 4 failure events" in lines
+    assert "during a fault" not in "\n".join(report_lines(outcome(), verbose=True))

@@ -86,7 +86,7 @@ def test_a_time_must_lie_where_the_seeds_do_or_half_a_second_beside(
     assert not row.cells["sim"].differs
     assert bool(found.differences) is differs
     if differs:
-        expected = f"live differs: detection, p50: {show_cell(row, 'live')}; allowed are 5.500 s to"
+        expected = f"live differs: detection, p50: {show_cell(row, 'live')}; allowed are 5.5 s to"
         assert any(line.startswith(expected) for line in found.differences)
 
 
@@ -95,7 +95,7 @@ def test_of_several_runs_the_median_counts() -> None:
     found = held_against(SPAN, *(run("live", after=one) for one in times))
     row = row_of(found, "detection, max")
     assert not found.differences
-    assert show_cell(row, "live") == "9.000 s (4.000 s … 10.0 s)"
+    assert show_cell(row, "live") == "9 s (4 s … 10 s)"
 
 
 def test_one_failed_check_or_false_positive_is_one_too_many() -> None:

@@ -12,6 +12,7 @@ import yaml
 from swimnomad.scenario.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.loader import load_text
+from swimnomad.scenario.problem import fields_of
 from swimnomad.scenario.reading import LATENCIES, TRACES
 from swimnomad.scenario.reference import with_tables
 from swimnomad.scenario.steps import STEPS
@@ -36,8 +37,9 @@ def test_the_entry_of_a_word_names_every_argument(word: str) -> None:
     kind = WORDS[word]
     usual = {"target"}  # said once for all
     usual |= {"peers", "direction", "for"} if issubclass(kind, LinkStep | PartitionStep) else set()
-    for field in msgspec.structs.fields(kind):
-        assert field.encode_name in usual or f"`{field.encode_name}" in (kind.__doc__ or "")
+    usual |= {"every", "times"} if getattr(kind, "RECURS", False) else set()
+    for key in fields_of(kind):
+        assert key in usual or f"`{key}" in (kind.__doc__ or "")
 
 
 @pytest.mark.parametrize(

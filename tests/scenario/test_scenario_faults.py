@@ -246,7 +246,7 @@ expect:
 """
     result = run_scenario(load_text(text))
     assert [(check.passed, check.measured) for check in result.checks][1:] == [
-        (False, "there was nothing to look at")
+        (False, "there was nothing to check")
     ] * 3
 
 

@@ -37,7 +37,7 @@ expect: [{TOO_SOON[word]}]
 """
     (check,) = checks(text)
     assert not check.passed
-    assert "; the run ended 0.000 s after its last step, too soon; add `" in check.measured
+    assert "; the run ended 0 s after its last step, too soon; add `" in check.measured
     *within, duration = re.findall(r"`((?:within|duration): \w+)`", check.measured)
     assert bool(within) == (CHECKS[word].KIND == "state")
     entry = TOO_SOON[word] if ":" in TOO_SOON[word] else f"{TOO_SOON[word]}: "
@@ -81,7 +81,7 @@ def test_a_check_that_had_its_time_is_told_nothing() -> None:
 def test_the_time_counts_from_the_end_of_a_fault() -> None:
     text = "steps: [{after: converged, partition: {side: node-1, for: 90s}}]\n"
     (check,) = checks(f"{text}expect: [converged]")
-    assert "the run ended 0.000 s after its last step" in check.measured
+    assert "the run ended 0 s after its last step" in check.measured
 
 
 CUT_OFF = """
@@ -100,19 +100,17 @@ expect:
 
 def test_the_nodes_that_are_wrong_are_named_and_what_they_say() -> None:
     found = {check.name: check.measured for check in checks(CUT_OFF)}
-    assert found["leader"] == "node-6 names no leader"
+    assert found["leader"] == "node-6 follows no leader"
     others = "node-1, node-2, node-3 and 3 more"
-    views = f"12 views differ: {others} see node-6 as failed; node-6 sees {others} as failed"
+    views = f"{others} list node-6 as failed; node-6 lists {others} as failed"
     assert found["converged"].startswith(views)
     assert found["status"] == views
-    assert re.match(
-        r"2: \w{8} at node-6; \w{8} at node-1, node-2, node-3 and 3 more", found["agree"]
-    )
-    assert found["agree"].endswith("node-6 sees node-2 as failed, node-1 as alive")
+    assert re.match(f"2 different member lists; node-6 against {others}", found["agree"])
+    assert found["agree"].endswith("node-6 lists node-2 as failed, node-1 as alive")
     assert found["peers"].startswith(
-        f"to {others}: node-6 is not alive; to node-6, {others} is not"
+        f"on {others}: node-6 is not alive; on node-6: {others} is not"
     )
-    assert found["health-score"].startswith("node-6: ")
+    assert re.fullmatch(r"local health scores were \d at node-6", found["health-score"])
     assert found["transitions"] == (
         "node-2, node-3, node-4 and 2 more saw alive; node-6 saw alive, then failed"
     )
@@ -141,7 +139,9 @@ steps: [{after: converged, kill: node-8, id: crash}]
 expect: [{dissemination: {of: node-8, as: failed, max: 1ms}, of: crash, at: 60s}]
 """)
     assert not check.passed
-    assert re.search(r" s; node-\d was the last to report node-8$", check.measured)
+    assert re.search(
+        r"node-8 reached all peers in .*s; node-\d was the last to learn it$", check.measured
+    )
 
 
 def test_claims_are_told_in_few_phrases() -> None:

@@ -137,8 +137,8 @@ def test_an_unknown_backend_is_told_the_closest_one() -> None:
         ("expect: [{kill: node-1}]", "kill is a step; steps stand under `steps`"),
         ("steps: [{wait: 10s}]", "write `after: 10s` beside the next step"),
         ("steps: {kill: node-1, pause: node-2}", "one step, each behind a `-` of its own"),
-        ("steps: [{pause: node-1, for: 5s}]", "a pause lasts until a resume"),
-        ("steps: [{kill: {target: node-1, for: 5s}}]", "a kill lasts until a restart"),
+        ("steps: [{pause: node-1, for: 5s}]", "write `pause: {target: node-1, for: 5s}`"),
+        ("steps: [{leave: {target: node-1, for: 5s}}]", "a leave lasts until a restart"),
         (
             "steps: [{kill: node-1, id: x}, {heal: x}]",
             "'x', a kill, which cannot be healed; use restart",

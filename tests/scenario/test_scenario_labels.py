@@ -161,7 +161,7 @@ expect: [agree: , converged: ]
 def test_agreement_needs_two_of_a_label() -> None:
     text = "cluster: {nodes: [a, b], labels: {red: a, blue: b}}\nduration: 5s\nexpect: [agree: ]\n"
     (check,) = run_scenario(load_text(text)).checks
-    assert (check.passed, check.measured) == (False, "there was nothing to look at")
+    assert (check.passed, check.measured) == (False, "there was nothing to check")
 
 
 MOVE = f"""

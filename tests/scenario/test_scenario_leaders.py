@@ -97,7 +97,7 @@ expect: [{leader: {none: true}, within: 5s, of: others}]
     )
     facts = Facts(0.0)
     result = run_to_end(Runner(scenario, SimBackend(facts, 1), facts, 1).run())
-    assert "there was nothing to look at" in result.checks[0].measured  # all that run are frozen
+    assert "there was nothing to check" in result.checks[0].measured  # all that run are frozen
     ((first,), (second,)) = facts.hits["first"], facts.hits["second"]
     assert first != second
     assert facts.hits["others"] == tuple(name for name in facts.lives if name != second)
@@ -124,7 +124,7 @@ expect: [{leader: {none: NONE}, of: crash}]
 """
     none = only_check(FIVE + text.replace("NONE", "true"))
     assert none.passed
-    assert none.measured.startswith("no leader after ")
+    assert none.measured == "all servers knew no leader"
     some = only_check(FIVE + text.replace("NONE", "false"))
     assert not some.passed
     assert some.measured == "node-3, node-4 name no leader"
@@ -167,7 +167,7 @@ def test_the_dead_stay_peers_unless_somebody_cleans_up(cleanup: str, passed: boo
         "expect: [{peers: , within: 60s, of: crash}]\n"
     )
     assert check.passed is passed
-    assert passed or "node-3 is a peer" in check.measured
+    assert passed or "node-3 is a Raft peer" in check.measured
 
 
 def test_a_server_whose_disk_is_full_counts_as_killed() -> None:
@@ -209,7 +209,7 @@ def access(action: Action, value: str | None, begin: float, *, key: str = "regis
 
 @pytest.mark.parametrize(
     ("read", "passed", "found"),
-    [("new", True, "so do "), ("old", False, "no order of these explains what was read")],
+    [("new", True, "are linearizable"), ("old", False, "no order of these explains what was read")],
 )
 def test_a_read_of_what_is_gone_is_not_linearizable(read: str, passed: bool, found: str) -> None:
     facts = Facts(0.0)

@@ -15,8 +15,8 @@ from swimnomad.scenario.loader import load_scenario, load_text
 from swimnomad.scenario.model import Condition
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.links import LossStep
+from swimnomad.scenario.steps.loops import RepeatStep
 from swimnomad.scenario.steps.nodes import KillStep
-from swimnomad.scenario.steps.requests import RepeatStep
 
 EXPECT = "expect:\n  - converged:\n"
 ALL_STEPS = [

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from swimnomad.errors import ConfigError
@@ -38,7 +40,7 @@ def test_the_frozen_leader_is_seen_as_failed_and_the_time_is_measured() -> None:
     assert status.after_s is not None
     assert 1.0 < status.after_s < 59.0
     assert detected.after_s == same.after_s == status.after_s
-    assert status.expected.startswith("all but the nodes of freeze see the nodes of freeze as")
+    assert re.match(r"node-\d, .* and node-\d list node-\d as failed", status.expected)
 
 
 def test_checks_of_another_status_do_not_hold() -> None:
@@ -96,8 +98,8 @@ steps: [{after: converged, partition: {side: [node-1, node-2]}, id: cut}]
 expect: [{detected: , within: 60s, of: cut}, {detected: node-1, within: 60s, of: cut}]
 """)
     assert both.passed, both
-    assert both.measured.startswith("16 reports")
-    assert one.measured.startswith("4 reports")
+    assert both.measured.startswith("all 6 peers marked 6 nodes failed")
+    assert one.measured.startswith("all 4 peers marked node-")
 
 
 def test_nodes_that_hear_of_each_other_through_others_report_nothing() -> None:
@@ -107,8 +109,8 @@ steps: [{after: converged, partition: {side: node-1, against: node-2}, id: cut}]
 expect: [{detected: , within: 60s, of: cut}]
 """)
     assert not check.passed
-    missing = "none from node-2 about node-1; none from node-1 about node-2"
-    assert check.measured == f"0 reports; {missing}"
+    missing = "node-2 did not mark node-1 failed; node-1 did not mark node-2 failed"
+    assert check.measured == missing
 
 
 def test_a_detection_is_about_the_nodes_of_its_own_step() -> None:
@@ -120,8 +122,8 @@ steps:
 expect: [{detected: , within: 60s, of: first}, {detected: , within: 60s, of: second}]
 """
     first, second = checks(text)
-    assert first.measured.startswith("4 reports")
-    assert second.measured.startswith("4 reports")
+    assert first.measured.startswith("all 4 peers marked node-")
+    assert second.measured.startswith("all 4 peers marked node-")
 
 
 def test_a_node_that_was_given_up_before_needs_no_second_report() -> None:
@@ -147,7 +149,7 @@ expect: [{detected: , within: 40s, of: short}, {detected: , within: 40s, of: lon
 """
     short, long = checks(text)
     assert not short.passed
-    assert short.measured == "0 reports; none from node-2, node-3, node-4 and 1 more about node-1"
+    assert short.measured == "node-2, node-3, node-4, node-5 did not mark node-1 failed"
     assert long.passed
 
 

@@ -14,7 +14,7 @@ from swimnomad.live import cluster_spec
 from swimnomad.live.hosts import network
 from swimnomad.scenario.loader import load_text
 from swimnomad.scenario.quantities import LOCAL_NODES_MAX
-from swimnomad.scenario.report import print_report, summary_lines
+from swimnomad.scenario.report import print_report, report_lines
 from swimnomad.scenario.result import Result
 from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.sim.world import World
@@ -76,8 +76,15 @@ expect:
 def test_the_result_is_the_json_object_of_the_command_line(lab: Lab) -> None:
     result = lab.run(KILL.replace("WITHIN", "60s"), seed=3)
     found = json.loads(result.to_json())
-    assert list(found) == RESULT_KEYS
-    assert list(found["checks"][0]) == ["name", "passed", "expected", "measured", "after_s"]
+    assert list(found) == [*RESULT_KEYS, "flaps", "flap_episodes", "warnings", "summary"]
+    assert list(found["checks"][0]) == [
+        "name",
+        "passed",
+        "expected",
+        "measured",
+        "after_s",
+        "limit_s",
+    ]
     assert list(found["detection"]) == ["count", "p50_s", "p90_s", "p99_s", "max_s"]
     assert (found["scenario"], found["backend"], found["seed"]) == ("lab", "sim", 3)
     assert (found["passed"], found["nodes"], found["false_positives"]) == (True, 4, 0)
@@ -103,7 +110,7 @@ expect:
 def test_a_check_that_does_not_hold_fails_the_run_and_says_what_was_found(lab: Lab) -> None:
     result = lab.run(KILL.replace("WITHIN", "100ms"))
     assert not result.passed
-    assert "none from node-1, node-2, node-3 about node-4" in result.checks[0].measured
+    assert "node-1, node-2, node-3 did not mark node-4 failed" in result.checks[0].measured
 
 
 def test_the_journal_is_written_and_its_hash_is_that_of_the_file(lab: Lab, tmp_path: Path) -> None:
@@ -292,7 +299,7 @@ expect:
   - no-errors:
 """)
     assert not result.passed
-    assert int(result.checks[0].measured.split(":")[0]) > 0
+    assert int(result.checks[0].measured.split()[0]) > 0
 
 
 def test_load_health_dissemination_and_agreement_are_measured(lab: Lab) -> None:
@@ -318,7 +325,7 @@ expect:
         ("detected", True),
     ]
     assert "bytes/s" in result.checks[1].measured
-    assert result.checks[3].measured.startswith("1: ")
+    assert result.checks[3].measured.endswith("have the same member list")
 
 
 def test_always_fails_for_a_moment_that_a_look_now_and_then_would_miss(lab: Lab) -> None:
@@ -362,19 +369,19 @@ expect:
 def test_the_report_shows_every_check_and_the_figures(lab: Lab) -> None:
     result = lab.run(KILL.replace("WITHIN", "60s"))
     out = StringIO()
-    print_report(result, Console(file=out, width=160))
+    print_report(result, Console(file=out, width=160), verbose=True)
     text = out.getvalue()
-    for wanted in ("lab on sim, seed 1", "detected", "3 reports", "passed: 4 nodes", "p99"):
+    for wanted in ("passed: lab on sim, seed 1", "PASS  all 3 peers", "3 failure events", "p99"):
         assert wanted in text
     assert f"{result.journal_sha256}" in text
     assert result.busy_seconds is None
-    assert "processor" not in text
+    assert "CPU" not in text
 
 
 def test_the_report_says_when_the_machine_was_short_of_processors(lab: Lab) -> None:
     result = lab.run(KILL.replace("WITHIN", "60s"))
     busy = msgspec.structs.replace(result, busy_seconds=42.5)
-    assert "the machine had no processor to spare for 42.5 s" in "\n".join(summary_lines(busy))
+    assert "the CPU was saturated for 42.5 s" in "\n".join(report_lines(busy))
 
 
 def test_the_simulator_needs_neither_trio_nor_a_http_client(lab: Lab) -> None:

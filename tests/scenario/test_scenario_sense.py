@@ -44,7 +44,11 @@ TIMED = "duration: 5s\n"
             4,
             "repeat.every: found 3 s for a round that takes 4 s",
         ),
-        ("steps:\n  - repeat: {times: 2, steps: []}\n" + EXPECT, 2, "steps: found none"),
+        (
+            "steps:\n  - repeat: {times: 2, steps: []}\n" + EXPECT,
+            2,
+            "steps: expected at least one step",
+        ),
         (
             "steps:\n  - repeat: {times: 2, steps: [{start: late}]}\n" + EXPECT,
             2,

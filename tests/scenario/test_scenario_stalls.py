@@ -100,7 +100,7 @@ def test_a_record_has_them_as_what_they_are() -> None:
     steps = Steps()
     text = "duration: 20s\nnetwork: {stalls: {every: 1s, for: 100ms}}\n"
     run_scenario(load_text(HEAD + text), watched_by=steps)
-    assert set(steps.texts) == {"network stall: lose all packets of all nodes"}
+    assert set(steps.texts) == {"network stall: drop all packets to and from all nodes"}
 
 
 @pytest.mark.live

@@ -19,8 +19,8 @@ from swimnomad.scenario.model import (
     TimedStep,
 )
 from swimnomad.scenario.steps.links import HealStep, LatencyStep
+from swimnomad.scenario.steps.loops import RepeatStep
 from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
-from swimnomad.scenario.steps.requests import RepeatStep
 from swimnomad.scenario.units import (
     DURATION_MAX,
     parse_duration,

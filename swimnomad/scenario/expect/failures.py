@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from typing import ClassVar, Literal
 
 from swimnomad.scenario.cluster import Targets
 from swimnomad.scenario.expect.views import one_node
 from swimnomad.scenario.facts import Report
+from swimnomad.scenario.flap_text import describe_flaps
 from swimnomad.scenario.model import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.outages import Outage
 from swimnomad.scenario.problem import Problem, Problems
+from swimnomad.scenario.prose import all_of, plural
 from swimnomad.scenario.quantities import Duration
 from swimnomad.scenario.scene import Judgement, Scene, TargetNodes, grouped, named, some
-from swimnomad.scenario.targets import is_late, matching
+from swimnomad.scenario.targets import is_late, some_names
 from swimnomad.scenario.units import show_seconds
 
-FAILED_NODES = {"pause": "the paused", "partition": "the other side"}
+FAILED_NODES = {"pause": "the paused nodes", "partition": "the other side"}
 """Step to what its nodes are called in a result."""
+ALREADY_FAILED = "all peers had already marked it failed"
+NO_OBSERVER = "no peer was running to notice it"
+NO_FALSE_POSITIVES = "no false positives"
 
 
 class DetectedCheck(CheckKind, tag="detected"):
@@ -47,14 +51,15 @@ class DetectedCheck(CheckKind, tag="detected"):
         elif self.of and not any(map(is_late, self.of)):
             hit = [*getattr(step.args, "target", ()), *getattr(step.args, "side", ())]
             hit += getattr(step.args, "against", ())
-            if not any(is_late(one) or "*" in one or _is_among(one, self.of) for one in hit):
+            may_match = any(is_late(one) or "*" in one for one in hit)
+            if not may_match and not survey.matching(hit) & survey.matching(self.of):
                 allowed = f"allowed are the nodes of its step: {', '.join(hit)}"
                 yield Problem(f"{key}.detected.of", f"found {', '.join(self.of)}; {allowed}")
 
     def expected(self) -> str:
-        """For people."""
-        nodes = named(self.of) or FAILED_NODES.get(self.scene.word, "the killed")
-        return f"every member reports {nodes} as failed"
+        """Return which nodes must be marked failed."""
+        nodes = FAILED_NODES.get(self.scene.word, "the killed nodes")
+        return f"all peers mark {named(self.of, self.scene.facts) if self.of else nodes} failed"
 
     def begin(self, scene: Scene) -> None:
         """Follow the outages that its step causes."""
@@ -108,25 +113,67 @@ class DetectedCheck(CheckKind, tag="detected"):
         observers = self._observers()
         missing = [(who, one.subject, "") for one, who in observers if not self._knows(one, who)]
         if missing:
-            return f"{len(times)} reports; {grouped(missing, 'none from {} about {}{}')}"
+            return grouped(missing, "{} did not mark {} failed{}")
         if not times:
-            return "all had reported it before" if observers else "no node could report it"
-        return (
-            f"{len(times)} reports after {show_seconds(min(times))} to {show_seconds(max(times))}"
-        )
+            return ALREADY_FAILED if observers else NO_OBSERVER
+        subjects = [one.subject for one in self._meant()]
+        peers = len({who for _, who in observers})
+        return detected_text(peers, some_names(subjects), max(times))
 
 
-class FalsePositivesCheck(CheckKind, tag="false-positives"):
-    """At most so many (`max`) reports that a member failed which ran undisturbed.
+def detected_text(peers: int, nodes: str, seconds: float) -> str:
+    """Return the result of a `detected` check whose last failure event took this long."""
+    return f"{all_of(peers, 'peer')} marked {nodes} failed after {show_seconds(seconds)}"
 
-    A member that was paused, cut off or restarted lately does not count.
+
+class FlapsCheck(CheckKind, tag="flaps"):
+    """At most `max` flaps: episodes in which a node whose process exists is marked failed.
+
+    This includes paused, starved and leaving nodes, but not nodes across a partition.
     """
 
     KIND: ClassVar = "count"
     SHORT: ClassVar[str] = "max"
     NEEDS_TWO: ClassVar[bool] = True
-    EXPECTED: ClassVar[str] = "at most {check.max} false reports of a failure"
     max: int = 0
+
+    def expected(self) -> str:
+        """Return the limit in words."""
+        return f"at most {plural(self.max, 'flap')}" if self.max else "no flaps"
+
+    def begin(self, scene: Scene) -> None:
+        """Count from now on."""
+        super().begin(scene)
+        self._before = scene.facts.flaps.count
+
+    async def judge(self) -> Judgement:
+        """Compare the number of flaps with the limit."""
+        count = self.scene.facts.flaps.count - self._before
+        return Judgement(count <= self.max, looked=self.scene.backend.now > self.scene.start)
+
+    def measured(self) -> str:
+        """Return the number of flaps and, if there are too many, who flapped and why."""
+        flaps = [one for one in self.scene.facts.flaps.episodes if not one.across_partition]
+        del flaps[: self._before]
+        if len(flaps) > self.max:
+            return describe_flaps(flaps)
+        return f"{plural(len(flaps), 'flap')} (limit {self.max})" if self.max else "no flaps"
+
+
+class FalsePositivesCheck(CheckKind, tag="false-positives"):
+    """At most `max` failure events about a running node; each observer's event counts.
+
+    A node that was recently paused, partitioned, blocked or restarted does not count: use `flaps`.
+    """
+
+    KIND: ClassVar = "count"
+    SHORT: ClassVar[str] = "max"
+    NEEDS_TWO: ClassVar[bool] = True
+    max: int = 0
+
+    def expected(self) -> str:
+        """Return the limit in words."""
+        return f"at most {plural(self.max, 'false positive')}" if self.max else NO_FALSE_POSITIVES
 
     def begin(self, scene: Scene) -> None:
         """Count from now on."""
@@ -143,7 +190,9 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
         """The number and the first of them."""
         found = self.scene.facts.false_positives[self._before :]
         shown = [f"{r.observer} about {r.subject} at {show_seconds(r.time)}" for r in found]
-        return f"{len(found)}: {some(shown)}" if found else "0"
+        if not found:
+            return NO_FALSE_POSITIVES
+        return f"{plural(len(found), 'false positive')}: {some(shown)}"
 
 
 class DisseminationCheck(CheckKind, tag="dissemination"):
@@ -165,9 +214,9 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         yield from one_node(self.of, survey, f"{key}.dissemination")
 
     def expected(self) -> str:
-        """For people."""
-        limit = show_seconds(self.max)
-        return f"all see {named((self.of,))} as {self.seen}, the last {limit} after the first"
+        """Return the limit in words."""
+        who, limit = named((self.of,), self.scene.facts), show_seconds(self.max)
+        return f"all peers list {who} as {self.seen}, the last at most {limit} after the first"
 
     def begin(self, scene: Scene) -> None:
         """Listen to reports."""
@@ -183,7 +232,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
     def _missing(self) -> list[tuple[str, str, str]]:
         """The reports that are still to come, for `grouped`."""
         return [
-            (observer, subject, "")
+            (observer, subject, self.seen)
             for subject in self._subjects()
             for observer in self.scene.facts.running_with(subject)
             if observer != subject and observer not in self._times.get(subject, {})
@@ -205,19 +254,19 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         """The time between; the last node, if it was too late; or those that have not reported."""
         subjects = self._subjects()
         if missing := self._missing():
-            return f"no report {grouped(missing, 'from {} about {}{}')}"
+            return grouped(missing, "{} did not list {} as {}")
         if not subjects or any(one not in self._times for one in subjects):
-            return "no node could report it"
+            return NO_OBSERVER
         worst = max(subjects, key=self._spread)
         times, spread = self._times[worst], self._spread(worst)
         last = max(times, key=lambda observer: times[observer])
-        late = f"; {last} was the last to report {worst}" if spread > self.max else ""
-        return f"{show_seconds(spread)}{late}"
+        late = f"; {last} was the last to learn it" if spread > self.max else ""
+        return f"{self.spread_text(worst, spread)}{late}"
+
+    def spread_text(self, node: str, seconds: float) -> str:
+        """Return how long the status of a node took to reach all peers."""
+        return f"the status {self.seen} of {node} reached all peers in {show_seconds(seconds)}"
 
     def _listen(self, report: Report) -> None:
         if report.seen == self.seen and self._of.may_be(report.subject):
             self._times.setdefault(report.subject, {}).setdefault(report.observer, report.time)
-
-
-def _is_among(name: str, targets: Iterable[str]) -> bool:
-    return any(matching(one, (name,)) for one in targets)

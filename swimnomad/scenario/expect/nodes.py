@@ -12,6 +12,7 @@ from swimnomad.scenario.cluster import Targets
 from swimnomad.scenario.facts import Facts
 from swimnomad.scenario.model import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.problem import Problem, Problems
+from swimnomad.scenario.prose import plural
 from swimnomad.scenario.scene import Judgement, Scene, TargetNodes, named, some
 from swimnomad.scenario.units import show_seconds
 from swimnomad.suggestions import choices
@@ -85,7 +86,7 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
             busy.sort(key=lambda name: self._rates[name], reverse=True)
             return some([f"{name}: {_rates(*self._rates[name])}" for name in busy], "; ")
         messages, sent = zip(*self._rates.values(), strict=True)
-        return _rates(max(messages), max(sent))
+        return f"no node sent more than {_rates(max(messages), max(sent))}"
 
 
 def _rates(messages: float, sent: float) -> str:
@@ -106,6 +107,7 @@ class ArrivalCheck(CheckKind):
     SHORT: ClassVar[str] = "name"
     WORD: ClassVar[str] = ""
     """The step that sets it off."""
+    VERB: ClassVar[tuple[str, str]] = ("reach", "reached")
     name: str
 
     def arrivals(self) -> tuple[Targets, Mapping[str, Mapping[str, Sequence[float]]]]:
@@ -147,12 +149,12 @@ class ArrivalCheck(CheckKind):
 
     def measured(self) -> str:
         """When the last node had it, or which nodes have not."""
-        firsts = self._firsts()
+        firsts, what = self._firsts(), f"{self.WORD} {self.name}"
         missing = [name for name, time in firsts.items() if time == math.inf]
         if missing or not firsts:
-            return f"not at {some(missing) or 'any node'}"
+            return f"{what} did not {self.VERB[0]} {some(missing) or 'any node'}"
         last = show_seconds(max(firsts.values()) - self.scene.start)
-        return f"at {len(firsts)} nodes after {last}"
+        return f"{what} {self.VERB[1]} {plural(len(firsts), 'node')} after {last}"
 
 
 class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
@@ -167,13 +169,14 @@ class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
 
     def expected(self) -> str:
         """For people."""
-        return f"{named(self.to)} receives event {self.name}"
+        return f"event {self.name} reaches {named(self.to, self.scene.facts)}"
 
 
 class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}):
     """Every running node of `by` has replied to the query `name`, if only to acknowledge it."""
 
     WORD: ClassVar[str] = "query"
+    VERB: ClassVar[tuple[str, str]] = ("get replies from", "got replies from")
     by: Targets = ("*",)
 
     def arrivals(self) -> tuple[Targets, Mapping[str, Mapping[str, Sequence[float]]]]:
@@ -182,7 +185,7 @@ class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}
 
     def expected(self) -> str:
         """For people."""
-        return f"{named(self.by)} replies to query {self.name}"
+        return f"query {self.name} gets replies from {named(self.by, self.scene.facts)}"
 
 
 class NoErrorsCheck(CheckKind, tag="no-errors"):
@@ -209,7 +212,8 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
         errors = facts.errors[self._before :]
         shown = [f"{node} at {show_seconds(time)}: {text}" for time, node, text in errors]
         count = facts.error_count - self._before
-        return f"{count}: {some(shown)}" if shown else f"{count}"
+        found = plural(count, "error") if count else "no errors"
+        return f"{found}: {some(shown)}" if shown else found
 
 
 class HealthScoreCheck(CheckKind, tag="health-score"):
@@ -219,7 +223,7 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
     SHORT: ClassVar[str] = "max"
     IS_COSTLY: ClassVar[bool] = True
     SERF_TELLS: ClassVar[bool] = False
-    EXPECTED: ClassVar[str] = "every health score at most {check.max}"
+    EXPECTED: ClassVar[str] = "no local health score is above {check.max}"
     max: int = 0
 
     def problems_expected(
@@ -248,8 +252,10 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
     def measured(self) -> str:
         """The worst score, or the nodes above the limit."""
         worst_first = sorted(self._scores.items(), key=lambda item: -item[1])
-        over = [f"{name}: {score}" for name, score in worst_first if score > self.max]
-        return some(over) if over else f"at most {max(self._scores.values(), default=0)}"
+        over = [f"{score} at {name}" for name, score in worst_first if score > self.max]
+        if over:
+            return f"local health scores were {some(over)}"
+        return f"the worst local health score was {max(self._scores.values(), default=0)}"
 
 
 class InvariantsCheck(CheckKind, tag="invariants"):
@@ -257,7 +263,7 @@ class InvariantsCheck(CheckKind, tag="invariants"):
 
     KIND: ClassVar = "count"
     LIVE: ClassVar[bool] = False
-    EXPECTED: ClassVar[str] = "every invariant holds"
+    EXPECTED: ClassVar[str] = "no invariant is violated"
 
     def begin(self, scene: Scene) -> None:
         """From the beginning means from the first boot, which is before the cluster stands."""
@@ -276,4 +282,4 @@ class InvariantsCheck(CheckKind, tag="invariants"):
         """The first violation: the others mostly follow from it."""
         found = self._found()
         more = f" and {len(found) - 1} more" if len(found) > 1 else ""
-        return f"{found[0]}{more}" if found else "they do"
+        return f"{found[0]}{more}" if found else "no invariant was violated"

@@ -20,13 +20,13 @@ from swimnomad.scenario.histories import (
 )
 from swimnomad.scenario.model import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.scene import Judgement, Scene, TargetNodes, grouped, some
+from swimnomad.scenario.prose import listed, plural
+from swimnomad.scenario.scene import Judgement, Scene, TargetNodes, grouped, named, since_text, some
 from swimnomad.scenario.step_context import leading
 from swimnomad.scenario.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
-from swimnomad.scenario.units import show_seconds
 
 LOOK_INTERVAL = 0.1
-_SILENT = "no leader: no answer"
+_SILENT = "no leader (no answer)"
 _NOBODY = ""
 """The leader where none of the servers is named: whatever they say is wrong."""
 
@@ -47,16 +47,29 @@ class LeaderCheck(CheckKind, tag="leader"):
         """That of an election."""
         return election_bound()
 
+    def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
+        """Return the time of an election: Raft notices a fault long before gossip does."""
+        return election_bound()
+
+    @property
+    def expects_health(self) -> bool:
+        """Whether it expects a leader."""
+        return not self.none
+
     def expected(self) -> str:
-        """For people."""
-        what = "knows of no leader" if self.none else "names one of them as the leader"
-        return f"{', '.join(self.by)} {what}"
+        """Return which servers must know a leader, or none."""
+        what = "no leader is known to" if self.none else "one leader is accepted by"
+        return f"{what} {self._servers()}"
+
+    def _servers(self) -> str:
+        return named(self.by, self.scene.facts, "all servers")
 
     def begin(self, scene: Scene) -> None:
         """With nobody asked yet."""
         super().begin(scene)
         self._by = TargetNodes(self.by, scene.facts)
         self._since: float | None = None
+        self._has_failed = False
         self._leaders: list[str] = []
         self._wrong: list[tuple[str, str, str]] = []
         """Who names somebody else, for `grouped`."""
@@ -70,7 +83,7 @@ class LeaderCheck(CheckKind, tag="leader"):
         for servers in facts.groups(asked):
             self._look(servers, views)
         if self._wrong or not asked:
-            self._since = None
+            self._since, self._has_failed = None, True
         elif self._since is None:
             self._since = max(self.scene.start, backend.now)
         return Judgement(self._since is not None, since=self._since, looked=bool(asked))
@@ -92,10 +105,15 @@ class LeaderCheck(CheckKind, tag="leader"):
     def measured(self) -> str:
         """Who leads and since when, or which servers name which leader."""
         if self._since is None:
-            wrong = grouped(self._wrong, "{} names {}{}", "{} name {}{}")
+            wrong = grouped(self._wrong, "{} follows {}{}", "{} follow {}{}")
             return wrong or "there was no server to ask"
-        after = f"after {show_seconds(self._since - self.scene.start)}"
-        return f"{', '.join(self._leaders)} {after}" if self._leaders else f"no leader {after}"
+        what = (
+            f"agreed on {listed(self._leaders)} as the leader"
+            if self._leaders
+            else "knew no leader"
+        )
+        after = f" {since_text(self._since - self.scene.start)}" if self._has_failed else ""
+        return f"{self._servers()} {what}{after}"
 
 
 class PeersCheck(CheckKind, tag="peers"):
@@ -111,7 +129,7 @@ class PeersCheck(CheckKind, tag="peers"):
     NEEDS_RAFT: ClassVar[bool] = True
     HAS_BOUND: ClassVar[bool] = True
     RECOVERS: ClassVar[bool] = True
-    EXPECTED: ClassVar[str] = "the running servers are Raft's peers, and alive in gossip"
+    EXPECTED: ClassVar[str] = "the Raft peers and the live members are exactly the running servers"
 
     def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
         """That in which views agree, and what the leader takes to follow."""
@@ -121,6 +139,7 @@ class PeersCheck(CheckKind, tag="peers"):
         """With nobody asked yet."""
         super().begin(scene)
         self._since: float | None = None
+        self._has_failed = False
         self._wrong: list[tuple[str, str, str]] = []
         """Who has what is wrong, for `grouped`."""
 
@@ -137,7 +156,7 @@ class PeersCheck(CheckKind, tag="peers"):
             for difference in self._differences(name, views.get(name), set(servers), paused)
         ]
         if self._wrong or not running:
-            self._since = None
+            self._since, self._has_failed = None, True
         elif self._since is None:
             self._since = max(scene.start, scene.backend.now)
         return Judgement(self._since is not None, since=self._since, looked=bool(running))
@@ -155,21 +174,19 @@ class PeersCheck(CheckKind, tag="peers"):
         alive = {
             one for one, how in seen.items() if how == "alive" and facts.regions.get(one) == region
         }
-        for what, listed in (("a peer", set(view.peers)), ("alive", alive | {name})):
-            if missing := sorted(servers - listed):
+        for what, names in (("a Raft peer", set(view.peers)), ("alive", alive | {name})):
+            if missing := sorted(servers - names):
                 yield f"{some(missing)} is not {what}"
-            if extra := sorted(listed - servers - paused):
+            if extra := sorted(names - servers - paused):
                 yield f"{some(extra)} is {what}"
 
     def measured(self) -> str:
-        """The time it took, or the first differences; and the computed bound."""
-        scene = self.scene
-        cluster, count = scene.cluster, max(len(scene.facts.lives), 1)
-        limit = f"(computed bound {show_seconds(self.time_needed(cluster, count))})"
+        """Return the time it took, or the first differences."""
         if self._since is None:
-            wrong = grouped(self._wrong, "to {}, {}{}", "to {}: {}{}")
-            return f"{wrong or 'there was no server to ask'} {limit}"
-        return f"after {show_seconds(self._since - scene.start)} {limit}"
+            wrong = grouped(self._wrong, "on {}: {}{}")
+            return wrong or "there was no server to ask"
+        after = f" {since_text(self._since - self.scene.start)}" if self._has_failed else ""
+        return f"the Raft peers matched the running servers{after}"
 
 
 class WritesCheck(CheckKind):
@@ -201,7 +218,7 @@ class WritesCheck(CheckKind):
 class LinearizableCheck(WritesCheck, tag="linearizable"):
     """What clients read and wrote of a token is linearizable: one order of events explains it."""
 
-    EXPECTED: ClassVar[str] = "every read finds what was written last"
+    EXPECTED: ClassVar[str] = "all client operations are linearizable"
 
     async def judge(self) -> Judgement:
         """Search for such an order."""
@@ -210,18 +227,18 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
         done = [access.key for access in accesses if access.outcome is AccessOutcome.DONE]
         count, keys = len(done), len(set(done))
         if judgement.verdict is Verdict.LINEARIZABLE:
-            self._found = f"so do {count} accesses to {keys} tokens"
+            self._found = f"{plural(count, 'operation')} on {plural(keys, 'key')} are linearizable"
         elif judgement.counterexamples:
             self._found = str(judgement.counterexamples[0])
         else:
-            self._found = f"too much to search for {some(judgement.undecided)}"
+            self._found = f"the history of {some(judgement.undecided)} is too complex to check"
         return Judgement(judgement.verdict is Verdict.LINEARIZABLE, looked=count > 0)
 
 
 class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
     """Every token whose write was acknowledged is there, once, and no token that was refused."""
 
-    EXPECTED: ClassVar[str] = "every acknowledged write is there, once; no refused one is"
+    EXPECTED: ClassVar[str] = "every acknowledged write is stored once, and no failed write is"
 
     async def judge(self) -> Judgement:
         """Ask the leader for all tokens."""
@@ -235,7 +252,7 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
         census = take_census(writes, names)
         wrong = {"lost": census.lost, "doubled": census.doubled, "refused": census.ghosts}
         found = [f"{what}: {some([*map(str, them)])}" for what, them in wrong.items() if them]
-        self._found = "; ".join([*found, _fates(writes)])
+        self._found = f"{'; '.join(found) or 'no lost writes'} ({_fates(writes)})"
         return Judgement(not found, looked=looked)
 
     async def _all_tokens(self) -> TokenAnswer:
@@ -256,4 +273,5 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
 
 def _fates(writes: Sequence[KeyAccess]) -> str:
     counts = Counter(access.outcome for access in writes)
-    return ", ".join(f"{counts[one]} {one.value}" for one in AccessOutcome)
+    ok, failed, unknown = (counts[outcome] for outcome in AccessOutcome)
+    return f"{ok} ok, {failed} failed, {unknown} indeterminate"

@@ -11,8 +11,18 @@ from swimnomad.scenario.facts import Facts, Report
 from swimnomad.scenario.model import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.pair_watch import PairWatch
 from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.scene import Judgement, Scene, TargetNodes, grouped, named, see, some
-from swimnomad.scenario.targets import is_late, matching, of_step
+from swimnomad.scenario.prose import plural
+from swimnomad.scenario.scene import (
+    Judgement,
+    Scene,
+    TargetNodes,
+    grouped,
+    named,
+    since_text,
+    some,
+    wrong_views,
+)
+from swimnomad.scenario.targets import is_late, of_step
 from swimnomad.scenario.units import show_seconds
 
 View = Literal["alive", "failed", "left", "none"]
@@ -22,13 +32,13 @@ Pair = tuple[str, str]
 
 
 class ConvergedCheck(CheckKind, tag="converged"):
-    """Every running node sees all running ones (of its label) as alive, and no other node."""
+    """Every running node lists exactly the running nodes as alive, at their current addresses."""
 
     KIND: ClassVar = "state"
     NEEDS_TWO: ClassVar[bool] = True
     HAS_BOUND: ClassVar[bool] = True
     RECOVERS: ClassVar[bool] = True
-    EXPECTED: ClassVar[str] = "every view is true"
+    EXPECTED: ClassVar[str] = "membership converges"
 
     def begin(self, scene: Scene) -> None:
         """With a watch of its own: the moments before its step must not count as broken."""
@@ -40,28 +50,28 @@ class ConvergedCheck(CheckKind, tag="converged"):
         return _judge_watch(self._watch)
 
     def measured(self) -> str:
-        """The time it took, or the first views that differ; and the computed bound."""
+        """Return the time it took, or the first wrong views."""
         scene, watch = self.scene, self._watch
-        bound = scene.cluster.bound(max(len(scene.facts.lives), 1))
-        limit = f"computed bound {show_seconds(bound.total)}"
         if watch.holds_since is None:
-            return f"{_wrong_views(watch, scene.facts)} ({limit})"
-        return f"{show_seconds(watch.holds_since - scene.start)} ({limit})"
+            return wrong_views(watch, scene.facts)
+        return converged_text(watch.holds_since - scene.start)
 
 
 class AgreeCheck(CheckKind, tag="agree"):
-    """All running nodes (of a label) have one membership checksum."""
+    """All running nodes have the same member list: names, statuses, and addresses of live nodes."""
 
     KIND: ClassVar = "state"
     IS_COSTLY: ClassVar[bool] = True
     NEEDS_TWO: ClassVar[bool] = True
     RECOVERS: ClassVar[bool] = True
-    EXPECTED: ClassVar[str] = "one membership checksum everywhere"
+    EXPECTED: ClassVar[str] = "all nodes have the same member list"
 
     def begin(self, scene: Scene) -> None:
         """With nothing found yet."""
         super().begin(scene)
         self._found: dict[str, list[str]] = {}
+        self._wrong_addresses: list[tuple[str, str, str]] = []
+        self._since = scene.start
 
     async def judge(self) -> Judgement:
         """Ask every node; each cluster must agree in itself."""
@@ -73,20 +83,42 @@ class AgreeCheck(CheckKind, tag="agree"):
             found.setdefault(checksum, []).append(name)
             checksums = clusters.setdefault(facts.labels.get(name, ""), {})
             checksums[checksum] = checksums.get(checksum, 0) + 1
-        self._found = found
+        # The checksum is part of the HTTP API, and does not cover addresses.
+        wrong_addresses = [
+            (observer, subject, "")
+            for subject in facts.wrong_addresses
+            for observer in facts.running_with(subject)
+            if facts.has_wrong_address(observer, subject)
+        ]
+        if self._found and (found, wrong_addresses) != (self._found, self._wrong_addresses):
+            self._since = self.scene.backend.now
+        self._found, self._wrong_addresses = found, wrong_addresses
         return Judgement(
-            all(len(checksums) == 1 for checksums in clusters.values()),
+            not wrong_addresses and all(len(checksums) == 1 for checksums in clusters.values()),
+            since=self._since,
             looked=any(sum(checksums.values()) > 1 for checksums in clusters.values()),
         )
 
     def measured(self) -> str:
-        """How many checksums there are, and which nodes have which, the odd ones first."""
-        groups = sorted(self._found.items(), key=lambda group: len(group[1]))
-        shown = [f"{checksum[:8]} at {some(names)}" for checksum, names in groups]
-        if len(groups) < 2:
-            return f"{len(groups)}: {'; '.join(shown)}"
-        difference = next(self._differences(groups[0][1][0], groups[-1][1][0]), "")
-        return f"{len(groups)}: {some(shown[:-1], '; ')}; {shown[-1]}{difference}"
+        """Return which nodes have a different member list than most, and one difference."""
+        if self._wrong_addresses:
+            what = "an outdated address for {}{}"
+            return grouped(self._wrong_addresses, "{} has " + what, "{} have " + what)
+        facts = self.scene.facts
+        pools: dict[str, list[list[str]]] = {}
+        for names in sorted(self._found.values(), key=len):
+            pools.setdefault(facts.labels.get(names[0], ""), []).append(names)
+        for *odd, usual in pools.values():
+            if odd:
+                differing = [name for names in odd for name in names]
+                difference = next(self._differences(odd[0][0], usual[0]), "")
+                lists = plural(len(odd) + 1, "different member list")
+                return f"{lists}; {some(differing)} against {some(usual)}{difference}"
+        if len(pools) > 1:
+            return f"all nodes of each of the {len(pools)} clusters have the same member list"
+        return (
+            f"all {plural(sum(map(len, self._found.values())), 'node')} have the same member list"
+        )
 
     def _differences(self, odd: str, usual: str) -> Iterator[str]:
         """What two nodes say of a third; nothing if they are in different clusters."""
@@ -97,7 +129,7 @@ class AgreeCheck(CheckKind, tag="agree"):
         for name in facts.lives:
             seen, wanted = views.get(name, "none"), others.get(name, "none")
             if name not in (odd, usual) and seen != wanted:
-                yield f"; {odd} sees {name} as {seen}, {usual} as {wanted}"
+                yield f"; {odd} lists {name} as {seen}, {usual} as {wanted}"
 
 
 class StatusCheck(CheckKind, tag="status"):
@@ -119,14 +151,19 @@ class StatusCheck(CheckKind, tag="status"):
             yield Problem(f"{key}.as", f"found none; allowed are {', '.join(VIEWS)}")
         if any(map(is_late, (*self.of, *self.by))):
             return
-        subjects = {name for one in self.of for name in matching(one, survey.names)}
-        observers = {name for one in self.by for name in matching(one, survey.names)}
+        subjects = survey.matching(self.of)
+        observers = survey.matching(self.by)
         if subjects == observers and len(subjects) == 1:
             yield Problem(key, f"found only {subjects.pop()} looking at itself")
 
     def expected(self) -> str:
-        """For people."""
-        return f"{see(self.by)} {named(self.of)} as {' or '.join(self.seen)}"
+        """Return who must list whom as what."""
+        return f"{_lists(self.by, self.of, self.scene.facts, 'list')} {_as(self.seen, ' or ')}"
+
+    @property
+    def expects_health(self) -> bool:
+        """Whether `alive` is among the allowed statuses."""
+        return "alive" in self.seen
 
     def begin(self, scene: Scene) -> None:
         """Watch the pairs that are meant."""
@@ -151,11 +188,16 @@ class StatusCheck(CheckKind, tag="status"):
         return _judge_watch(self._watch)
 
     def measured(self) -> str:
-        """Since when it has been so, or the first views that differ."""
+        """Return since when the statuses have been as expected, or the first wrong ones."""
         watch, scene = self._watch, self.scene
         if watch.holds_since is None:
-            return _wrong_views(watch, scene.facts)
-        return f"so after {show_seconds(watch.holds_since - scene.start)}"
+            return wrong_views(watch, scene.facts)
+        return self.passed_text(watch.holds_since)
+
+    def passed_text(self, since: float) -> str:
+        """Return the result of this check if it has passed since a time."""
+        listed = _lists(self.by, self.of, self.scene.facts, "listed")
+        return f"{listed} {_as(self.seen, ' or ')} {since_text(since - self.scene.start)}"
 
 
 class TransitionsCheck(CheckKind, tag="transitions"):
@@ -182,8 +224,8 @@ class TransitionsCheck(CheckKind, tag="transitions"):
         yield from one_node(self.of, survey, where)
 
     def expected(self) -> str:
-        """For people."""
-        return f"{see(self.by)} {named((self.of,))} {_path(self.seen)}"
+        """Return who must list whom as what, in which order."""
+        return f"{_lists(self.by, (self.of,), self.scene.facts, 'list')} {_as(self.seen)}"
 
     def begin(self, scene: Scene) -> None:
         """Note how everybody who may be meant is seen, and listen."""
@@ -216,7 +258,9 @@ class TransitionsCheck(CheckKind, tag="transitions"):
     def measured(self) -> str:
         """Who has seen what: those whose story is another, if there are any."""
         pairs, wanted = self._pairs(), list(self.seen)
-        shown = [pair for pair in pairs if self._story(*pair) != wanted] or pairs
+        shown = [pair for pair in pairs if self._story(*pair) != wanted]
+        if not shown:
+            return f"{_lists(self.by, (self.of,), self.scene.facts, 'listed')} {_as(self.seen)}"
         # With a single subject it need not be named.
         gap = " " if len({subject for _, subject in pairs}) > 1 else ""
         stories = [
@@ -252,19 +296,23 @@ def _judge_watch(watch: PairWatch) -> Judgement:
     )
 
 
-def _wrong_views(watch: PairWatch, facts: Facts) -> str:
-    """The wrong views: observer, subject and what it sees."""
-    wrong = [
-        (observer, _called(subject, facts), f" as {seen}")
-        for observer, subject, seen in watch.differences(facts.lives)
-    ]
-    return f"{watch.wrong} views differ: {grouped(wrong, '{} sees {}{}', '{} see {}{}')}"
+def converged_text(seconds: float) -> str:
+    """Return the result of a `converged` check that passed after this many seconds."""
+    return (
+        f"membership converged after {show_seconds(seconds)}"
+        if seconds > 0
+        else "membership stayed converged"
+    )
 
 
-def _called(name: str, facts: Facts) -> str:
-    """A node, with what has become of it unless it runs."""
-    life = facts.lives[name]
-    return name if life == "running" else f"{name} ({life})"
+def _lists(by: Targets, of: Targets, facts: Facts, verb: str) -> str:
+    observers = named(by, facts, "all peers")
+    ending = "s" if verb == "list" and observers in facts.lives else ""
+    return f"{observers} {verb}{ending} {named(of, facts, 'every node')}"
+
+
+def _as(seen: Sequence[str], between: str = ", then ") -> str:
+    return "as " + between.join("removed" if one == "none" else one for one in seen)
 
 
 def _path(seen: Sequence[str]) -> str:

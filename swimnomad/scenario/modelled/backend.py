@@ -24,20 +24,20 @@ class ModelBackend:
 
     def __init__(self, scenario: Scenario, facts: Facts, seed: int, excuse_grace: float) -> None:
         spec, network = scenario.cluster, scenario.network
-        regions = spec.node_regions
+        places = spec.node_places
         swim = gossip_settings(spec.profile, spec.scale, spec.overrides)
         serf = serf_settings(spec.overrides, SerfConfig(swim=swim))
         self.cluster = ModelCluster(
-            len(regions),
+            len(places),
             swim,
             seed,
-            paths=paths_of(network, regions),
-            sizes=message_sizes(len(regions), is_compressed=swim.compression),
+            paths=paths_of(network, places),
+            sizes=message_sizes(len(places), is_compressed=swim.compression),
             reconnect_interval=serf.reconnect_interval,
         )
-        self.facts = ModelFacts(self.cluster, NodeNumbers(tuple(regions), facts.hits), excuse_grace)
+        self.facts = ModelFacts(self.cluster, NodeNumbers(places, facts.hits), facts, excuse_grace)
         self._stalls = [
-            ModelStalls(network, number, regions, self.facts, seed)
+            ModelStalls(network, number, places, self.facts, seed)
             for number in range(len(network.stalls))
         ]
         self.node_seconds = 0.0
@@ -62,6 +62,9 @@ class ModelBackend:
         """What all nodes have sent."""
         members = self.cluster.members
         return Usage(members.datagrams + members.streams, round(members.bytes))
+
+    async def collect_warnings(self) -> None:
+        """Do nothing: warnings are not modelled."""
 
     def journal_sha256(self) -> None:
         """There is no journal."""

@@ -7,12 +7,17 @@ import numpy as np
 
 from swimnomad.scale.arrays import Ints, Mask, Times, where
 from swimnomad.scenario.expect.failures import (
+    ALREADY_FAILED,
+    NO_FALSE_POSITIVES,
+    NO_OBSERVER,
     DetectedCheck,
     DisseminationCheck,
     FalsePositivesCheck,
+    FlapsCheck,
+    detected_text,
 )
 from swimnomad.scenario.expect.nodes import HealthScoreCheck
-from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck, StatusCheck
+from swimnomad.scenario.expect.views import AgreeCheck, ConvergedCheck, StatusCheck, converged_text
 from swimnomad.scenario.model import CheckKind, word_of
 from swimnomad.scenario.modelled.backend import ModelBackend
 from swimnomad.scenario.modelled.facts import ModelFacts
@@ -24,8 +29,8 @@ from swimnomad.scenario.modelled.reports import (
     Wanted,
     pair_count,
 )
+from swimnomad.scenario.prose import plural
 from swimnomad.scenario.scene import Judgement, Scene
-from swimnomad.scenario.units import show_seconds
 
 
 def _facts(scene: Scene) -> ModelFacts:
@@ -40,12 +45,12 @@ def _running(scene: Scene) -> Mask:
 
 def _wrong_views(watch: ViewWatch, scene: Scene) -> str:
     nodes, (subject, observers) = _facts(scene).nodes, watch.example()
-    return f"{watch.wrong} views differ: {nodes.names[subject]} as seen by {nodes.some(observers)}"
+    return f"{nodes.names[subject]} has the wrong status at {nodes.some(observers)}"
 
 
-def _missing_reports(missing: tuple[int, Mask], scene: Scene) -> str:
+def _missing_reports(missing: tuple[int, Mask], scene: Scene, status: str) -> str:
     nodes, (subject, observers) = _facts(scene).nodes, missing
-    return f"from {nodes.some(where(observers))} about {nodes.names[subject]}"
+    return f"{nodes.some(where(observers))} did not list {nodes.names[subject]} as {status}"
 
 
 class _Converged(ConvergedCheck, tag="converged"):
@@ -60,10 +65,9 @@ class _Converged(ConvergedCheck, tag="converged"):
 
     def measured(self) -> str:
         scene, since = self.scene, self._views.holds_since
-        bound = f"computed bound {show_seconds(scene.cluster.bound(len(_running(scene))).total)}"
         if since is None:
-            return f"{_wrong_views(self._views, scene)} ({bound})"
-        return f"{show_seconds(since - scene.start)} ({bound})"
+            return _wrong_views(self._views, scene)
+        return converged_text(since - scene.start)
 
 
 class _Status(StatusCheck, tag="status"):
@@ -85,10 +89,17 @@ class _Status(StatusCheck, tag="status"):
     def measured(self) -> str:
         if (since := self._views.holds_since) is None:
             return _wrong_views(self._views, self.scene)
-        return f"so after {show_seconds(since - self.scene.start)}"
+        return self.passed_text(since)
 
 
 class _Agree(AgreeCheck, tag="agree"):
+    def begin(self, scene: Scene) -> None:
+        super().begin(scene)
+        _facts(scene).listeners.append(self._note_change)
+
+    def _note_change(self, reports: ReportBatch) -> None:
+        self._since = max(self._since, float(reports.times.max()))
+
     def _disputed(self) -> Ints:
         views, running = _facts(self.scene).cluster.views, _running(self.scene)
         is_dead = views.holds_dead(views.rows)
@@ -97,11 +108,15 @@ class _Agree(AgreeCheck, tag="agree"):
 
     async def judge(self) -> Judgement:
         looked = int(np.count_nonzero(_running(self.scene))) > 1
-        return Judgement(not len(self._disputed()), looked=looked)
+        return Judgement(not len(self._disputed()), self._since, looked=looked)
 
     def measured(self) -> str:
         disputed = _facts(self.scene).nodes.some(self._disputed())
-        return f"views of {disputed} differ" if disputed else "all views are equal"
+        return (
+            f"nodes disagree about {disputed}"
+            if disputed
+            else "all nodes have the same member list"
+        )
 
 
 class _Detected(DetectedCheck, tag="detected"):
@@ -142,11 +157,13 @@ class _Detected(DetectedCheck, tag="detected"):
     def measured(self) -> str:
         times = np.concatenate([[], *(times - one.time for one, times in self._reported())])
         if missing := self._first_missing():
-            return f"{len(times)} reports; none {_missing_reports(missing, self.scene)}"
-        if len(times):
-            first, last = show_seconds(times.min()), show_seconds(times.max())
-            return f"{len(times)} reports after {first} to {last}"
-        return "all had reported it before" if self._has_observers() else "no node could report it"
+            return _missing_reports(missing, self.scene, "failed")
+        if not len(times):
+            return ALREADY_FAILED if self._has_observers() else NO_OBSERVER
+        subjects = np.any([its for _, its, _ in self._parts()], axis=0)
+        peers = np.any([observers for _, _, observers in self._parts()], axis=0)
+        nodes = _facts(self.scene).nodes.some(where(subjects))
+        return detected_text(int(peers.sum()), nodes, float(times.max()))
 
 
 class _Dissemination(DisseminationCheck, tag="dissemination"):
@@ -172,9 +189,10 @@ class _Dissemination(DisseminationCheck, tag="dissemination"):
 
     def measured(self) -> str:
         if missing := self._reports.first_missing(self._meant(), _running(self.scene)):
-            return f"no report {_missing_reports(missing, self.scene)}"
+            return _missing_reports(missing, self.scene, self.seen)
         spreads = [float(np.ptp(one)) for one in self._reports.of(self._meant())]
-        return show_seconds(max(spreads)) if spreads else "no node could report it"
+        nodes = _facts(self.scene).nodes.some(where(self._meant()))
+        return self.spread_text(nodes, max(spreads)) if spreads else NO_OBSERVER
 
 
 class _FalsePositives(FalsePositivesCheck, tag="false-positives"):
@@ -190,7 +208,9 @@ class _FalsePositives(FalsePositivesCheck, tag="false-positives"):
     def measured(self) -> str:
         facts = _facts(self.scene)
         count = facts.false_positives - self._before
-        return f"{count}, the last: {facts.last_false_positive}" if count else "0"
+        if not count:
+            return NO_FALSE_POSITIVES
+        return f"{plural(count, 'false positive')}, the last: {facts.last_false_positive}"
 
 
 class _HealthScore(HealthScoreCheck, tag="health-score"):
@@ -204,11 +224,11 @@ class _HealthScore(HealthScoreCheck, tag="health-score"):
     def measured(self) -> str:
         health = self._health()
         over = _facts(self.scene).nodes.some(where(health > self.max))
-        return f"up to {health.max()} at {over}" if over else f"at most {health.max()}"
+        return f"the worst local health score was {health.max()}" + (f", at {over}" if over else "")
 
 
 _KINDS = _Converged, _Status, _Agree, _Detected, _Dissemination, _FalsePositives, _HealthScore
-MODEL_CHECKS: dict[str, type[CheckKind]] = {word_of(kind): kind for kind in _KINDS}
+MODEL_CHECKS: dict[str, type[CheckKind]] = {word_of(kind): kind for kind in (*_KINDS, FlapsCheck)}
 
 
 def modelled(check: CheckKind) -> CheckKind:

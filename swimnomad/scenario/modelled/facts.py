@@ -12,16 +12,26 @@ from swimnomad.scale.claims import ViewChanges
 from swimnomad.scale.cluster import ModelCluster
 from swimnomad.scale.views import ALIVE, DEAD, SUSPECT
 from swimnomad.scenario.close_calls import CloseCall, CloseCalls
-from swimnomad.scenario.modelled.nodes import NodeNumbers
+from swimnomad.scenario.facts import Facts
+from swimnomad.scenario.fault_log import Fault
+from swimnomad.scenario.modelled.flaps import ModelFlaps
+from swimnomad.scenario.modelled.nodes import MaskedNames, NodeNumbers
 from swimnomad.scenario.modelled.reports import ModelOutage, ReportBatch, ViewWatch, Wanted
 from swimnomad.scenario.result import Detection, detection_of
 from swimnomad.scenario.units import show_seconds
 
 
 class ModelFacts:
-    """Outages, false positives and close calls; `excuse_grace` as for `Facts`."""
+    """Outages, false positives and close calls; `excuse_grace` as for `Facts`.
 
-    def __init__(self, cluster: ModelCluster, nodes: NodeNumbers, excuse_grace: float) -> None:
+    Faults and flaps are logged in the `shared` facts, as on every other backend.
+    """
+
+    def __init__(
+        self, cluster: ModelCluster, nodes: NodeNumbers, shared: Facts, excuse_grace: float
+    ) -> None:
+        self.flaps = ModelFlaps(cluster, nodes, shared.flaps, shared.faults)
+        self._faults = shared.faults
         self.cluster = cluster
         self.nodes = nodes
         self.listeners: list[Callable[[ReportBatch], None]] = []
@@ -53,6 +63,13 @@ class ModelFacts:
         """A step was done, which may have changed what is wanted."""
         for watch in self._watches:
             watch.recount()
+
+    def log_fault(self, word: str, nodes: Mask, other_side: Mask | None = None) -> Fault:
+        """Log a fault that starts now, and return its entry."""
+        is_everywhere = other_side is None and word not in ("kill", "pause") and nodes.all()
+        faulty = None if is_everywhere else MaskedNames(self.nodes, nodes)
+        far = None if other_side is None else MaskedNames(self.nodes, other_side)
+        return self._faults.add(Fault(word, self.cluster.now, faulty, far))
 
     def begin_outage(self, cause: str, place: str, subjects: Mask, others: Mask) -> None:
         """Those of `others` that run can no longer hear `subjects`."""
@@ -91,6 +108,7 @@ class ModelFacts:
             return
         reports = ReportBatch(*select(is_report, *changes[:3], is_failed))
         self._count_false(reports)
+        self.flaps.listen(reports)
         for outage in self._outages:
             outage.listen(reports)
         for watch in self._watches:

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import random
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from functools import cached_property
 
 import numpy as np
@@ -11,7 +11,7 @@ import numpy as np
 from swimnomad.errors import UsageError
 from swimnomad.scale.arrays import Ints, Mask, where
 from swimnomad.scenario.scene import EXAMPLES_SHOWN_MAX
-from swimnomad.scenario.targets import is_glob, matching, of_step, random_count
+from swimnomad.scenario.targets import Places, matching, of_step, random_count
 
 SEARCHED_MAX = 8
 """So few names are found faster in the list than an index of all is built."""
@@ -20,9 +20,10 @@ SEARCHED_MAX = 8
 class NodeNumbers:
     """The nodes of a run, in order of boot; `hits` maps the id of each step to its nodes."""
 
-    def __init__(self, names: Sequence[str], hits: Mapping[str, tuple[str, ...]]) -> None:
-        self.names = tuple(names)
-        self.everybody: Mask = np.ones(len(names), np.bool_)
+    def __init__(self, places: Places, hits: Mapping[str, tuple[str, ...]]) -> None:
+        self.names = tuple(places)
+        self.everybody: Mask = np.ones(len(places), np.bool_)
+        self._places = places
         self._hits = hits
         self._globs = {"*": self.everybody}
         self._steps: dict[str, tuple[tuple[str, ...], Mask]] = {}
@@ -48,7 +49,8 @@ class NodeNumbers:
                     raise UsageError(f"{target}: only {len(free)} nodes to choose from")
                 chosen[free[rng.sample(range(len(free)), count)]] = True
                 continue
-            found = self._one(target) & eligible if is_glob(target) else self._one(target)
+            is_group = target not in self._places and of_step(target) is None
+            found = self._one(target) & eligible if is_group else self._one(target)
             if not found.any():
                 raise UsageError(f"{target}: there is no such node at this moment")
             chosen |= found
@@ -73,10 +75,14 @@ class NodeNumbers:
         mask[list(map(number_of, names))] = True
         return mask
 
+    def number_of(self, name: str) -> int:
+        """Return the number of a node."""
+        return self._numbers[name]
+
     def _one(self, target: str) -> Mask:
         if (step := of_step(target)) is None:
             if target not in self._globs:
-                self._globs[target] = self.mask_of(matching(target, self.names))
+                self._globs[target] = self.mask_of(matching(target, self.names, self._places))
             return self._globs[target]
         if (hit := self._hits.get(step.step)) is None:
             return ~self.everybody
@@ -88,3 +94,23 @@ class NodeNumbers:
     @cached_property
     def _numbers(self) -> dict[str, int]:
         return {name: number for number, name in enumerate(self.names)}
+
+
+class MaskedNames(Collection[str]):
+    """The names of the nodes in a mask, without listing them."""
+
+    def __init__(self, nodes: NodeNumbers, mask: Mask) -> None:
+        self._nodes = nodes
+        self.mask = mask
+
+    def __contains__(self, name: object) -> bool:
+        """Return whether the mask has a node."""
+        return bool(self.mask[self._nodes.number_of(str(name))])
+
+    def __iter__(self) -> Iterator[str]:
+        """Yield the names in boot order."""
+        return (self._nodes.names[number] for number in where(self.mask))
+
+    def __len__(self) -> int:
+        """Return the number of nodes."""
+        return int(np.count_nonzero(self.mask))

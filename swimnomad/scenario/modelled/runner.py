@@ -12,13 +12,14 @@ from msgspec.structs import replace
 
 from swimnomad.scenario.backend import Backend
 from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.model import CheckKind, Condition, Scenario, TimedStep
+from swimnomad.scenario.model import Condition, Scenario, TimedStep
 from swimnomad.scenario.modelled.backend import ModelBackend
 from swimnomad.scenario.modelled.checks import modelled
 from swimnomad.scenario.modelled.steps import ModelSteps
 from swimnomad.scenario.result import Load, Result
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.step_context import Args, StepContext
+from swimnomad.scenario.steps.loops import RollingStep
 
 
 class _Context(StepContext):
@@ -32,7 +33,9 @@ class ModelRunner(Runner):
 
     def __init__(self, scenario: Scenario, seed: int, excuse_grace: float) -> None:
         expect = tuple(replace(one, args=modelled(one.args)) for one in scenario.expect)
-        facts = Facts(excuse_grace)  # holds nothing but the nodes of each step
+        facts = Facts(
+            excuse_grace
+        )  # holds no member lists: only the nodes of steps, faults and flaps
         self._model = ModelBackend(scenario, facts, seed, excuse_grace)
         backend = cast("Backend", self._model)
         super().__init__(replace(scenario, expect=expect), backend, facts, seed)
@@ -45,10 +48,7 @@ class ModelRunner(Runner):
         """Let the cluster settle, and look at what is expected from the beginning."""
         await self.wait_until(self._origin)
         self._settled = await self._model.total_usage(), self._model.node_seconds
-        for pending in self._pending:
-            expectation = pending.expectation
-            if not expectation.of and (expectation.within is None or not self._scenario.steps):
-                await self._begin(pending, self._scene(self._origin))
+        await self._checker.open()
 
     async def wait_for(self, step: TimedStep, label: str) -> None:
         """Wait until a step is due."""
@@ -74,26 +74,36 @@ class ModelRunner(Runner):
         self._counted_hits = dict(self._facts.hits)
         self._model.facts.recount()
 
-    def _time_needed(self, check: CheckKind) -> float:
-        return check.time_needed(self._scenario.cluster, self._model.cluster.members.count)
+    async def _select(self, args: RollingStep) -> tuple[str, ...]:
+        nodes = self._model.facts.nodes
+        names: dict[str, None] = {}
+        for target in args.target:  # One by one, to keep their order.
+            chosen = nodes.draw((target,), nodes.everybody, self._context.rng)
+            names.update(dict.fromkeys(nodes.names_of(chosen)))
+        return tuple(names)
 
-    def _convergence(self) -> float | None:
-        since = self._model.facts.converged.holds_since
-        return None if since is None else round(max(since - self._calm_since, 0.0), 6)
+    def _node_count(self) -> int:
+        return self._model.cluster.members.count
 
-    async def _result(self) -> Result:
+    def _converged_since(self) -> float | None:
+        return self._model.facts.converged.holds_since
+
+    def _figures(self) -> Result:
         facts = self._model.facts
         return replace(
-            await super()._result(),
-            nodes=facts.cluster.members.count,
+            super()._figures(),
             detection=facts.detection(),
             false_positives=facts.false_positives,
             excused_reports=facts.excused_reports,
             close_calls=facts.close_calls.count,
             closest_call=facts.close_calls.closest,
             reserve_s=facts.close_calls.reserve,
-            load=await self._load() if self._scenario.settle else None,
+            warnings=None,
         )
+
+    async def _result(self) -> Result:
+        load = await self._load() if self._scenario.settle else None
+        return replace(await super()._result(), load=load)
 
     async def _load(self) -> Load | None:
         (before, since), usage = self._settled, await self._model.total_usage()

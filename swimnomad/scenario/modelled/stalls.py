@@ -10,6 +10,7 @@ import numpy as np
 from swimnomad.scale.arrays import Mask, where
 from swimnomad.scale.network import ModelFault
 from swimnomad.scenario.cluster import NetworkSpec, Stalled
+from swimnomad.scenario.fault_log import NETWORK_STALL
 from swimnomad.scenario.modelled.facts import ModelFacts
 from swimnomad.scenario.wiring import places_of
 
@@ -32,6 +33,7 @@ class ModelStalls:
         seed: int,
     ) -> None:
         self._spec = spec = network.stalls[number]
+        self._facts = facts
         self._cluster = facts.cluster
         self._rng = random.Random(f"{seed}/stalls/{number + 1}")
         self._turn = 0
@@ -51,4 +53,5 @@ class ModelStalls:
             targets = np.zeros_like(peers)
             if len(running := where(cluster.members.is_running)):
                 targets[running[self._rng.randrange(len(running))]] = True
+        self._facts.log_fault(NETWORK_STALL, targets).end = until
         cluster.network.faults.append(stall_fault(targets, peers, spec.packets, until))

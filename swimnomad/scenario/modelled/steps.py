@@ -12,7 +12,8 @@ from swimnomad.errors import UsageError
 from swimnomad.scale.arrays import Mask, where
 from swimnomad.scale.network import ModelFault
 from swimnomad.scenario.agenda import Agenda
-from swimnomad.scenario.model import StepKind
+from swimnomad.scenario.fault_log import Fault
+from swimnomad.scenario.model import StepKind, word_of
 from swimnomad.scenario.modelled.facts import ModelFacts
 from swimnomad.scenario.modelled.network import delay_of
 from swimnomad.scenario.modelled.stalls import stall_fault
@@ -23,6 +24,7 @@ from swimnomad.scenario.steps.nodes import KillStep, PauseStep, ResumeStep
 class _Cause(NamedTuple):
     step: str
     excuses: bool
+    logged: Fault
 
 
 class ModelSteps:
@@ -35,6 +37,8 @@ class ModelSteps:
         self._everybody = facts.nodes.everybody
         self._draw = partial(facts.nodes.draw, rng=rng)
         self._faults: dict[ModelFault, _Cause] = {}
+        self._pauses: dict[Fault, Mask] = {}
+        """Each pause with its nodes that are still paused."""
 
     def do(self, args: StepKind, step: str, place: str) -> Mask:
         """Do the step with this id and place; return the nodes that it acted upon.
@@ -49,23 +53,53 @@ class ModelSteps:
                 hit = self._choose(args.target, running | paused, "running or paused")
                 cluster.kill(where(hit))
                 facts.begin_outage("kill", place, hit, ~hit)
+                facts.log_fault("kill", hit)
+                facts.flaps.stopped(hit, is_killed=True)
+                self._end_pauses(hit)
             case PauseStep():
                 hit = self._choose(args.target, running, "running")
                 cluster.pause(where(hit))
                 facts.begin_outage("pause", place, hit, ~hit)
                 facts.excuse(hit)
+                facts.flaps.stopped(hit, is_killed=False)
+                self._pause(facts.log_fault("pause", hit), hit.copy(), args.lasting, step)
             case ResumeStep():
                 hit = self._choose(args.target, paused, "paused")
-                cluster.resume(where(hit))
-                facts.end_outages("pause", hit)
-                facts.end_excuse(hit & ~self._cut_off())
+                self._resume(hit)
             case HealStep(step=ids):
                 causes = self._faults.items()
                 hit = self._end([one for one, cause in causes if not ids or cause.step in ids])
             case _:
                 hit, fault = self._fault_of(args, place)
-                self._add(fault, _Cause(step, fault.is_blocked and not isinstance(args, StallStep)))
+                excuses = fault.is_blocked and not isinstance(args, StallStep)
+                is_total = excuses and fault.is_mutual and fault.transport == "both"
+                far = fault.receivers if is_total or isinstance(args, PartitionStep) else None
+                logged = facts.log_fault(word_of(type(args)), hit, far)
+                self._add(fault, _Cause(step, excuses, logged))
         return hit
+
+    def _pause(self, fault: Fault, nodes: Mask, lasting: float | None, step: str) -> None:
+        async def end() -> None:
+            if fault in self._pauses:
+                self._resume(self._pauses[fault].copy())
+                self._facts.recount()
+
+        self._pauses[fault] = nodes
+        if lasting is not None:
+            self._agenda.add(self._cluster.now + lasting, step, end)
+
+    def _resume(self, nodes: Mask) -> None:
+        self._cluster.resume(where(nodes))
+        self._facts.end_outages("pause", nodes)
+        self._facts.end_excuse(nodes & ~self._cut_off())
+        self._end_pauses(nodes)
+
+    def _end_pauses(self, nodes: Mask) -> None:
+        for fault, paused in list(self._pauses.items()):
+            paused &= ~nodes
+            if not paused.any():
+                fault.end = self._cluster.now
+                del self._pauses[fault]
 
     def _choose(self, targets: Sequence[str], eligible: Mask, allowed: str) -> Mask:
         chosen, members = self._draw(targets, eligible), self._cluster.members
@@ -95,10 +129,10 @@ class ModelSteps:
             receivers,
             is_mutual=args.direction == "both",
             until=until,
-            transport=fault.transport,
+            transport="both" if args.tcp_fault() else fault.transport,
             loss=fault.loss,
             delay=None if fault.latency is None else delay_of(fault.latency),
-            is_blocked=fault.blocked,
+            is_blocked=(args.tcp_fault() or fault).blocked,
         )
 
     def _add(self, fault: ModelFault, cause: _Cause) -> None:
@@ -120,7 +154,7 @@ class ModelSteps:
         network, healed = self._cluster.network, self._nodes_of(faults)
         network.faults = [one for one in network.faults if one not in faults]
         for fault in faults:
-            del self._faults[fault]
+            self._faults.pop(fault).logged.end = self._cluster.now
         free = healed & ~self._cut_off()
         self._facts.end_outages("partition", free)
         self._facts.end_excuse(free & ~self._cluster.members.is_paused)

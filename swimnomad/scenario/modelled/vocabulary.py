@@ -14,15 +14,16 @@ from swimnomad.scenario.cluster import NetworkSpec
 from swimnomad.scenario.model import Condition, Scenario, TimedStep
 from swimnomad.scenario.problem import Problem, Problems, fields_of
 from swimnomad.scenario.steps.links import LatencyStep, LossStep
-from swimnomad.scenario.steps.requests import RepeatStep
+from swimnomad.scenario.steps.loops import LoopStep, RollingStep
+from swimnomad.scenario.steps.nodes import KillStep
 
 STEP_WORDS = (
     *("kill", "pause", "resume", "partition", "block", "stall", "loss", "latency"),
-    *("heal", "repeat"),
+    *("heal", "repeat", "rolling"),
 )
 CHECK_WORDS = (
     *("converged", "agree", "status", "detected", "dissemination", "false-positives"),
-    "health-score",
+    *("flaps", "health-score"),
 )
 SETTINGS = (
     *("probe_interval", "probe_timeout", "indirect_checks", "stream_pings", "round_robin"),
@@ -32,7 +33,7 @@ SETTINGS = (
     *("gossip_interval", "gossip_nodes", "gossip_to_the_dead_time", "retransmit_mult"),
     *("packet_bytes_max", "compression", "push_pull_interval", "tcp_timeout", "reconnect_interval"),
 )
-CLUSTER_KEYS = ("nodes", "regions", "profile", "scale", "overrides", "start")
+CLUSTER_KEYS = ("nodes", "regions", "zones", "profile", "scale", "overrides", "start")
 NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls")
 LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
 NOT_POSSIBLE = "not possible on model"
@@ -50,7 +51,7 @@ def model_problems(scenario: Scenario) -> Problems:
             check_settings(config, sum(cluster.sizes.values()))
     except UsageError as error:
         yield Problem("cluster.overrides", str(error))
-    yield from model_network_problems(scenario.network, cluster.groups)
+    yield from model_network_problems(scenario.network, cluster.zones or cluster.groups)
     yield from _steps(scenario.steps, "steps")
     for place, expectation in enumerate(scenario.expect):
         yield from _word(expectation.word, f"expect[{place}]", CHECK_WORDS)
@@ -72,7 +73,9 @@ def model_network_problems(network: NetworkSpec, regions: Container[str]) -> Pro
         yield from _latency(link.latency, f"{key}.latency")
         for end in (*link.between, *link.source, *link.target):
             if end not in (network.sites or regions):
-                yield Problem(key, f"found {end!r}; on model, links are between sites or regions")
+                yield Problem(
+                    key, f"found {end!r}; on model, links are between sites, zones or regions"
+                )
 
 
 def _steps(steps: Sequence[TimedStep], above: str) -> Problems:
@@ -83,8 +86,12 @@ def _steps(steps: Sequence[TimedStep], above: str) -> Problems:
         yield from _word(step.word, key, STEP_WORDS)
         if step.background:
             yield Problem(f"{key}.background", NOT_POSSIBLE)
-        if isinstance(step.args, RepeatStep):
-            yield from _steps(step.args.steps, f"{key}.repeat.steps")
+        if isinstance(step.args, RollingStep) and isinstance(step.args.wait, Condition):
+            yield from _word(step.args.wait.word, f"{key}.rolling.wait", CHECK_WORDS)
+        if isinstance(step.args, LoopStep):
+            yield from _steps(step.args.steps, f"{key}.{step.word}.steps")
+        elif isinstance(step.args, KillStep) and step.args.lasting:
+            yield Problem(f"{key}.kill.for", f"{NOT_POSSIBLE}, which cannot restart nodes")
         elif isinstance(step.args, LatencyStep):
             yield from _latency(step.args.delay, f"{key}.latency.delay")
         elif isinstance(step.args, LossStep) and step.args.burst:

@@ -3,6 +3,6 @@
 from __future__ import annotations
 
 from swimnomad.scenario.model import StepKind, by_word
-from swimnomad.scenario.steps import links, machines, nodes, requests
+from swimnomad.scenario.steps import links, loops, machines, nodes, requests
 
-STEPS = by_word(StepKind, nodes, machines, links, requests)
+STEPS = by_word(StepKind, nodes, machines, links, requests, loops)

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import ClassVar, Literal
 
-from swimnomad.faults import Latency, LinkFault
+from swimnomad.faults import Latency, LinkFault, Transport
 from swimnomad.scenario.cluster import LinkFields, Stalled, Targets
 from swimnomad.scenario.links import LinkRule, stall_rule, stall_text
 from swimnomad.scenario.model import StepKind, Survey
 from swimnomad.scenario.problem import Problem, Problems
 from swimnomad.scenario.quantities import Duration, Share
 from swimnomad.scenario.step_context import StepContext
-from swimnomad.scenario.targets import is_late, matching, some_names
+from swimnomad.scenario.targets import is_late, some_names
 from swimnomad.scenario.units import show_latency, write_share
 from swimnomad.scenario.wiring import burst_problems, bursts
 from swimnomad.suggestions import choices
@@ -31,17 +31,20 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
     LIVE: ClassVar[str] = f"{SHIM}; streams are held back"
     ENDED_BY: ClassVar[str] = "heal"
     IS_DETECTED: ClassVar[bool] = True
+    RECURS: ClassVar[bool] = True
     side: Targets
     against: Targets = EVERYBODY
     one_way: bool = False
     lasting: Duration | None = None
+    every: Duration | None = None
+    times: int | None = None
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Somebody on each side, and nobody on both."""
-        side = {name for one in self.side for name in matching(one, survey.names)}
+        side = survey.matching(self.side)
         if both := [name for name in self.against if name in side]:
             yield Problem(f"{key}.against", f"found {both[0]!r} on both sides")
-        against = {name for one in self.against for name in matching(one, survey.names)}
+        against = survey.matching(self.against)
         if not any(map(is_late, self.side + self.against)) and against <= side:
             yield Problem(key, "found no node on the other side")
 
@@ -58,9 +61,9 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
         return targets
 
     def text(self, who: str) -> str:
-        """`cut off node-1 from node-2, one way`."""
-        others = "" if self.against == EVERYBODY else f" from {some_names(self.against)}"
-        return f"cut off {who}{others}" + (", one way" if self.one_way else "")
+        """Return a text such as `partition node-1 from node-2 (one way)`."""
+        others = "the other nodes" if self.against == EVERYBODY else some_names(self.against)
+        return f"partition {who} from {others}" + (" (one way)" if self.one_way else "")
 
 
 class LinkStep(StepKind, frozen=True):
@@ -68,18 +71,25 @@ class LinkStep(StepKind, frozen=True):
 
     LIVE: ClassVar[str] = SHIM
     ENDED_BY: ClassVar[str] = "heal"
+    RECURS: ClassVar[bool] = True
     target: Targets = EVERYBODY
     peers: Targets = EVERYBODY
     direction: Literal["in", "out", "both"] = "both"
     """As `target` sees it."""
     lasting: Duration | None = None
+    every: Duration | None = None
+    times: int | None = None
 
     def fault(self) -> LinkFault:
         """What happens to packets."""
         raise NotImplementedError
 
+    def tcp_fault(self) -> LinkFault | None:
+        """Return what happens to TCP in addition, if `fault` is about UDP only."""
+        return None
+
     def effect(self) -> str:
-        """The same in a few words."""
+        """Describe it, with `{}` in place of the affected links."""
         raise NotImplementedError
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
@@ -94,44 +104,69 @@ class LinkStep(StepKind, frozen=True):
             self.direction,
             for_all=self.target == EVERYBODY,
             with_all=self.peers == EVERYBODY,
+            tcp_fault=self.tcp_fault(),
         )
         await run.lasting.add(rule, self.lasting)
         return targets
 
     def text(self, who: str) -> str:
-        """`lose 10% of datagrams at node-1`."""
-        return (
-            f"{self.effect()} { {'in': 'to', 'out': 'from', 'both': 'at'}[self.direction] } {who}"
-        )
+        """Return a text such as `drop 10% of UDP packets to and from node-1`."""
+        if self.peers != EVERYBODY:
+            peers = some_names(self.peers)
+            ways = {"in": f"from {peers} to {who}", "out": f"from {who} to {peers}"}
+            links = ways.get(self.direction, f"between {who} and {peers}")
+        elif self.target == EVERYBODY:
+            links = "on every link"
+        else:
+            links = f"{ {'in': 'to', 'out': 'from', 'both': 'to and from'}[self.direction] } {who}"
+        return self.effect().format(links)
 
 
 class ShareStep(LinkStep, frozen=True):
     """Base of the steps that do something to a share of all datagrams."""
 
     SHORT: ClassVar[str] = "share"
-    EFFECT: ClassVar[str] = ""
+    VERB: ClassVar[str] = ""
     share: Share = 0.1
 
     def effect(self) -> str:
-        """`lose 10% of datagrams`."""
-        return self.EFFECT.format(f"{write_share(self.share)} of datagrams")
+        """Return a text such as `corrupt 10% of UDP packets {}`."""
+        return f"{self.VERB} {write_share(self.share)} of UDP packets {{}}"
 
 
 class LossStep(ShareStep, frozen=True, tag="loss"):
-    """Loses a `share` of datagrams, with `burst` so many in a row on average."""
+    """Drops packets at a `rate`, in bursts of `burst` packets on average if that is given.
 
-    EFFECT: ClassVar[str] = "lose {}"
+    `transport` is `udp` (the default), `tcp` or `both`. TCP loses time, not data.
+    """
+
     burst: float = 0.0
+    transport: Literal["udp", "tcp", "both"] = "udp"
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Bursts that can add up to the share."""
         yield from burst_problems(LinkFields(loss=self.share, burst=self.burst), key, "share")
 
     def fault(self) -> LinkFault:
-        """Each on its own, or in bursts."""
+        """Return the loss of UDP packets, or of TCP segments if only those are lost."""
+        return self._loss("tcp" if self.transport == "tcp" else "udp")
+
+    def tcp_fault(self) -> LinkFault | None:
+        """Return the loss of TCP segments if both transports are affected."""
+        return self._loss("tcp") if self.transport == "both" else None
+
+    def _loss(self, transport: Transport) -> LinkFault:
         if self.burst:
-            return LinkFault(transport="udp", burst=bursts(self.share, self.burst))
-        return LinkFault(transport="udp", loss=self.share)
+            return LinkFault(transport=transport, burst=bursts(self.share, self.burst))
+        if transport == "tcp" and self.share == 1:  # No retransmission would ever get through.
+            return LinkFault(transport=transport, blocked=True)
+        return LinkFault(transport=transport, loss=self.share)
+
+    def effect(self) -> str:
+        """Name the transports, since users often expect a loss to affect TCP too."""
+        packets = {"udp": "UDP packets (not TCP)", "tcp": "TCP packets (not UDP)"}
+        what = packets.get(self.transport, "UDP and TCP packets")
+        return f"drop {write_share(self.share)} of {what} {{}}"
 
 
 class LatencyStep(LinkStep, frozen=True, tag="latency"):
@@ -146,14 +181,15 @@ class LatencyStep(LinkStep, frozen=True, tag="latency"):
         return LinkFault(transport=self.transport, latency=self.delay)
 
     def effect(self) -> str:
-        """`delay messages (200 ms)`."""
-        return f"delay messages ({show_latency(self.delay)})"
+        """Return a text such as `delay packets {} by 200 ms`."""
+        what = "packets" if self.transport == "both" else f"{self.transport.upper()} packets"
+        return f"delay {what} {{}} by {show_latency(self.delay)}"
 
 
 class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):
-    """Delivers a `share` of datagrams twice."""
+    """Duplicates UDP packets at a `rate`."""
 
-    EFFECT: ClassVar[str] = "send {} twice"
+    VERB: ClassVar[str] = "duplicate"
 
     def fault(self) -> LinkFault:
         """Each on its own."""
@@ -161,9 +197,9 @@ class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):
 
 
 class ReorderStep(ShareStep, frozen=True, tag="reorder"):
-    """Holds a `share` of datagrams back for up to `delay`, while later ones pass."""
+    """Holds UDP packets back at a `rate`, for up to `delay`, so that later ones overtake them."""
 
-    EFFECT: ClassVar[str] = "reorder {}"
+    VERB: ClassVar[str] = "reorder"
     delay: Duration = 0.05
 
     def fault(self) -> LinkFault:
@@ -172,9 +208,9 @@ class ReorderStep(ShareStep, frozen=True, tag="reorder"):
 
 
 class CorruptStep(ShareStep, frozen=True, tag="corrupt"):
-    """Flips a bit in a `share` of datagrams."""
+    """Flips one bit in UDP packets, at a `rate`."""
 
-    EFFECT: ClassVar[str] = "corrupt {}"
+    VERB: ClassVar[str] = "corrupt"
 
     def fault(self) -> LinkFault:
         """Each on its own."""
@@ -192,8 +228,9 @@ class BlockStep(LinkStep, frozen=True, tag="block"):
         return LinkFault(transport=self.transport, blocked=True)
 
     def effect(self) -> str:
-        """`block UDP`."""
-        return f"block {'everything' if self.transport == 'both' else self.transport.upper()}"
+        """Return a text such as `block UDP {}`."""
+        what = "all traffic" if self.transport == "both" else self.transport.upper()
+        return f"block {what} {{}}"
 
 
 class StallStep(StepKind, frozen=True, tag="stall"):
@@ -207,10 +244,13 @@ class StallStep(StepKind, frozen=True, tag="stall"):
     SHORT: ClassVar[str] = "for"
     LIVE: ClassVar[str] = SHIM
     ENDED_BY: ClassVar[str] = "heal"
+    RECURS: ClassVar[bool] = True
     lasting: Duration
     target: Targets = EVERYBODY
     peers: Targets = EVERYBODY
     packets: Stalled = "lost"
+    every: Duration | None = None
+    times: int | None = None
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """At the targets, on what they send and receive."""
@@ -223,7 +263,7 @@ class StallStep(StepKind, frozen=True, tag="stall"):
         return rule.targets
 
     def text(self, who: str) -> str:
-        """`lose all packets of node-1`."""
+        """Return a text such as `drop all packets to and from node-1`."""
         others = "" if self.peers == EVERYBODY else some_names(self.peers)
         return stall_text(self.packets, who, others)
 
@@ -261,5 +301,8 @@ class HealStep(StepKind, frozen=True, tag="heal"):
         return await run.lasting.heal(self.step)
 
     def text(self, who: str) -> str:
-        """`heal everything`."""
-        return f"heal {some_names(self.step)}" if self.step else "heal everything"
+        """Return a text such as `end the fault "cut"`."""
+        if not self.step:
+            return "end all faults"
+        names = some_names([f'"{step}"' for step in self.step])
+        return f"end the fault{'s' if len(self.step) > 1 else ''} {names}"

@@ -7,6 +7,7 @@ from typing import ClassVar
 from swimnomad.faults import Latency
 from swimnomad.live.hosts.cpu_groups import SHARE_MIN
 from swimnomad.scenario.cluster import DiskCrash
+from swimnomad.scenario.fault_log import Fault
 from swimnomad.scenario.model import NodeStep, Survey
 from swimnomad.scenario.problem import Problem, Problems
 from swimnomad.scenario.quantities import Duration, Share, SignedDuration
@@ -19,19 +20,22 @@ _ANY_DELAY = Latency("uniform", 0.0, 1.0)
 
 
 class StarveStep(NodeStep, frozen=True, tag="starve"):
-    """Lets nodes read late: each datagram, stream and timer waits for a `delay` drawn anew.
+    """Starves nodes of CPU: each packet, connection and timer waits for a random `delay`.
 
-    With `cpu` in place of `delay`, nodes get this share of one processor and no more. It ends after
-    `for`, or by a `heal`.
+    With `cpu` in place of `delay`, nodes are limited to this fraction of one CPU. It ends after
+    `for`, or by a `heal`. `every` and `times` make it recur.
     """
 
     LIVE: ClassVar[str] = (
         "stopped for a `delay`, 10 ms running, again; `cpu`: on hosts only, by a control group"
     )
     ENDED_BY: ClassVar[str] = "heal"
+    RECURS: ClassVar[bool] = True
     delay: Latency = _ANY_DELAY
     lasting: Duration | None = None
     cpu: Share | None = None
+    every: Duration | None = None
+    times: int | None = None
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """A share that the kernel can give, on a backend that can limit processes."""
@@ -57,10 +61,10 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
         return names
 
     def text(self, who: str) -> str:
-        """`let node-1 read late (0 s to 1 s)`."""
+        """Return a text such as `starve node-1 of CPU (delays of 0 s to 1 s)`."""
         if self.cpu is not None:
-            return f"leave {who} {100 * self.cpu:g} % of a processor"
-        return f"let {who} read late ({show_latency(self.delay)})"
+            return f"limit {who} to {100 * self.cpu:g}% of a CPU"
+        return f"starve {who} of CPU (delays of {show_latency(self.delay)})"
 
 
 class SkewStep(NodeStep, frozen=True, tag="skew"):
@@ -107,18 +111,21 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
             )
         if self.rate is not None or self.drift:
             run.lasting.add_node_fault("skew", names, self.lasting)
+        else:
+            now = run.backend.now
+            run.facts.faults.add(Fault("skew", now, names, end=now + max(-self.jump, 0.0)))
         return names
 
     def text(self, who: str) -> str:
-        """`set the clock of node-1 ahead by 5 s`."""
+        """Return a text such as `advance the clock of node-1 by 5 s`."""
         clock = f"the clock of {who}"
         if self.jump < 0:
             return f"stop {clock} for {show_short(-self.jump)}"
         if self.jump:
-            return f"set {clock} ahead by {show_short(self.jump)}"
+            return f"advance {clock} by {show_short(self.jump)}"
         if self.rate is not None:
             return f"run {clock} at {self.rate:g} times its speed"
-        return f"let {clock} wander"
+        return f"make {clock} drift"
 
 
 class DiskStep(NodeStep, frozen=True, tag="disk"):
@@ -155,6 +162,4 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
             return f"fill the disk of {who}"
         if self.slow:
             return f"slow the disk of {who} by {show_short(self.slow)} a write"
-        if self.crash == "keep":
-            return f"mend the disk of {who}"
-        return f"let a crash {self.crash} the newest write of {who}"
+        return f"make crashes {self.crash} unsynced writes on {who}"

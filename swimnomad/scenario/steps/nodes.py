@@ -2,12 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from functools import partial
 from typing import ClassVar, Literal
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.cluster import Targets
-from swimnomad.scenario.model import NodeStep, StepKind, Survey
+from swimnomad.scenario.fault_log import Fault
+from swimnomad.scenario.model import NodeStep, StepKind, Survey, word_of
 from swimnomad.scenario.problem import Problem, Problems
 from swimnomad.scenario.quantities import Duration
 from swimnomad.scenario.step_context import StepContext
@@ -47,7 +49,7 @@ class StartStep(StepKind, frozen=True, tag="start"):
             if name in survey.names:
                 text = f"found {name!r}, which is there already; use restart for a dead node"
                 yield Problem(key, text)
-            survey.names[name] = self.region
+            survey.names[name] = survey.places[name] = self.region
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """One after the other."""
@@ -56,7 +58,7 @@ class StartStep(StepKind, frozen=True, tag="start"):
             if name in facts.lives:
                 raise UsageError(f"{name} is there already: restart is for dead nodes")
             facts.set_label(name, run.cluster.label_of(name))
-            facts.regions[name] = self.region
+            facts.regions[name] = facts.places[name] = self.region
             seeds = run.seeds(name) if self.join else []
             facts.set_lives(backend.now, {name: "running"})
             await backend.start(name, self.region, seeds, self.copy_of)
@@ -96,7 +98,7 @@ class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
     LIVE: ClassVar[str] = "the agent's leave endpoint"
     ENDED_BY: ClassVar[str] = "restart"
     TAKES_TIME: ClassVar[bool] = True
-    TEXT: ClassVar[str] = "let {who} leave"
+    TEXT: ClassVar[str] = "stop {who} gracefully"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
         """All at once."""
@@ -112,7 +114,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     LIVE: ClassVar[str] = "`PUT /v1/agent/force-leave`"
     ENDED_BY: ClassVar[str] = "join, or restart if the node is dead"
     TAKES_TIME: ClassVar[bool] = True
-    TEXT: ClassVar[str] = "declare {who} left"
+    TEXT: ClassVar[str] = "force {who} to leave"
     by: str = ""
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
@@ -122,6 +124,8 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
         by = run.draw((self.by or "random",), others)[0]
         if by not in others:
             raise UsageError(f"{by} does not run, or is the node to be declared left")
+        now = run.backend.now
+        run.facts.faults.add(Fault(word_of(type(self)), now, (name,), end=now))
         await run.backend.force_leave(by, name, prune=isinstance(self, PruneStep))
 
 
@@ -129,21 +133,46 @@ class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
     """Asks `by` (any node, if absent) to declare nodes left and to erase their record."""
 
     LIVE: ClassVar[str] = "with `prune`"
-    TEXT: ClassVar[str] = "erase {who}"
+    TEXT: ClassVar[str] = "prune {who}"
 
 
-class KillStep(NodeStep, frozen=True, tag="kill"):
-    """Ends processes at once; their connections are reset."""
+class OutageStep(NodeStep, frozen=True):
+    """Base of `kill` and `pause`, which can end by themselves and recur."""
+
+    IS_DETECTED: ClassVar[bool] = True
+    RECURS: ClassVar[bool] = True
+    lasting: Duration | None = None
+    every: Duration | None = None
+    times: int | None = None
+
+    def end_later(self, run: StepContext, name: str, place: str, ending: NodeStep) -> None:
+        """Schedule the step that brings a node back after `for`."""
+        fault = run.facts.life_faults[name]
+
+        async def end() -> None:
+            # Another step may have ended this fault, or replaced it, in the meantime.
+            if run.facts.life_faults.get(name) is fault:
+                await ending.act(run, name, place)
+
+        if self.lasting is not None:
+            run.agenda.add(fault.start + self.lasting, f"{place} ({fault.word})", end)
+
+
+class KillStep(OutageStep, frozen=True, tag="kill"):
+    """Kills processes; their connections are reset.
+
+    With `for`, they restart after that time with their data. `every` and `times` make it recur.
+    """
 
     LIVE: ClassVar[str] = "SIGKILL"
     ENDED_BY: ClassVar[str] = "restart"
-    IS_DETECTED: ClassVar[bool] = True
     LIVES: ClassVar[tuple[Life, ...]] = ("running", "paused")
     TEXT: ClassVar[str] = "kill {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         """Noted first: with real processes, reports may arrive before the call returns."""
         run.facts.set_lives(run.backend.now, {name: "killed"}, place)
+        self.end_later(run, name, place, RestartStep((name,)))
         await run.backend.kill(name)
 
 
@@ -179,6 +208,8 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
         if self.label is not None:
             run.facts.set_label(name, self.label)
         seeds = run.seeds(name) if self.join else []
+        if self.address == "new":
+            run.facts.moves(name)
         run.facts.set_lives(run.backend.now, {name: "running"})
         await run.backend.restart(
             name,
@@ -196,27 +227,30 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
         return f"restart {who}" + (f" with {' and '.join(changes)}" if changes else "")
 
 
-class PauseStep(NodeStep, frozen=True, tag="pause"):
-    """Stops processes; the system still takes datagrams and connections for them."""
+class PauseStep(OutageStep, frozen=True, tag="pause"):
+    """Pauses processes; the kernel still accepts packets and connections for them.
+
+    With `for`, they resume after that time. `every` and `times` make it recur.
+    """
 
     LIVE: ClassVar[str] = "SIGSTOP"
     ENDED_BY: ClassVar[str] = "resume"
-    IS_DETECTED: ClassVar[bool] = True
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
-    TEXT: ClassVar[str] = "freeze {who}"
+    TEXT: ClassVar[str] = "pause {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         """Noted first, as a kill."""
         run.facts.set_lives(run.backend.now, {name: "paused"}, place)
+        self.end_later(run, name, place, ResumeStep((name,)))
         await run.backend.pause(name)
 
 
 class ResumeStep(NodeStep, frozen=True, tag="resume"):
-    """Lets paused nodes go on: overdue timers first, then what was queued."""
+    """Resumes paused nodes: overdue timers fire first, then queued input is read."""
 
     LIVE: ClassVar[str] = "SIGCONT"
     LIVES: ClassVar[tuple[Life, ...]] = ("paused",)
-    TEXT: ClassVar[str] = "let {who} go on"
+    TEXT: ClassVar[str] = "resume {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         """Its links may have become worse meanwhile."""
@@ -240,6 +274,11 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
     how: Literal["kill", "leave", "pause"] = "kill"
     data: Literal["same", "empty"] = "same"
 
+    @property
+    def span(self) -> float:
+        """Seconds until the last node is back."""
+        return self.lasting + self.down
+
     def problems(self, survey: Survey, key: str) -> Problems:
         """At least one turn."""
         if not 0 < self.every <= self.lasting:
@@ -259,7 +298,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
     async def _depart(self, run: StepContext, title: str) -> None:
         running = run.facts.running
         try:
-            meant = Names((await run.settled(self)).target)
+            meant = Names((await run.settled(self)).target, run.facts.places)
         except UsageError:  # nobody leads just now
             return
         candidates = [name for name in running if name in meant]
@@ -285,7 +324,10 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
 
     def text(self, who: str) -> str:
         """`kill one of node-1 and node-2 every 10 s`."""
-        return f"{self.how} one of {who} every {show_short(self.every)}"
+        which = "a random node" if self.target == ("*",) else f"one of {who}"
+        return (
+            f"{'stop' if self.how == 'leave' else self.how} {which} every {show_short(self.every)}"
+        )
 
 
 class ConflictStep(NodeStep, frozen=True, tag="conflict"):
@@ -293,15 +335,17 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
 
     LIVE: ClassVar[str] = ""
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
-    TEXT: ClassVar[str] = "start a second {who}"
+    TEXT: ClassVar[str] = "start a second node named {who}"
     lasting: Duration | None = None
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         """The others have to find out which of the two keeps the name."""
         run.facts.excuse((name,))
+        run.facts.wrong_addresses.setdefault(name, set())
+        end = run.backend.now + (self.lasting or math.inf)
+        run.facts.faults.add(Fault("conflict", run.backend.now, (name,), end=end))
         await run.backend.start_twin(name, run.seeds(name))
         if self.lasting is not None:
-            end = run.backend.now + self.lasting
             run.agenda.add(end, f"{place} (conflict)", partial(self._end, run, name))
 
     async def _end(self, run: StepContext, name: str) -> None:

@@ -1,4 +1,4 @@
-"""Steps that ask something of the cluster, or of the run: events, queries, writes, repeats."""
+"""Steps that send requests to the cluster: events, queries, keys, writes, junk."""
 
 from __future__ import annotations
 
@@ -11,7 +11,8 @@ import msgspec
 from swimnomad.errors import OperationError
 from swimnomad.scenario.clients import Clients
 from swimnomad.scenario.cluster import Targets
-from swimnomad.scenario.model import NodeStep, StepKind, Survey, TimedStep, word_of
+from swimnomad.scenario.fault_log import Fault
+from swimnomad.scenario.model import NodeStep, StepKind, Survey, word_of
 from swimnomad.scenario.problem import Problem, Problems
 from swimnomad.scenario.quantities import Duration
 from swimnomad.scenario.step_context import StepContext
@@ -31,7 +32,8 @@ class EventStep(StepKind, frozen=True, tag="event"):
     SHORT: ClassVar[str] = "name"
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/event`"
     TAKES_TIME: ClassVar[bool] = True
-    TEXT: ClassVar[str] = "event {step.name} from {who}"
+    DISTURBS: ClassVar[bool] = False
+    TEXT: ClassVar[str] = "send event {step.name} from {who}"
     name: str
     payload: str = ""
     target: Targets = ("random",)
@@ -58,7 +60,7 @@ class QueryStep(EventStep, frozen=True, tag="query"):
 
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/query`"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"relay": (0, RELAY_FACTOR_MAX)}
-    TEXT: ClassVar[str] = "query {step.name} from {who}"
+    TEXT: ClassVar[str] = "send query {step.name} from {who}"
     relay: int = 0
 
     async def send(self, run: StepContext, name: str) -> None:
@@ -76,7 +78,8 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
     LIVE: ClassVar[str] = "`/v1/agent/keyring`"
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
     TAKES_TIME: ClassVar[bool] = True
-    TEXT: ClassVar[str] = "new gossip key from {who}"
+    DISTURBS: ClassVar[bool] = False
+    TEXT: ClassVar[str] = "rotate the gossip key from {who}"
     target: Targets = ("random",)
 
     def problems(self, survey: Survey, key: str) -> Problems:
@@ -112,7 +115,8 @@ class TagsStep(NodeStep, frozen=True, tag="tags"):
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
     ENDED_BY: ClassVar[str] = "tags again"
     TAKES_TIME: ClassVar[bool] = True
-    TEXT: ClassVar[str] = "change tags of {who}"
+    DISTURBS: ClassVar[bool] = False
+    TEXT: ClassVar[str] = "change the tags of {who}"
     set: dict[str, str] = msgspec.field(default_factory=dict)
     remove: Targets = ()
 
@@ -136,7 +140,8 @@ class WriteStep(StepKind, frozen=True, tag="write"):
     LIVE: ClassVar[str] = "over HTTP"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"rate": (1, 1000), "clients": (1, 1000)}
     NEEDS_RAFT: ClassVar[bool] = True
-    TEXT: ClassVar[str] = "{step.clients} clients write and read {step.rate} times a second"
+    DISTURBS: ClassVar[bool] = False
+    TEXT: ClassVar[str] = "send {step.rate} client requests per second"
     rate: int = 10
     lasting: Duration = 30.0
     clients: int = 5
@@ -169,7 +174,7 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
     SHORT: ClassVar[str] = "target"
     LIVE: ClassVar[str] = "from a UDP socket"
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"rate": (1, 100_000), "size": (1, 65_507)}
-    TEXT: ClassVar[str] = "flood {who} with {step.rate} junk datagrams a second"
+    TEXT: ClassVar[str] = "flood {who} with {step.rate} junk packets per second"
     target: Targets
     rate: int = 1000
     size: int = 512
@@ -181,7 +186,9 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
         rng = random.Random(run.rng.getrandbits(64))
         for name in names:
             await run.backend.flood(name, self.rate, self.size, self.lasting, rng)
-        run.agenda.add(run.backend.now + self.lasting, f"{place} (flood)", _nothing)
+        end = run.backend.now + self.lasting
+        run.facts.faults.add(Fault("flood", run.backend.now, frozenset(names), end=end))
+        run.agenda.add(end, f"{place} (flood)", _nothing)
         return names
 
 
@@ -190,26 +197,12 @@ class AnnounceStep(NodeStep, frozen=True, tag="announce"):
 
     LIVE: ClassVar[str] = ""
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"count": (1, 100)}
-    TEXT: ClassVar[str] = "tell {who} of {step.count} servers that do not exist"
+    TEXT: ClassVar[str] = "announce nonexistent servers to {who}"
     count: int = 3
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
         """As a hostile sender may."""
         await run.backend.announce(name, self.count)
-
-
-class RepeatStep(StepKind, frozen=True, tag="repeat"):
-    """Does `steps` `times` times; each round begins `every` after the last began."""
-
-    SHORT: ClassVar[str] = "times"
-    RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"times": (1, 10_000)}
-    times: int
-    steps: tuple[TimedStep, ...]
-    every: Duration = 0.0
-
-    def text(self, who: str) -> str:
-        """`2 times: kill, restart`."""
-        return f"{self.times} times: {', '.join(one.word for one in self.steps)}"
 
 
 async def _nothing() -> None:

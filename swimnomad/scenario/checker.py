@@ -1,0 +1,286 @@
+"""Starts, evaluates and decides the checks of a run, as the runner reports steps and time."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+
+import msgspec
+
+from swimnomad.scenario.agenda import Action, Agenda
+from swimnomad.scenario.backend import Backend
+from swimnomad.scenario.facts import Facts
+from swimnomad.scenario.fault_log import NETWORK_STALL, Fault
+from swimnomad.scenario.model import CheckKind, Expectation, Scenario, TimedStep
+from swimnomad.scenario.pending import Pending
+from swimnomad.scenario.result import CheckResult
+from swimnomad.scenario.scene import Scene
+from swimnomad.scenario.steps.links import HealStep
+from swimnomad.scenario.steps.loops import LoopStep
+from swimnomad.scenario.units import show_seconds
+
+COSTLY_POLL = 1.0
+"""Seconds between two evaluations of a check that asks every node."""
+STARTING = ("start", "restart")
+"""Steps that take real processes a while, and simulated ones no time."""
+EPSILON = 1e-9
+"""Seconds by which a deadline may be missed: the clock is a float."""
+
+
+class Checker:
+    """The expectations of one run.
+
+    `node_count` returns the size of the cluster, and `converged_since` the time since which its
+    membership has been converged, or None.
+    """
+
+    def __init__(
+        self,
+        scenario: Scenario,
+        backend: Backend,
+        facts: Facts,
+        agenda: Agenda,
+        node_count: Callable[[], int],
+        converged_since: Callable[[], float | None],
+    ) -> None:
+        self._scenario = scenario
+        self._backend = backend
+        self._facts = facts
+        self._observer = facts.observer
+        self._agenda = agenda
+        self._node_count = node_count
+        self._converged_since = converged_since
+        self._origin = scenario.settle
+        self._pending = [Pending(one, self._origin) for one in scenario.expect]
+        self._late: list[tuple[str, Action]] = []
+        """IDs of steps whose fault must end before a check starts, each with what starts it."""
+
+    def results(self) -> list[CheckResult]:
+        """Return the results so far, in the order of the file."""
+        return [pending.result for pending in self._pending if pending.result]
+
+    def undecided(self) -> list[str]:
+        """Return the names of the running checks that the end of the run must wait for."""
+        return [one.expectation.word for one in self._pending if one.is_open and one.check]
+
+    def next_deadline(self) -> float:
+        """Return the next time at which a check is due; infinity if there is none."""
+        now = self._backend.now
+        return min(
+            (one.due for one in self._pending if one.is_open and one.due > now), default=math.inf
+        )
+
+    async def open(self) -> None:
+        """Start the checks that do not count from a step."""
+        for pending in self._pending:
+            expectation = pending.expectation
+            if not expectation.of and (expectation.within is None or not self._scenario.steps):
+                await self._begin(pending, self.scene(self._origin))
+
+    async def before_step(self, step: TimedStep, place: str) -> list[Pending]:
+        """Return the checks that count from a step, and start those that start with it."""
+        if step.args.DISTURBS:
+            await self.supersede()
+        checks = [pending for pending in self._pending if self._belongs(pending, step)]
+        # Start them first: a leave takes seconds, and what is seen meanwhile must count.
+        for pending in checks:
+            if not _waits_for_end(pending.expectation, step):
+                await self._begin(pending, self.scene(self._backend.now, step.word, place))
+        return checks
+
+    async def after_step(
+        self, step: TimedStep, place: str, checks: Sequence[Pending], end: float
+    ) -> None:
+        """Continue with the checks from `before_step`. The step's faults last until `end`."""
+        now = self._backend.now
+        for pending in checks:
+            if _waits_for_end(pending.expectation, step):
+                await self._begin_later(pending, step, place, end)
+                continue
+            pending.step_done, pending.follows_disturbance = now, step.args.DISTURBS
+            if step.word in STARTING:
+                pending.acted = now
+        if isinstance(step.args, HealStep):
+            await self._begin_healed(step.args.step)
+
+    async def judge(self) -> None:
+        """Evaluate the running checks, and decide those that can be decided."""
+        now = self._backend.now
+        for pending in self._pending:
+            if pending.result is not None or pending.check is None:
+                continue
+            expectation = pending.expectation
+            if expectation.at is not None:
+                if now >= pending.due - EPSILON:
+                    judgement = await pending.judge()
+                    self._decide(pending, judgement.holds, f"at {show_seconds(expectation.at)}")
+                continue
+            rest = min(pending.judged_at + COSTLY_POLL, pending.deadline)
+            if pending.check.IS_COSTLY and now < rest - EPSILON:
+                continue
+            pending.judged_at = now
+            if expectation.within is not None:
+                await self._judge_within(pending, now)
+            elif expectation.always:
+                judgement = await pending.judge()
+                if not judgement.holds or judgement.broken is not None:
+                    self._decide(pending, False, "always")
+
+    async def _judge_within(self, pending: Pending, now: float, *, is_final: bool = False) -> None:
+        """Decide a check with `within`, if possible. `is_final`: the next fault is imminent."""
+        judgement = await pending.judge()
+        since = now if judgement.since is None else judgement.since
+        when = f"within {show_seconds(pending.deadline - pending.start)}"
+        is_due = now >= pending.deadline - EPSILON
+        was_unconfirmed, pending.is_unconfirmed = pending.is_unconfirmed, False
+        if judgement.holds and judgement.looked and since <= pending.deadline + EPSILON:
+            is_confirmed = is_final and (pending.has_changed or is_due)
+            if is_confirmed or now >= self._trusted_from(pending) - EPSILON:
+                is_steady = pending.expectation.args.KIND == "state" and not pending.has_changed
+                self._decide(
+                    pending, True, when, 0.0 if is_steady else max(since - pending.acted, 0.0)
+                )
+            else:
+                pending.is_unconfirmed = True
+        elif is_due:
+            late = f"the step took {show_seconds(now - pending.start)} to have this effect"
+            self._decide(pending, False, when, hint=late if was_unconfirmed else "")
+
+    def _trusted_from(self, pending: Pending) -> float:
+        """Return the time from which a passing check no longer reflects the state before its step.
+
+        Peers take a while to notice a fault or a repair. Until then a check of the cluster's state
+        proves nothing, so it is watched for that long, if necessary beyond its deadline.
+        """
+        check = pending.expectation.args
+        if check.KIND != "state":
+            return -math.inf
+        if check.expects_health:
+            faults = self._facts.faults.recent(self._backend.now)
+            starts = [fault.start for fault in faults if self._may_still_act(fault, pending)]
+            reaction = check.reaction_time(self._scenario.cluster, self._node_count())
+            time = max(starts, default=-math.inf) + reaction
+        elif pending.follows_disturbance and not pending.has_changed:
+            time = pending.start + self._time_needed(check)
+        else:
+            return -math.inf
+        # Beyond the deadline, the effects of a later step would be blamed on this one.
+        return min(time, pending.deadline) if pending.is_superseded else time
+
+    def _may_still_act(self, fault: Fault, pending: Pending) -> bool:
+        """Return whether a fault could yet break a check that passes now."""
+        # A leave has taken effect when its step returns.
+        if fault.start > pending.step_done or fault.word in ("leave", NETWORK_STALL):
+            return False
+        is_detected = fault.word == "kill" and self._converged_since() is not None
+        return not (pending.has_changed and (is_detected or fault.end <= self._backend.now))
+
+    async def supersede(self) -> None:
+        """Decide what can be decided about earlier steps, before the cluster is disturbed again."""
+        for pending in self._pending:
+            if pending.is_open and pending.step_done < math.inf:
+                if pending.is_unconfirmed:
+                    await self._judge_within(pending, self._backend.now, is_final=True)
+                pending.is_superseded = True
+
+    def _decide(
+        self, pending: Pending, passed: bool, when: str, after: float | None = None, hint: str = ""
+    ) -> None:
+        """Record a result, as `Pending.decide` does, and notify the observer."""
+        self._observer.check(self._backend.now, pending.decide(passed, when, after, hint=hint))
+
+    async def _begin(self, pending: Pending, scene: Scene) -> None:
+        """Set the check to work; its time counts from the start of the scene."""
+        expectation, start = pending.expectation, scene.start
+        if expectation.word == "load":
+            usage = await self._backend.usage()
+            scene = msgspec.structs.replace(scene, usage=usage)
+        pending.check = expectation.args.begun(scene)
+        pending.start = pending.acted = start
+        if expectation.within == "bound":
+            pending.deadline = start + self._time_needed(expectation.args)
+        elif expectation.within is not None:
+            pending.deadline = start + expectation.within
+
+    async def _begin_later(self, pending: Pending, step: TimedStep, place: str, end: float) -> None:
+        """Start a check when the faults of its step have ended, at `end`."""
+
+        async def begin() -> None:
+            if pending.check is None:  # in a repeat, the first round to end counts
+                await self._begin(pending, self.scene(self._backend.now, step.word, place))
+                pending.step_done, pending.follows_disturbance = self._backend.now, True
+
+        if isinstance(step.args, LoopStep):
+            await begin()
+            return
+        self._agenda.add(end, f"{place} ({step.word})", begin)
+        if step.args.ENDED_BY == "heal":
+            self._late.append((step.id, begin))
+
+    async def _begin_healed(self, steps: Sequence[str]) -> None:
+        """Begin the checks that wait for faults that a heal has ended: of some steps, or all."""
+        for step, begin in self._late:
+            if not steps or step in steps:
+                await begin()
+
+    def _time_needed(self, check: CheckKind) -> float:
+        """Seconds that were computed for a check."""
+        return check.time_needed(self._scenario.cluster, self._node_count())
+
+    def _belongs(self, pending: Pending, step: TimedStep) -> bool:
+        """Whether an expectation counts from this step; without a name it is the last one."""
+        of = pending.expectation.of
+        if pending.check is not None or pending.result is not None:
+            return False
+        return step.id == of if of else step is self._scenario.steps[-1]
+
+    async def finish(self, calm_since: float) -> None:
+        """Decide the remaining checks at the end of a run whose last step was at `calm_since`."""
+        for pending in self._pending:
+            if pending.result is not None:
+                continue
+            if pending.check is None:
+                word, found = pending.expectation.word, "the run ended before its step"
+                pending.result = CheckResult(word, False, "the check runs", found)
+                self._observer.check(self._backend.now, pending.result)
+                continue
+            judgement = await pending.judge()
+            if pending.expectation.always:
+                self._decide(pending, judgement.holds and judgement.broken is None, "always")
+            else:
+                hint = self._why_too_soon(pending.expectation, calm_since)
+                self._decide(pending, judgement.holds, "at the end", hint=hint)
+
+    def _why_too_soon(self, expectation: Expectation, calm_since: float) -> str:
+        """Why a check that does not hold at the end had no time to, and how to give it some."""
+        word, steps, now = expectation.word, self._scenario.steps, self._backend.now
+        needed, passed = self._time_needed(expectation.args), now - calm_since
+        kind = expectation.args.KIND
+        if kind not in ("state", "news", "story") or passed >= needed:
+            return ""
+        since = "its last step" if steps else "the cluster was started"
+        duration = f"`duration: {math.ceil(now - self._origin + needed)}s` at the top"
+        ways = duration
+        # From the last step on: what was sent or seen before that would not count.
+        if kind == "state" and (not steps or expectation.of in ("", steps[-1].id)):
+            within = "bound" if expectation.args.HAS_BOUND else f"{math.ceil(needed)}s"
+            ways = f"`within: {within}` beside {word}, or {duration}"
+        return f"the run ended {show_seconds(passed)} after {since}, too soon; add {ways}"
+
+    def scene(self, start: float, word: str = "", place: str = "") -> Scene:
+        """Return what a check that starts at this time, for this step, can look at."""
+        cluster = self._scenario.cluster
+        return Scene(self._facts, self._backend, cluster, start, word=word, place=place)
+
+
+def _waits_for_end(expectation: Expectation, step: TimedStep) -> bool:
+    """Return whether a check's time limit starts when its step's faults have ended.
+
+    While more faults are still to come, a cluster that looks healthy proves nothing.
+    """
+    args, check = step.args, expectation.args
+    if expectation.within is None or check.KIND != "state":
+        return False
+    if isinstance(args, LoopStep) or args.period:
+        return True
+    return check.RECOVERS and args.DISTURBS and args.length > 0

@@ -1,0 +1,93 @@
+"""The faults of a run with their start and end, and which of them explains a failure event."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Collection, Sequence
+from dataclasses import dataclass
+from typing import NamedTuple
+
+NETWORK_LOSS = "network-loss"
+NETWORK_STALL = "network-stall"
+"""The faults of a scenario's `network` section, which no step injects."""
+ENDS_PROCESS = ("kill", "leave")
+
+
+@dataclass(eq=False)
+class Fault:
+    """One injection of a fault."""
+
+    word: str
+    """The step that injected it, or `NETWORK_LOSS` or `NETWORK_STALL`."""
+    start: float
+    nodes: Collection[str] | None
+    """The faulty nodes; None for the whole network."""
+    other_side: Collection[str] | None = None
+    """The nodes that `nodes` are partitioned from; None unless this is a partition."""
+    end: float = math.inf
+
+    def separates(self, one: str, other: str) -> bool:
+        """Return whether this is a partition between the two nodes."""
+        nodes, far = self.nodes, self.other_side
+        if nodes is None or far is None:
+            return False
+        return (one in nodes and other in far) or (other in nodes and one in far)
+
+    def is_on(self, node: str) -> bool:
+        """Return whether this fault singles out the node, other than by a partition."""
+        return self.other_side is None and self.nodes is not None and node in self.nodes
+
+
+class Blame(NamedTuple):
+    """The fault that best explains why one node marked another failed."""
+
+    fault: Fault | None
+    node: str | None = None
+    """Which of the two nodes has the fault; None if it is not specific to either."""
+    across_partition: bool = False
+
+
+class FaultLog:
+    """All faults of a run, in the order in which they started.
+
+    Args:
+        grace: Seconds after a fault in which a suspicion that it caused may still expire.
+    """
+
+    def __init__(self, grace: float) -> None:
+        self.all: list[Fault] = []
+        self._recent: list[Fault] = []
+        self._grace = grace
+
+    def add(self, fault: Fault) -> Fault:
+        """Log a fault that starts now, and return it. The caller sets its `end` later."""
+        self.all.append(fault)
+        self._recent.append(fault)
+        return fault
+
+    def recent(self, now: float) -> Sequence[Fault]:
+        """Return the faults that are active, or ended less than the grace period ago."""
+        self._recent = [fault for fault in self._recent if now <= fault.end + self._grace]
+        return self._recent
+
+    def blame(self, now: float, observer: str, subject: str) -> Blame:
+        """Return the most specific fault that may have made `observer` mark `subject` failed."""
+        ranked: list[tuple[tuple[int, float, float], Blame]] = []
+        for fault in self.recent(now):
+            is_active = now < fault.end
+            if fault.word == "disk":  # Gossip never waits for a disk.
+                continue
+            if fault.separates(observer, subject):
+                rank, blame = 0 if is_active else 2, Blame(fault, across_partition=True)
+            elif fault.is_on(subject):
+                rank, blame = 1 if is_active else 2, Blame(fault, subject)
+            elif fault.is_on(observer) and fault.word not in ENDS_PROCESS:
+                # A node that receives nothing accuses its healthy peers.
+                rank, blame = 3, Blame(fault, observer)
+            elif fault.nodes is None or fault.other_side is not None:
+                # After a partition, each side gossips its failure events to the other.
+                rank, blame = 4, Blame(fault)
+            else:
+                continue
+            ranked.append(((rank, -fault.end, -fault.start), blame))
+        return min(ranked, key=lambda one: one[0])[1] if ranked else Blame(None)

@@ -1,0 +1,31 @@
+"""Small helpers for building English sentences."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+
+def plural(count: int, noun: str) -> str:
+    """Return a count with a regular noun, such as `1 node` or `1,200 nodes`."""
+    return f"{count:,} {noun}{'' if count == 1 else 's'}"
+
+
+def times(count: int) -> str:
+    """Return `once`, `twice` or `3 times`."""
+    return {1: "once", 2: "twice"}.get(count, f"{count:,} times")
+
+
+def all_of(count: int, noun: str) -> str:
+    """Return `the only peer`, `both peers` or `all 4 peers`; `noun` is in the singular."""
+    nouns = f"{noun}es" if noun.endswith("sh") else f"{noun}s"
+    return {1: f"the only {noun}", 2: f"both {nouns}"}.get(count, f"all {count:,} {nouns}")
+
+
+def listed(items: Sequence[str]) -> str:
+    """Join items as in a sentence: `a, b and c`."""
+    *others, last = items
+    if not others:
+        return last
+    # A comma keeps the last "and" apart from one inside an item.
+    comma = "," if any(" and " in item for item in items) else ""
+    return f"{', '.join(others)}{comma} and {last}"

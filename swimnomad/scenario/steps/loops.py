@@ -1,0 +1,117 @@
+"""Steps that run other steps several times. The runner executes them."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Mapping
+from typing import ClassVar, TypeVar
+
+from msgspec.structs import replace
+
+from swimnomad.scenario.cluster import Targets
+from swimnomad.scenario.model import (
+    STEP_TIMEOUT,
+    CheckKind,
+    Condition,
+    StepKind,
+    Survey,
+    TimedStep,
+)
+from swimnomad.scenario.problem import Problem, Problems
+from swimnomad.scenario.quantities import Duration
+from swimnomad.scenario.targets import TARGET_FIELDS
+
+EACH = "each"
+"""The target that means the current batch, inside `rolling`."""
+BATCH_ID = "the batch"
+"""The step ID under which the nodes of the current batch are known; `each` is `of` this."""
+Args = TypeVar("Args", StepKind, CheckKind)
+
+
+class RepeatStep(StepKind, frozen=True, tag="repeat"):
+    """Runs `steps` `times` times; each round starts `every` after the previous one started."""
+
+    SHORT: ClassVar[str] = "times"
+    RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"times": (1, 10_000)}
+    DISTURBS: ClassVar[bool] = False
+    times: int
+    steps: tuple[TimedStep, ...]
+    every: Duration = 0.0
+
+    def text(self, who: str) -> str:
+        """Return a text such as `repeat 2 times: kill, restart`."""
+        return f"repeat {self.times} times: {_words(self.steps)}"
+
+
+class RollingStep(StepKind, frozen=True, tag="rolling"):
+    """Runs `steps` for each node of `target` (default: all) in turn, `batch` nodes at a time.
+
+    In `steps`, the target `each` means the current batch. Between batches it waits for `wait`: a
+    duration, or a condition that must be met within `timeout`.
+    """
+
+    RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"batch": (1, 10_000)}
+    DISTURBS: ClassVar[bool] = False
+    steps: tuple[TimedStep, ...]
+    target: Targets = ("*",)
+    batch: int = 1
+    wait: float | Condition | None = None
+    timeout: Duration = STEP_TIMEOUT
+
+    @property
+    def batch_steps(self) -> tuple[TimedStep, ...]:
+        """The steps with `each` replaced by a target that the runner can resolve."""
+        return tuple(map(_for_batch, self.steps))
+
+    @property
+    def between_batches(self) -> TimedStep:
+        """A step whose `after` is the wait between two batches."""
+        return TimedStep(self, after=_condition_for_batch(self.wait), timeout=self.timeout)
+
+    def problems(self, survey: Survey, key: str) -> Problems:
+        """Require a step that acts on the batch, and reject nesting."""
+        if any(isinstance(step.args, RollingStep) for step in all_steps(self.steps)):
+            yield Problem(f"{key}.steps", "rolling steps cannot be nested")
+        elif self.steps and self.batch_steps == self.steps:
+            yield Problem(f"{key}.steps", f"no step acts on the batch; write `kill: {EACH}`")
+
+    def text(self, who: str) -> str:
+        """Return a text such as `roll through 30 nodes, 1 at a time: leave, restart`."""
+        return f"roll through {who}, {self.batch} at a time: {_words(self.steps)}"
+
+
+LoopStep = RepeatStep | RollingStep
+
+
+def all_steps(steps: Iterable[TimedStep]) -> Iterator[TimedStep]:
+    """Yield every step, including those inside `repeat` and `rolling`."""
+    for step in steps:
+        yield step
+        if isinstance(step.args, LoopStep):
+            yield from all_steps(step.args.steps)
+
+
+def _words(steps: Iterable[TimedStep]) -> str:
+    return ", ".join(step.word for step in steps)
+
+
+def _for_batch(step: TimedStep) -> TimedStep:
+    args = _targets_for_batch(step.args)
+    if isinstance(args, RepeatStep):
+        args = replace(args, steps=tuple(map(_for_batch, args.steps)))
+    return replace(step, args=args, after=_condition_for_batch(step.after))
+
+
+def _condition_for_batch(after: float | Condition | None) -> float | Condition | None:
+    return Condition(_targets_for_batch(after.args)) if isinstance(after, Condition) else after
+
+
+def _targets_for_batch(args: Args) -> Args:
+    batch = f"of {BATCH_ID}"
+    changes: dict[str, object] = {}
+    for field in TARGET_FIELDS:
+        targets = getattr(args, field, ())
+        if targets == EACH:
+            changes[field] = batch
+        elif isinstance(targets, tuple) and EACH in targets:
+            changes[field] = tuple(batch if one == EACH else one for one in targets)
+    return replace(args, **changes)

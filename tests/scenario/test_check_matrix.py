@@ -1,0 +1,115 @@
+"""Fault steps against checks with `within`: the state from before a step never satisfies one."""
+
+from __future__ import annotations
+
+import pytest
+
+from swimnomad.scenario.loader import load_text
+from swimnomad.scenario.run import run_scenario
+
+CHECKS = {
+    "converged": "converged: ",
+    "agree": "agree: ",
+    "peers": "peers: ",
+    "leader": "leader: ",
+    "status": "status: {of: node-3, as: alive}",
+}
+ALL = set(CHECKS)
+LASTING_FAULTS = {
+    "kill: node-3": {"peers", "status"},
+    "pause: node-3": {"status"},
+    "leave: node-3": {"status"},
+    "partition: node-3": ALL,
+    "partition: {side: node-3, one-way: true}": ALL - {"leader"},
+    "block: node-3": ALL,
+    "block: {target: node-3, direction: in}": ALL,
+    "block: {target: node-3, transport: tcp}": {"leader"},
+    "block: {target: node-3, transport: udp}": set(),
+    "loss: {target: node-3, rate: 100%, transport: both}": ALL,
+    "latency: {target: node-3, delay: 10m}": ALL,
+    "starve: {target: node-3, delay: 10m}": ALL - {"leader"},
+    "duplicate: 50%": set(),
+}
+"""Each fault with the checks whose property it breaks for good.
+
+A follower that still hears the leader, or that runs no timers, keeps naming the right leader.
+"""
+
+
+def run(steps, expect, cluster="{nodes: 3, raft: true}", on="sim"):
+    text = f"cluster: {cluster}\nsteps: [{steps}]\nexpect: [{expect}]"
+    return run_scenario(load_text(text, on), 1, on=on, has_journal=False)
+
+
+def failed(steps, within, checks=CHECKS, **options):
+    expect = ", ".join(f"{{{CHECKS[word]}, within: {within}}}" for word in checks)
+    return {check.name for check in run(steps, expect, **options).checks if not check.passed}
+
+
+@pytest.mark.parametrize(("fault", "broken"), LASTING_FAULTS.items())
+def test_exactly_the_checks_that_a_lasting_fault_breaks_fail(fault, broken):
+    assert failed(f"{{after: peers, {fault}}}", "25s") == broken
+
+
+@pytest.mark.parametrize("word", ["kill", "pause"])
+def test_a_leader_that_has_lost_its_quorum_does_not_count(word):
+    steps = (
+        f"{{after: peers, tags: {{target: leader, set: {{a: b}}}}, id: x}}, {{{word}: not of x}}"
+    )
+    assert failed(steps, "25s", ["leader"]) == {"leader"}
+
+
+def test_a_limit_shorter_than_the_detection_time_does_not_hide_the_fault():
+    assert failed("{after: peers, partition: node-3}", "500ms") == ALL
+
+
+@pytest.mark.parametrize(
+    "steps",
+    [
+        "{after: peers, partition: node-3}, {event: unrelated}",
+        "{after: peers, repeat: {times: 2, every: 1s, steps: [{partition: node-3}]}}",
+        "{after: peers, rolling: {target: node-3, steps: [{partition: each}]}}",
+        "{partition: node-3}",
+    ],
+    ids=["earlier step", "repeat", "rolling", "while joining"],
+)
+def test_the_fault_need_not_be_the_step_that_the_check_counts_from(steps):
+    assert failed(steps, "25s") == ALL
+
+
+def test_the_model_waits_for_a_fault_too():
+    checks = ("converged", "agree", "status")
+    options = {"checks": checks, "cluster": "{nodes: 20, start: converged}", "on": "model"}
+    assert failed("{partition: node-3}", "25s", **options) == set(checks)
+
+
+def test_a_repair_invalidates_the_state_before_it():
+    steps = "{after: converged, partition: node-3}, {after: 40s, heal: }"
+    (check,) = run(steps, "{status: {of: node-3, as: failed}, within: 5s}", "{nodes: 3}").checks
+    assert not check.passed
+
+
+@pytest.mark.parametrize(
+    ("steps", "end"),
+    [
+        ("{repeat: {times: 2, every: 10s, steps: [{pause: {target: node-3, for: 9s}}]}}", 20),
+        ("{pause: {target: node-3, for: 9s, every: 10s, times: 2}}", 19),
+        ("{kill: {target: node-3, for: 9s}}", 9),
+    ],
+)
+def test_the_limit_starts_when_the_last_fault_has_ended(steps, end):
+    result = run(steps, "{converged: , within: 3s}", "{nodes: 3, start: converged}")
+    assert result.passed
+    assert result.cluster_seconds >= end
+
+
+def test_agree_after_a_kill_waits_for_the_detection():
+    result = run("{after: converged, kill: node-3}", "{agree: , within: 30s}", "{nodes: 3}")
+    assert result.detection.max_s <= result.checks[0].after_s <= result.detection.max_s + 1
+
+
+def test_a_later_step_is_not_blamed_on_an_earlier_one():
+    steps = "{after: converged, duplicate: 5%, id: first}, {after: 2s, kill: node-3}"
+    expect = "{status: {of: node-3, as: alive}, within: 1s, of: first}"
+    (check,) = run(steps, expect, "{nodes: 3}").checks
+    assert (check.passed, check.after_s) == (True, 0)

@@ -1,0 +1,106 @@
+"""Files that operators wrote for real questions; the first lines of the result must answer them."""
+
+from __future__ import annotations
+
+import re
+from functools import cache
+from pathlib import Path
+
+import pytest
+
+from swimnomad.scenario.loader import load_scenario, load_text
+from swimnomad.scenario.report import report_lines
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.shipped import find_scenario
+
+QUESTIONS = Path(__file__).with_name("questions")
+
+
+def text_of(name):
+    return (QUESTIONS / f"{name}.yaml").read_text()
+
+
+@cache
+def run(text):
+    return run_scenario(load_text(text), 1, has_journal=False)
+
+
+def test_a_gc_pause_is_reported_in_the_first_line():
+    result = run(text_of("gc-pause"))
+    first = report_lines(result)[0]
+    assert first.startswith("node-3 was marked failed 5 times while paused, by all 9 peers")
+    assert (result.flaps, result.false_positives, result.passed) == (5, 0, True)
+
+
+def test_the_one_line_gc_pause_is_the_same_as_the_repeat():
+    short = """
+cluster: {nodes: 10, profile: lan}
+steps: [{pause: {target: node-3, for: 8s, every: 1m}}]
+"""
+    assert run(short).flap_episodes == run(text_of("gc-pause")).flap_episodes
+
+
+@pytest.mark.parametrize(("name", "node"), [("permanent", "node-5"), ("repeated", "node-3")])
+def test_a_lasting_partition_fails_converged_and_names_the_nodes(name, node):
+    (check,) = run(text_of(name)).checks
+    assert not check.passed
+    assert f"list {node} as failed" in check.measured
+    assert f"{node} lists node-1" in check.measured
+
+
+@pytest.mark.parametrize("duration", ["duration: 3m\n", ""])
+@pytest.mark.parametrize("check", ["converged", "agree"])
+def test_a_node_at_a_new_address_is_waited_for(duration, check):
+    text = text_of("new-address").replace("duration: 3m\n", duration)
+    (result,) = run(text.replace("{converged: ,", f"{{{check}: ,")).checks
+    assert result.passed
+    assert result.after_s == pytest.approx(43.8, abs=0.1 if check == "converged" else 1)
+
+
+def test_an_outdated_address_is_named():
+    (check,) = run(text_of("new-address").replace("within: 10m", "within: 2s")).checks
+    assert check.measured == "node-2 lists node-1 as alive at an outdated address"
+
+
+@pytest.mark.needs("time")
+def test_graceful_leaves_that_a_peer_saw_as_failures_are_reported():
+    result = run(text_of("rolling"))
+    assert result.summary[0].startswith(
+        "node-17, node-12 and node-22 were marked failed once each despite a graceful leave"
+    )
+    assert [flap.fault for flap in result.flap_episodes] == ["leave"] * 3
+
+
+def test_probes_that_only_tcp_saved_are_counted():
+    result = run(text_of("udp-dropped"))
+    count = result.warnings["tcp-only-probe"]
+    # Each second node-1 probes once, and one of its two peers probes it on average.
+    assert count == pytest.approx(2 * 300, rel=0.1)
+    assert f"{count} probes to or from node-1 that succeeded only over TCP" in result.summary[2]
+    assert any("Was able to connect to" in line for line in report_lines(result))
+
+
+def test_a_loss_step_says_that_it_spares_tcp():
+    result = run(text_of("as-step").replace("for: 5m", "for: 30s"))
+    assert "30% of UDP packets (not TCP) to and from region az-c" in result.summary[0]
+    assert result.close_calls == 0
+    assert f"{result.warnings['tcp-only-probe']} probes" in result.summary[2]
+
+
+@pytest.mark.needs("time")
+def test_a_loss_step_on_both_transports_agrees_with_the_network_form():
+    step = run(text_of("as-step").replace("for: 5m", "for: 5m, transport: both"))
+    network = run(text_of("as-network"))
+    assert network.close_calls == 1491
+    assert step.close_calls == pytest.approx(network.close_calls, rel=0.2)
+    tcp_only = [result.warnings["tcp-only-probe"] for result in (step, network)]
+    assert tcp_only[0] == pytest.approx(tcp_only[1], rel=0.2)
+
+
+@pytest.mark.parametrize(
+    "name", ["rolling-restart-30", "gc-pause", "zone-loss", "udp-blocked-inbound", "zone-isolated"]
+)
+def test_the_common_questions_take_at_most_twelve_lines(name):
+    path = find_scenario(name)
+    assert len(re.findall(r"^[^#\n]", path.read_text(), re.MULTILINE)) <= 12
+    assert load_scenario(path).steps

@@ -10,6 +10,10 @@ data:
     bind_addr = "0.0.0.0"
     data_dir  = "/var/lib/swimnomad"
 
+    # A replaced pod has its old name at a new address. Leaving frees the name at once, and a
+    # leader hands over first.
+    leave_on_terminate = true
+
     advertise {
       http = "{{ GetInterfaceIP \"eth0\" }}"
       rpc  = "{{ GetInterfaceIP \"eth0\" }}"
@@ -25,6 +29,18 @@ data:
         retry_join     = ["swimnomad-servers"]
         retry_interval = "5s"
       }
+    }
+
+    # A pod that crashed could not leave: its name is free once it is marked failed. Nomad's WAN
+    # timings would take minutes for that.
+    gossip {
+      profile                = "lan"
+      dead_node_reclaim_time = "1s"
+      push_pull_interval     = "5s"
+    }
+
+    autopilot {
+      server_stabilization_time = "2s"
     }
 ---
 # Every server by one name, and each by its own. Not only the ready ones: nobody is ready before
@@ -44,7 +60,7 @@ spec:
     - {name: serf, port: 4648, targetPort: serf}
     - {name: serf-udp, port: 4648, targetPort: serf-udp, protocol: UDP}
 ---
-# The HTTP API of whichever server knows the leader.
+# The HTTP API of the servers that are ready.
 apiVersion: v1
 kind: Service
 metadata:
@@ -55,7 +71,8 @@ spec:
   ports:
     - {name: http, port: 4646, targetPort: http}
 ---
-# Of three servers two are a majority: nobody may take away a second one meanwhile.
+# Evictions, such as a node drain, take one server at a time. A budget does not limit rolling
+# updates: those wait for the readiness probe.
 apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata:
@@ -126,12 +143,13 @@ spec:
             - {name: rpc, containerPort: 4647}
             - {name: serf, containerPort: 4648}
             - {name: serf-udp, containerPort: 4648, protocol: UDP}
-          # Ready is who knows the leader. Without one a restart would help nobody: alive is who
-          # answers at all.
+          # A rolling update deletes the next pod as soon as this one is ready, so this one must
+          # be a voter by then.
           readinessProbe:
-            httpGet: {path: "/v1/agent/health?type=server", port: http}
-            periodSeconds: 5
-            timeoutSeconds: 5
+            httpGet: {path: "/v1/agent/health?type=server&voter", port: http}
+            periodSeconds: 2
+            timeoutSeconds: 2
+          # Independent of the leader: a restart would not bring one back.
           livenessProbe:
             httpGet: {path: /v1/regions, port: http}
             initialDelaySeconds: 15

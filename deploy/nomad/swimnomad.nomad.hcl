@@ -72,10 +72,10 @@ job "swimnomad" {
       name = "swimnomad-http"
       port = "http"
 
-      # Healthy is who knows the leader.
+      # An update stops the next server once this check passes, so this one must be a voter.
       check {
         type     = "http"
-        path     = "/v1/agent/health?type=server"
+        path     = "/v1/agent/health?type=server&voter"
         interval = "10s"
         timeout  = "5s"
       }
@@ -133,6 +133,14 @@ job "swimnomad" {
               retry_join     = ["swimnomad-serf.service.consul:14648"]
               retry_interval = "5s"
             }
+          }
+          # A server that moves to another host needs its name back: at once if it could leave,
+          # otherwise as soon as it is marked failed.
+          leave_on_terminate = true
+          gossip {
+            profile                = "lan"
+            dead_node_reclaim_time = "1s"
+            push_pull_interval     = "5s"
           }
         EOT
       }

@@ -61,7 +61,9 @@ async def servers(agent: Agent, call: Call) -> object:
 async def health(agent: Agent, call: Call) -> object:
     """GET /v1/agent/health: 200 if all that was asked about is well, else 500."""
     query = call.query
-    found = await agent.health(query.all("type"), query.first("region"), stale=query.stale)
+    found = await agent.health(
+        query.all("type"), query.first("region"), stale=query.stale, voter=query.has("voter")
+    )
     parts = {"client": found.client, "server": found.server}
     shown = {role: RoleHealth(part.ok, part.message) for role, part in parts.items() if part}
     if found.ok:

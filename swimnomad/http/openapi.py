@@ -38,6 +38,7 @@ Json = dict[str, Any]
 PARAMETERS: Mapping[str, tuple[type, str]] = {
     "region": (str, "Region that is meant; that of the agent unless given."),
     "stale": (bool, "Let any server answer; true if given without a value."),
+    "voter": (bool, "With any value: healthy only as an up-to-date Raft voter. Not in Nomad."),
     "pretty": (str, "Given with any value but 0: indented."),
     "wait": (str, "How long to wait for a change after `index`, as 30s or 1m30s."),
     "index": (int, "Answer when the index is above this one."),
@@ -128,7 +129,7 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
         Detail(("pretty",), list[str], methods=GET),
         Detail(("address",), None, methods=WRITE),
     ),
-    "/v1/agent/health": (Detail(("type", *READ), answers.AgentHealth),),
+    "/v1/agent/health": (Detail(("type", "voter", *READ), answers.AgentHealth),),
     "/v1/agent/host": (Detail((*TARGET, "pretty"), dict[str, Any]),),
     "/v1/agent/monitor": (Detail((*TARGET, "log_level", "log_json", "plain"), None, methods=GET),),
     "/v1/agent/keyring": (

@@ -37,6 +37,7 @@ from swimnomad.nomad.monitor import OpenMonitors
 from swimnomad.nomad.node_links import NodeLink
 from swimnomad.nomad.profiles import take_profile
 from swimnomad.nomad.pruning import wait_until_pruned
+from swimnomad.nomad.readiness import voter_problem
 from swimnomad.nomad.region_leader import RegionLeader
 from swimnomad.nomad.remote import Pieces
 from swimnomad.nomad.replicated import Replicated
@@ -438,13 +439,18 @@ class Agent:
         if not self.is_client:
             raise role_missing()
 
-    async def health(self, kinds: Sequence[str], region: str, *, stale: bool) -> Health:
-        """Check the roles named in `kinds`, or those that run if it is empty."""
+    async def health(
+        self, kinds: Sequence[str], region: str, *, stale: bool, voter: bool = False
+    ) -> Health:
+        """Check the roles named in `kinds`, or those that run if it is empty.
+
+        With `voter`, the server role is checked too, and must be an up-to-date Raft voter.
+        """
         wants_client = "client" in kinds if kinds else self.is_client
-        wants_server = "server" in kinds if kinds else self.is_server
+        wants_server = voter or ("server" in kinds if kinds else self.is_server)
         return Health(
             client=await self._client_health() if wants_client else None,
-            server=await self._server_health(region, stale) if wants_server else None,
+            server=await self._server_health(region, stale, voter) if wants_server else None,
         )
 
     async def _client_health(self) -> HealthPart:
@@ -454,9 +460,12 @@ class Agent:
             return HealthPart(False, "no known servers")
         return HealthPart(True, "ok")
 
-    async def _server_health(self, region: str, stale: bool) -> HealthPart:
+    async def _server_health(self, region: str, stale: bool, voter: bool) -> HealthPart:
         if not self.is_server:
             return HealthPart(False, "server not enabled")
+        if voter and self._consensus is not None:
+            problem = voter_problem(self._consensus, self.config.raft_address)
+            return HealthPart(not problem, problem or "ok")
         try:
             leader = await self.ask(StatusLeader(region=region, stale=stale))
         except OperationError as error:

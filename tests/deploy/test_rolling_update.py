@@ -1,0 +1,24 @@
+"""The servers of `servers.yaml` survive the replacement of their pods."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from tests.deploy.statefulset import measure
+
+pytestmark = [pytest.mark.live, pytest.mark.needs("time", "namespaces", "ip", "nft")]
+
+WITHOUT_LEADER_MAX = 5.0
+READY_MAX = 45.0
+"""Seconds. Autopilot promotes only every 10 s; with a name conflict it took 95 s or more."""
+
+
+def test_pods_are_replaced_without_losing_the_leader(tmp_path: Path) -> None:
+    steps = measure(tmp_path)
+    assert steps["rolling_update"]["without_leader"] <= WITHOUT_LEADER_MAX
+    assert steps["start"]["voter_when_ready"] == [True] * 3
+    for step, pods in (("rolling_update", 3), ("leader_crash", 1), ("delete_all", 3)):
+        assert steps[step]["voter_when_ready"] == [True] * pods, step
+        assert max(steps[step]["ready_after"]) <= READY_MAX, step

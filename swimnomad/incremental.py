@@ -2,7 +2,7 @@
 
 An incremental computation is a generator that yields after each small step and returns its result.
 It does no I/O and reads no clock: `timeslices.run_sliced` decides when to suspend it. The state may
-change at any `yield`, so take a snapshot of what you need before the first one.
+change at any `yield`, so take a snapshot of what you need in the first step.
 """
 
 from __future__ import annotations
@@ -29,6 +29,12 @@ def run_now(work: Incremental[T]) -> T:
     except StopIteration as stop:
         result: T = stop.value
         return result
+
+
+def one_step(call: Callable[[], T]) -> Incremental[T]:
+    """Wrap a call that must be atomic, so that at least several of them do not run in one turn."""
+    yield from ()
+    return call()
 
 
 def collect(items: Iterable[T], convert: Callable[[T], U | None]) -> Incremental[tuple[U, ...]]:

@@ -49,7 +49,7 @@ from swimnomad.serf.inputs import SerfInput
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
 from swimnomad.swim.effects import Event
-from swimnomad.timeslices import run_sliced
+from swimnomad.timeslices import offload, run_sliced
 from swimnomad.wire.keyring import Keyring
 from tests.nomad.consensus_fakes import WatchedState
 
@@ -211,6 +211,10 @@ class SimServices:
     async def run_sliced(self, work: Incremental[T]) -> T:
         """Run it as a live agent does."""
         return await run_sliced(work)
+
+    async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
+        """See `timeslices.offload`."""
+        return await offload(call, subject, cost)
 
     @contextmanager
     def log_lines(self, level: str, *, as_json: bool, recent: bool = False) -> Iterator[SimLog]:

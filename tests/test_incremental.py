@@ -6,9 +6,10 @@ import time
 
 import pytest
 import trio
+import trio.testing
 
-from swimnomad.incremental import collect, run_now, sort
-from swimnomad.timeslices import SLICE, SMALL_INPUT_BYTES, run_parser, run_sliced
+from swimnomad.incremental import collect, one_step, run_now, sort
+from swimnomad.timeslices import SLICE, SMALL_INPUT_BYTES, offload, run_sliced
 from tests.stalls import measure_stalls
 
 
@@ -40,6 +41,23 @@ async def test_concurrent_computations_share_one_slice_per_turn():
     assert stalls.longest < 6 * SLICE
 
 
+async def test_concurrent_atomic_calls_get_a_turn_each():
+    with measure_stalls() as stalls:
+        async with trio.open_nursery() as nursery:
+            for _ in range(20):
+                nursery.start_soon(run_sliced, one_step(lambda: run_now(spin(0.01))))
+    assert stalls.longest < 0.05
+
+
+async def test_a_short_computation_runs_at_once_although_a_long_one_is_queued():
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(run_sliced, spin(60))
+        await trio.sleep(0.05)
+        with trio.testing.assert_no_checkpoints():
+            assert await run_sliced(one_step(lambda: 1)) == 1
+        nursery.cancel_scope.cancel()
+
+
 async def test_a_computation_can_be_cancelled_and_releases_the_queue():
     with trio.move_on_after(0.02) as scope:
         await run_sliced(spin(60))
@@ -56,7 +74,11 @@ async def test_an_error_reaches_the_caller():
         await run_sliced(fail())
 
 
-async def test_only_large_inputs_are_parsed_in_a_thread():
+async def test_only_large_inputs_are_offloaded_to_a_thread():
     here = threading.get_ident()
-    assert await run_parser(SMALL_INPUT_BYTES, threading.get_ident) == here
-    assert await run_parser(SMALL_INPUT_BYTES + 1, threading.get_ident) != here
+    small, ident = bytes(SMALL_INPUT_BYTES), threading.get_ident
+    assert await offload(ident, small) == await offload(ident, {"a": [1]}) == here
+    assert await offload(ident, small + b"x") != here
+    assert await offload(ident, small, cost=2) != here
+    assert await offload(ident, {"a": [small]}) != here
+    assert await offload(ident, ["\udcff"]) != here

@@ -28,7 +28,7 @@ from swimnomad.http.endpoint import WRITE
 from swimnomad.http.paging import select_page
 from swimnomad.incremental import Incremental
 from swimnomad.nomad.failures import RequestFailed
-from swimnomad.timeslices import run_sliced
+from swimnomad.timeslices import offload, run_sliced
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
@@ -167,7 +167,7 @@ async def answer_declared(operation: Operation, agent: Agent, call: Call) -> obj
     """Serve an operation by its declaration."""
     kind, names = operation.request, given_fields(operation)
     if names and call.method in WRITE:
-        fields = fields_in(kind, json_object(call.body))
+        fields = await offload(lambda: fields_in(kind, json_object(call.body)), call.body)
     else:
         fields = {name: _parameter(call, name, getattr(kind(), name)) for name in names}
     if "meta" in fields and "Meta" in call.query.first("filter"):
@@ -190,7 +190,7 @@ async def _read_answer(operation: Operation, call: Call, reply: Answered) -> Htt
     if value is None and operation.missing:
         return missing_answer(operation.missing, reply)
     if operation.is_whole:
-        return whole_answer(call, reply, is_read=True)
+        return await offload(lambda: whole_answer(call, reply, is_read=True), reply)
     if not _is_list(shown):
         return found_answer(call, show(value), reply)
     return await run_sliced(_list_answer(call, value or (), show, reply))

@@ -5,6 +5,7 @@ Source: nomad v1.0.4, command/agent/job_endpoint.go, http_oss.go.
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 import msgspec
@@ -34,6 +35,7 @@ from swimnomad.http.job_json import completed_job
 from swimnomad.nomad.failures import RequestFailed, UnsupportedFeature, no_jobs
 from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
 from swimnomad.nomad.joining import errors_text
+from swimnomad.timeslices import offload
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
@@ -50,18 +52,19 @@ async def plan(agent: Agent, call: Call) -> object:
 
 
 async def _ask_about_job(kind: type[JobRegister | JobPlan], agent: Agent, call: Call) -> object:
-    request = _request(kind, agent, call)
+    request = await offload(partial(_request, kind, agent, call), call.body)
     if request.job is None or not request.job.id:
         raise RequestFailed("Job ID hasn't been provided", status=400)
     if call.name not in ("", request.job.id):
         raise RequestFailed("Job ID does not match name", status=400)
-    return whole_answer(call, await agent.ask(request))
+    reply = await agent.ask(request)
+    return await offload(partial(whole_answer, call, reply), reply)
 
 
 async def validate(agent: Agent, call: Call) -> object:
     """PUT /v1/validate/job: check whether a job can be faked."""
     try:
-        request = _request(JobValidate, agent, call)
+        request = await offload(partial(_request, JobValidate, agent, call), call.body)
     except UnsupportedFeature as error:
         # On an error status the `nomad` command validates locally, and would report success.
         errors = (error.reason,)

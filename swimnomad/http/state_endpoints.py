@@ -6,6 +6,7 @@ Source: nomad v1.0.4, command/agent/node_endpoint.go, operator_endpoint.go, acl_
 from __future__ import annotations
 
 from collections.abc import Mapping
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
@@ -59,6 +60,8 @@ from swimnomad.http.rules_json import rules_json
 from swimnomad.http.state_json import read_autopilot, read_policy, read_token
 from swimnomad.http.unsupported import reject_fields
 from swimnomad.nomad.failures import RequestFailed, UnsupportedFeature, token_expired
+from swimnomad.nomad.policies import PARSE_COST
+from swimnomad.timeslices import offload
 
 if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
@@ -254,7 +257,8 @@ async def acl_policy(agent: Agent, call: Call) -> object:
         if found.policy is None:
             return missing_answer("ACL policy not found", found)
         policy = found.policy
-        shown = to_json(policy) | {"RulesJSON": rules_json(policy.rules)}
+        rules = await offload(partial(rules_json, policy.rules), policy.rules, PARSE_COST)
+        shown = to_json(policy) | {"RulesJSON": rules}
         return found_answer(call, shown, found)
     if call.method == "DELETE":
         reply = await _ask(ACLDeletePolicies, agent, call, names=(name,))

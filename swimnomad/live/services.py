@@ -29,7 +29,7 @@ from swimnomad.nomad.remote import Remote
 from swimnomad.nomad.services import HostReading
 from swimnomad.serf.inputs import SerfInput
 from swimnomad.swim.effects import Event
-from swimnomad.timeslices import run_sliced
+from swimnomad.timeslices import offload, run_sliced
 
 T = TypeVar("T")
 
@@ -69,6 +69,7 @@ class LiveServices:
         self.remote = remote
         self.rng = rng or random.Random()
         self.profiler = ProcessProfiler()
+        self._computing = trio.CapacityLimiter(1)
 
     async def execute(self, make_command: Callable[[Operation], SerfInput]) -> Event:
         """See `GossipEndpoint.execute`."""
@@ -104,12 +105,16 @@ class LiveServices:
         return [results[number] for number in range(len(calls))]
 
     async def compute(self, work: Callable[[], T]) -> T:
-        """Do work in a thread."""
-        return await trio.to_thread.run_sync(work)
+        """Run work in a thread, one at a time, so that Raft's writes always find a thread."""
+        return await trio.to_thread.run_sync(work, limiter=self._computing)
 
     async def run_sliced(self, work: Incremental[T]) -> T:
         """See `timeslices.run_sliced`."""
         return await run_sliced(work)
+
+    async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
+        """See `timeslices.offload`."""
+        return await offload(call, subject, cost)
 
     def now(self) -> float:
         """The clock that the core is given (seconds, monotonic)."""

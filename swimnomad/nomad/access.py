@@ -11,6 +11,7 @@ from __future__ import annotations
 import logging
 from collections import OrderedDict
 from collections.abc import Awaitable, Callable, Iterable, Sequence
+from functools import partial
 from typing import Any, Final, Generic, Protocol, TypeVar
 
 from swimnomad.api.acl import (
@@ -35,9 +36,10 @@ from swimnomad.nomad.failures import (
     token_not_found,
 )
 from swimnomad.nomad.identifiers import key_of, uuid_flaw
-from swimnomad.nomad.policies import levels_of, namespace_rules, pool_rules
+from swimnomad.nomad.policies import CACHED_MAX, PARSE_COST, levels_of, namespace_rules, pool_rules
 from swimnomad.nomad.rights import EVERYTHING, Rights, combine
-from swimnomad.nomad.state.records import CLIENT, MANAGEMENT
+from swimnomad.nomad.services import Services
+from swimnomad.nomad.state.records import CLIENT, MANAGEMENT, NAME_BYTES_MAX
 from swimnomad.nomad.state.store import StateStore
 
 logger = logging.getLogger("swimnomad.client")
@@ -71,19 +73,18 @@ class Access:
         is_on: Whether there is any; without it every token, even a malformed one, may do all.
     """
 
-    def __init__(
-        self, tokens: Tokens | None, wall_time: Callable[[], float], *, is_debug_open: bool
-    ) -> None:
+    def __init__(self, tokens: Tokens | None, services: Services, *, is_debug_open: bool) -> None:
         """Set the rules.
 
         Args:
             tokens: Where tokens are known; None without access control.
-            wall_time: Returns the Unix time, by which tokens expire.
+            services: The clock by which tokens expire, and a thread to parse long policies in.
             is_debug_open: Whether the operator opened what shows the inside of the process.
         """
         self.is_on = tokens is not None
         self._tokens = tokens
-        self._wall_time = wall_time
+        self._services = services
+        self._compiled: OrderedDict[tuple[tuple[str, ...], str, str], Rights] = OrderedDict()
         self._is_debug_open = is_debug_open
 
     async def rights_of(
@@ -98,17 +99,21 @@ class Access:
             return EVERYTHING
         found = await self._tokens.token(secret) if secret else TokenFound(token=ANONYMOUS)
         token = found.token
-        if found.is_expired or (token and token.is_expired(self._wall_time())):
+        if found.is_expired or (token and token.is_expired(self._services.wall_time())):
             raise token_expired()
         if token is None:
             raise token_not_found()
         if token.type == MANAGEMENT:
             return EVERYTHING
-        texts = [policy.rules for policy in await self._tokens.policies(token)]
-        named = [rule for text in texts for rule in namespace_rules(text)]
-        pools = [rule for text in texts for rule in pool_rules(text)]
-        allowed = combine(map(levels_of, texts)).allowed
-        return Rights(allowed | rights_in(namespace, named) | rights_in_pool(pool, pools))
+        texts = tuple(policy.rules for policy in await self._tokens.policies(token))
+        key = texts, namespace, pool
+        if (rights := self._compiled.get(key)) is None:
+            rights = await self._services.offload(partial(_compile, *key), texts, PARSE_COST)
+            if len(namespace) + len(pool) <= NAME_BYTES_MAX:
+                self._compiled[key] = rights
+            if len(self._compiled) > CACHED_MAX:
+                self._compiled.popitem(last=False)
+        return rights
 
     async def require(self, secret: str, right: Right, namespace: str = DEFAULT_NAMESPACE) -> None:
         """Refuse who may not do something.
@@ -137,6 +142,14 @@ class Access:
         """
         if not self.is_on and not self._is_debug_open:
             raise permission_denied()
+
+
+def _compile(texts: Sequence[str], namespace: str, pool: str) -> Rights:
+    """Return the permissions that the rules of some policies grant together."""
+    named = [rule for text in texts for rule in namespace_rules(text)]
+    pools = [rule for text in texts for rule in pool_rules(text)]
+    allowed = combine(map(levels_of, texts)).allowed
+    return Rights(allowed | rights_in(namespace, named) | rights_in_pool(pool, pools))
 
 
 class ServerTokens:

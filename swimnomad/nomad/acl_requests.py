@@ -10,6 +10,7 @@ Source: nomad v1.0.4, nomad/acl_endpoint.go.
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
 from typing import TYPE_CHECKING, Any, TypeVar
 
 import msgspec
@@ -45,7 +46,7 @@ from swimnomad.incremental import Incremental, collect
 from swimnomad.nomad.access import ANONYMOUS
 from swimnomad.nomad.failures import RequestFailed, coded, permission_denied
 from swimnomad.nomad.identifiers import key_of, prefix_flaw, uuid_flaw
-from swimnomad.nomad.policies import rules_flaw
+from swimnomad.nomad.policies import PARSE_COST, rules_flaw
 from swimnomad.nomad.state.commands import (
     BootstrapAcl,
     Command,
@@ -57,7 +58,7 @@ from swimnomad.nomad.state.commands import (
 )
 from swimnomad.nomad.state.limits import policy_flaws, token_flaws
 from swimnomad.nomad.state.outcomes import Written
-from swimnomad.nomad.state.records import MANAGEMENT
+from swimnomad.nomad.state.records import MANAGEMENT, RULES_BYTES_MAX
 from swimnomad.nomad.state.store import NANOSECONDS
 from swimnomad.nomad.state.tables import Table
 from swimnomad.nomad.token_expiry import expiry_update_flaws, lifetime_flaws, with_expiry
@@ -124,12 +125,8 @@ class ACLRequests:
     async def _upsert_policies(self, request: ACLUpsertPolicies) -> WrittenAt:
         if not request.policies:
             raise coded(400, "Must specify as least one policy")
-        for number, policy in enumerate(request.policies):
-            flaws = policy_flaws(policy)
-            if flaw := rules_flaw(policy.rules):
-                flaws.append(f"failed to parse rules: {flaw}")
-            if flaws:
-                raise coded(404, f"policy {number} invalid: {errors_text(flaws)}")
+        policies = request.policies
+        await self._services.offload(partial(_check_policies, policies), policies, PARSE_COST)
         return await self._write(UpsertPolicies(request.policies))
 
     async def delete_policies(self, request: ACLDeletePolicies) -> WrittenAt:
@@ -402,3 +399,13 @@ def errors_text(flaws: Sequence[str]) -> str:
     count = "1 error" if len(flaws) == 1 else f"{len(flaws)} errors"
     lines = "".join(f"\t* {flaw}\n" for flaw in flaws)
     return f"{count} occurred:\n{lines}\n"
+
+
+def _check_policies(policies: Sequence[Policy]) -> None:
+    for number, policy in enumerate(policies):
+        flaws = policy_flaws(policy)
+        # Parsing rules far beyond the limit would take minutes.
+        if len(policy.rules) <= RULES_BYTES_MAX and (flaw := rules_flaw(policy.rules)):
+            flaws.append(f"failed to parse rules: {flaw}")
+        if flaws:
+            raise coded(404, f"policy {number} invalid: {errors_text(flaws)}")

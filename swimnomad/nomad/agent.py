@@ -150,7 +150,7 @@ class Agent:
         elif self._core is None and acl.enabled:
             clock = self._services.now
             tokens = ClientTokens(self._known.ask, clock, region, acl)
-        return Access(tokens, self._services.wall_time, is_debug_open=self.config.enable_debug)
+        return Access(tokens, self._services, is_debug_open=self.config.enable_debug)
 
     @property
     def is_server(self) -> bool:

@@ -22,6 +22,8 @@ _CHECKED = {"agent": "Agent", "node": "Node", "operator": "Operator", "quota": "
 _LABELLED = ("namespace", "host_volume", "node_pool")
 _KNOWN = (*_CHECKED, *_LABELLED, "plugin")
 
+PARSE_COST = 32
+"""The `cost` of rules for `Services.offload`: parsing the longest takes about a second."""
 CACHED_MAX = 512
 """Policies whose rules are remembered as they were read."""
 

@@ -154,7 +154,11 @@ class Services(Protocol):
         ...
 
     async def run_sliced(self, work: Incremental[T]) -> T:
-        """Run a computation in time slices; its first step runs before any other task."""
+        """Run a computation in time slices, between which the state may change."""
+        ...
+
+    async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:
+        """Call a pure function, in a thread if the size of `subject` times `cost` is large."""
         ...
 
     def now(self) -> float:

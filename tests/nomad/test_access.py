@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from types import SimpleNamespace
 from typing import Any
 
 import msgspec
@@ -23,6 +24,7 @@ from swimnomad.nomad.access import REMEMBERED_MAX, Access, ClientTokens
 from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.policies import levels_of
 from swimnomad.nomad.rights import EVERYTHING, Rights, combine
+from swimnomad.timeslices import offload
 from tests.nomad.state.state_support import uuid
 
 READ = 'agent { policy = "read" }'
@@ -106,7 +108,8 @@ class Servers:
     def access(self) -> Access:
         config = AclConfig(enabled=True, token_ttl=30.0, policy_ttl=60.0)
         tokens = ClientTokens(self.ask, lambda: self.now, "global", config)
-        return Access(tokens, lambda: self.now, is_debug_open=False)
+        services = SimpleNamespace(wall_time=lambda: self.now, offload=offload)
+        return Access(tokens, services, is_debug_open=False)
 
 
 async def test_a_client_asks_servers_and_remembers() -> None:
@@ -166,12 +169,12 @@ async def test_a_client_remembers_so_much_and_no_more() -> None:
 
 async def test_without_acls_everybody_may_do_everything_but_look_inside() -> None:
     """acl-26"""
-    access = Access(None, lambda: 0.0, is_debug_open=False)
+    access = Access(None, None, is_debug_open=False)
     assert await access.rights_of("abc") is EVERYTHING
     await access.check(StatusMembers(token="abc"))
     with pytest.raises(OperationError, match="Permission denied"):
         access.check_debug()
-    Access(None, lambda: 0.0, is_debug_open=True).check_debug()
+    Access(None, None, is_debug_open=True).check_debug()
     Servers().access().check_debug()
 
 

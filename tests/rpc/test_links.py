@@ -60,7 +60,7 @@ def client_methods(*, debug: bool = True) -> AgentMethods:
         config, client=msgspec.structs.replace(config.client, enabled=True)
     )
     services = world.start(config).services
-    access = Access(None, lambda: 0.0, is_debug_open=debug)
+    access = Access(None, None, is_debug_open=debug)
     client = ClientRequests(config, NODE, services, access, OpenMonitors("c1", 0))
     return AgentMethods(client, methods=OF_CLIENTS)
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from operator import attrgetter
 from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
@@ -17,6 +18,7 @@ from swimnomad.api.job_records import (
     Evaluation,
     NomadJob,
 )
+from swimnomad.incremental import one_step
 from swimnomad.nomad.failures import coded
 from swimnomad.nomad.replicated import Replicated
 from swimnomad.nomad.services import Services
@@ -47,10 +49,11 @@ class JobDraft:
         self._before = self.state.work.of_job(job_id)
         self._records = dict(self._before)
 
-    def all(self, kind: type[W]) -> list[W]:
-        """The records of a kind, the oldest first."""
+    def all(self, kind: type[W], matches: Callable[[W], object] | None = None) -> list[W]:
+        """Return the matching records of a kind, oldest first."""
         found = [one for one in self._records.values() if isinstance(one, kind)]
-        return sorted(found, key=lambda one: (one.create_index, key_of_work(one)))
+        order = attrgetter("create_index", "version" if kind is NomadJob else "id")
+        return sorted(filter(matches, found), key=order)
 
     @property
     def job(self) -> NomadJob | None:
@@ -199,10 +202,13 @@ class JobWriter:
         Raises:
             OperationError: From `edit`, or the change could not be written.
         """
-        while True:
+
+        def prepare() -> tuple[T, ChangeWork | None]:
             draft = self.draft(job_id)
-            result = edit(draft)
-            command = draft.command(event_type)
+            return edit(draft), draft.command(event_type)
+
+        while True:
+            result, command = await self._services.run_sliced(one_step(prepare))
             if command is None:
                 return result, 0
             outcome = await self._replicated.write(command, self._services.now())

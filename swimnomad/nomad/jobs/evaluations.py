@@ -18,7 +18,9 @@ def notice_nodes(draft: JobDraft) -> None:
     allocs = [one for one in draft.all(Allocation) if one.is_wanted]
     node_ids = [one.node_id for one in allocs if reason_to_move(state, one)]
     if job.type == "system":
-        node_ids += [n.id for group in job.task_groups for n in uncovered_nodes(draft, job, group)]
+        ready = ready_nodes(state, job)
+        for group in job.task_groups:
+            node_ids += [node.id for node in uncovered_nodes(draft, job, group, ready)]
     if node_ids:
         node = state.node(node_ids[0]) or Node(id=node_ids[0])
         reason = "node-drain" if node.drain else "node-update"

@@ -48,7 +48,8 @@ async def launch_if_due(writer: JobWriter, work: WorkView, job_id: str) -> None:
         OperationError: The launch could not be written.
     """
     job = work.job(job_id)
-    periodic, due = job and periodic_of(job), due_time(job, writer.now())
+    periodic = None if job is None else periodic_of(job)
+    due = due_time(job, writer.now())
     if job is None or periodic is None or not due:
         return
 

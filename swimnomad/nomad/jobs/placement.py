@@ -12,8 +12,12 @@ Source: nomad v1.0.4, scheduler/reconcile.go, computeGroup.
 
 from __future__ import annotations
 
-from collections import Counter
-from functools import cache, partial
+import heapq
+from collections import Counter, defaultdict
+from collections.abc import Iterator
+from functools import cache, cached_property, partial
+from itertools import islice
+from operator import attrgetter
 from typing import Final
 
 from swimnomad.api.job_records import (
@@ -65,12 +69,15 @@ def is_drained(alloc: Allocation, node: Node) -> bool:
     )
 
 
-def uncovered_nodes(draft: JobDraft, job: NomadJob, group: TaskGroup) -> list[Node]:
-    """The nodes that should get an allocation of a system job's group, within `TASKS_MAX`."""
-    covered = {one.node_id for one in _wanted(draft, group)}
+def uncovered_nodes(
+    draft: JobDraft, job: NomadJob, group: TaskGroup, ready: list[Node]
+) -> list[Node]:
+    """Return the `ready` nodes that lack an allocation of a system job's group, up to the limit."""
+    wanted = draft.all(Allocation, lambda one: one.task_group == group.name and one.is_wanted)
+    covered = {one.node_id for one in wanted}
     room = TASKS_MAX // sum(len(one.tasks) for one in job.task_groups) - len(covered)
-    nodes = [node for node in ready_nodes(draft.state, job) if node.id not in covered]
-    return nodes[: max(room, 0)] if group.count else []
+    nodes = (node for node in ready if node.id not in covered)
+    return list(islice(nodes, max(room, 0))) if group.count else []
 
 
 def place(draft: JobDraft, evaluation: Evaluation, deployment: Deployment | None) -> dict[str, int]:
@@ -83,15 +90,13 @@ def place(draft: JobDraft, evaluation: Evaluation, deployment: Deployment | None
         is_needed = job and alloc.task_group in names and alloc.create_index > job.create_index
         if alloc.is_wanted and not is_needed:
             _stop(draft, alloc, NOT_NEEDED)
+    if job is None or not groups:
+        return {}
+    survey = _Survey(draft, job)
     return {
-        group.name: _GroupPlan(draft, job, group, evaluation, deployment).carry_out()
+        group.name: _GroupPlan(draft, job, group, evaluation, deployment, survey).carry_out()
         for group in groups
-        if job is not None
     }
-
-
-def _wanted(draft: JobDraft, group: TaskGroup) -> list[Allocation]:
-    return [one for one in draft.all(Allocation) if one.is_wanted and one.task_group == group.name]
 
 
 def _stop(draft: JobDraft, alloc: Allocation, reason: str) -> Allocation:
@@ -104,6 +109,39 @@ def _stop(draft: JobDraft, alloc: Allocation, reason: str) -> Allocation:
     )
 
 
+class _Survey:
+    """The nodes and allocations of an evaluation, collected once for all task groups.
+
+    Attributes:
+        ready: The nodes that may get new allocations.
+        wanted: The allocations of each group before its plan is carried out.
+        load: The current number of wanted allocations on each node.
+    """
+
+    def __init__(self, draft: JobDraft, job: NomadJob) -> None:
+        self.ready = ready_nodes(draft.state, job)
+        self.wanted: defaultdict[str, list[Allocation]] = defaultdict(list)
+        self.load: Counter[str] = Counter()
+        for alloc in draft.all(Allocation, attrgetter("is_wanted")):
+            self.wanted[alloc.task_group].append(alloc)
+            self.load[alloc.node_id] += 1
+
+    @cached_property
+    def _first_by_name(self) -> list[Node]:
+        # At most `TASKS_MAX` nodes hold old allocations and as many get new ones, so the first
+        # empty node is always among these.
+        return heapq.nsmallest(2 * TASKS_MAX + 1, self.ready, key=attrgetter("name"))
+
+    def least_loaded(self) -> Iterator[Node]:
+        """Yield the node for each further allocation: the one with the fewest, then by name."""
+        heap = [(self.load.get(node.id, 0), rank) for rank, node in enumerate(self._first_by_name)]
+        heapq.heapify(heap)
+        while heap:
+            count, rank = heap[0]
+            heapq.heapreplace(heap, (count + 1, rank))
+            yield self._first_by_name[rank]
+
+
 class _GroupPlan:
     """What one evaluation does to one task group."""
 
@@ -114,6 +152,7 @@ class _GroupPlan:
         group: TaskGroup,
         evaluation: Evaluation,
         deployment: Deployment | None,
+        survey: _Survey,
     ) -> None:
         self._draft = draft
         self._job = job
@@ -122,7 +161,11 @@ class _GroupPlan:
         self._deployment = (
             deployment if deployment and group.name in deployment.task_groups else None
         )
-        self._nodes = ready_nodes(draft.state, job)
+        self._survey = survey
+        self._nodes = survey.ready
+        self._wanted = {one.id: one for one in survey.wanted[group.name]}
+        self._resources = resources_of(group)
+        self._has_same_tasks = cache(self._compare_tasks)
         self._is_allowed = cache(partial(allows_datacenter, job))
         self._names = [f"{job.id}.{group.name}[{number}]" for number in range(group.count)]
 
@@ -132,37 +175,39 @@ class _GroupPlan:
         stopped = self._stop_and_update()
         if self._job.type == "system":
             by_node = {one.node_id: one for one in stopped}
-            for node in uncovered_nodes(draft, self._job, self._group):
+            for node in uncovered_nodes(draft, self._job, self._group, self._nodes):
                 self._place(self._names[0], node, by_node.get(node.id))
             return 0
-        taken = {one.name for one in _wanted(draft, self._group)}
+        taken = {one.name for one in self._wanted.values()}
         empty = [name for name in self._names if name not in taken]
         if not self._nodes:
             return len(empty)
         by_name = {one.name: one for one in stopped}
-        load = Counter(one.node_id for one in draft.all(Allocation) if one.is_wanted)
-        for name in empty:
-            node = min(self._nodes, key=lambda one: (load[one.id], one.name))
-            load[node.id] += 1
+        for name, node in zip(empty, self._survey.least_loaded(), strict=False):
             self._place(name, node, by_name.get(name))
         return 0
 
     def _stop_and_update(self) -> list[Allocation]:
         """Returns the allocations that were stopped to be replaced."""
         draft, stopped, room = self._draft, [], self._room_for_updates()
-        for alloc in _wanted(draft, self._group):
+        for alloc in list(self._wanted.values()):
             if alloc.name not in self._names:
-                _stop(draft, alloc, NOT_NEEDED)
+                self._stop(alloc, NOT_NEEDED)
             elif reason := reason_to_move(draft.state, alloc):
-                stopped.append(_stop(draft, alloc, reason))
+                stopped.append(self._stop(alloc, reason))
             elif alloc.job_version == self._job.version:
                 continue
             elif self._can_update_in_place(alloc):
                 self._put(alloc)
             elif room > 0 and self._nodes:
                 room -= 1
-                stopped.append(_stop(draft, alloc, UPDATING))
+                stopped.append(self._stop(alloc, UPDATING))
         return stopped
+
+    def _stop(self, alloc: Allocation, reason: str) -> Allocation:
+        del self._wanted[alloc.id]
+        self._survey.load[alloc.node_id] -= 1
+        return _stop(self._draft, alloc, reason)
 
     def _room_for_updates(self) -> int:
         deployment, update = self._deployment, self._group.update
@@ -170,17 +215,18 @@ class _GroupPlan:
             return TASKS_MAX
         if deployment.status != RUNNING:
             return 0
-        own = [
-            one for one in _wanted(self._draft, self._group) if one.deployment_id == deployment.id
-        ]
+        own = [one for one in self._wanted.values() if one.deployment_id == deployment.id]
         return update.max_parallel - sum(not one.is_healthy for one in own)
 
     def _can_update_in_place(self, alloc: Allocation) -> bool:
-        old, node = self._draft.version(alloc.job_version), self._draft.state.node(alloc.node_id)
-        if not (old and node and alloc.is_active and self._is_allowed(node.datacenter)):
+        node = self._draft.state.node(alloc.node_id)
+        if not (node and alloc.is_active and self._is_allowed(node.datacenter)):
             return False
-        wanted = _what_runs(self._job, self._group)
-        return any(_what_runs(old, group) == wanted for group in old.task_groups)
+        return self._has_same_tasks(alloc.job_version)
+
+    def _compare_tasks(self, version: int) -> bool:
+        old, wanted = self._draft.version(version), _what_runs(self._job, self._group)
+        return old is not None and any(_what_runs(old, one) == wanted for one in old.task_groups)
 
     def _place(self, name: str, node: Node, previous: Allocation | None) -> None:
         alloc = Allocation(
@@ -193,9 +239,10 @@ class _GroupPlan:
             task_group=self._group.name,
             previous_allocation=previous.id if previous else "",
             metrics={"NodesEvaluated": len(self._nodes)},
-            **resources_of(self._group),
+            **self._resources,
         )
         self._put(alloc)
+        self._survey.load[node.id] += 1
         if previous is not None:
             self._draft.put(previous, next_allocation=alloc.id)
 

@@ -9,15 +9,19 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Final
 
+from msgspec.structs import replace
+
 from swimnomad.api.fields import Json
 from swimnomad.api.job_records import Allocation, Evaluation, NomadJob
 from swimnomad.api.jobs import JobPlan, JobPlanned, JobRegister
+from swimnomad.incremental import one_step
 from swimnomad.nomad.jobs.cron import next_launch, periodic_of
 from swimnomad.nomad.jobs.diffs import ADDED, DELETED, EDITED, job_diff
-from swimnomad.nomad.jobs.draft import JobDraft
+from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
 from swimnomad.nomad.jobs.evaluations import carry_out
 from swimnomad.nomad.jobs.placement import MIGRATING, UPDATING
 from swimnomad.nomad.jobs.registration import register
+from swimnomad.nomad.services import Services
 from swimnomad.nomad.state.work import stamped
 
 _UPDATES: Final = {
@@ -39,12 +43,25 @@ _OF_TASKS: Final = {
 }
 
 
-def plan(request: JobPlan, draft: JobDraft) -> JobPlanned:
-    """Register a job in a draft, evaluate it, and say what came of that.
+async def plan(request: JobPlan, writer: JobWriter, services: Services) -> JobPlanned:
+    """Register a job in a draft, evaluate it, and report the outcome.
 
     Raises:
-        RequestFailed: The job would be refused.
+        RequestFailed: The job would be rejected.
     """
+    planned, known, job, counts = await services.run_sliced(
+        one_step(lambda: _dry_run(request, writer.draft(request.job.id if request.job else "")))
+    )
+    if not request.diff:
+        return planned
+    diff = await services.offload(lambda: _annotated(job_diff(known, job), counts), (known, job))
+    return replace(planned, diff=diff)
+
+
+def _dry_run(
+    request: JobPlan, draft: JobDraft
+) -> tuple[JobPlanned, NomadJob | None, NomadJob, dict[str, Counter[str]]]:
+    """Return the plan without its diff, the old and the new job, and the updates by group."""
     known, before = draft.job, [one for one in draft.all(Allocation) if one.is_wanted]
     register(JobRegister(job=request.job), draft)
     job = draft.job
@@ -53,7 +70,7 @@ def plan(request: JobPlan, draft: JobDraft) -> JobPlanned:
     counts = _count_updates(job, before, draft, evaluation)
     blocked = [one for one in draft.all(Evaluation) if one.id == evaluation.blocked_eval]
     index = known.job_modify_index if known else 0
-    return JobPlanned(
+    planned = JobPlanned(
         annotations={
             "DesiredTGUpdates": {
                 name: {kind: found[kind] for kind in _UPDATES} for name, found in counts.items()
@@ -63,10 +80,10 @@ def plan(request: JobPlan, draft: JobDraft) -> JobPlanned:
         failed_allocs=evaluation.failed_allocs,
         job_modify_index=index,
         created_evals=tuple(stamped(one, 0) for one in blocked) or None,
-        diff=_annotated(job_diff(known, job), counts) if request.diff else None,
         next_periodic_launch=next_launch(periodic_of(job), draft.now),
         index=index,
     )
+    return planned, known, job, counts
 
 
 def _count_updates(

@@ -151,8 +151,8 @@ class JobReads:
             request, NomadJob, lambda work: work.find(NomadJob, request.job_id)[::-1]
         )
         pairs = pairwise(found.versions or ()) if request.diffs else ()
-        diffs = found.diffs or await self._services.run_sliced(
-            collect(pairs, lambda pair: job_diff(old=pair[1], new=pair[0]))
+        diffs = found.diffs or await self._services.offload(
+            lambda: tuple(job_diff(old, new) for new, old in pairs), found.versions
         )
         return msgspec.structs.replace(found, diffs=diffs or None)
 

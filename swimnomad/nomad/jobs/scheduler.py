@@ -86,7 +86,6 @@ class JobScheduler:
         except OperationError as error:
             await self._back_off(f"job {job_id!r}", error)
             return False
-        await self._services.sleep(0)  # many jobs must not hold up heartbeats
         return not (has_changed or any(map(_waits, self._state.work.of_job(job_id).values())))
 
     async def _finish_drains(self) -> None:

@@ -113,7 +113,7 @@ class JobWrites:
         """Say what registering a job would do."""
 
         async def answer() -> JobPlanned:
-            return plan(request, self._writer.draft(request.job.id if request.job else ""))
+            return await plan(request, self._writer, self._services)
 
         return await self._at_leader(request, answer)
 
@@ -333,7 +333,6 @@ class JobWrites:
         """Forget what has finished, with the jobs that will not run again."""
         for job_id in self._state.work.job_ids():
             await self._writer.change(job_id, "", JobDraft.collect_garbage)
-            await self._services.sleep(0)  # A job without garbage awaits no write.
 
 
 def _version(draft: JobDraft, number: int) -> NomadJob:

@@ -37,8 +37,11 @@ Json = dict[str, Any]
 NANOSECONDS: Final = 1_000_000_000
 
 
-class ApiRecord(Redacted, frozen=True):
+class ApiRecord(Redacted, frozen=True, gc=False):
     """Base of all records, requests and replies."""
+
+    # `gc=False`: immutable records form no cycles, and a server holds hundreds of thousands, which
+    # would make each garbage collection a long pause.
 
     @classmethod
     def further_fields(cls) -> Mapping[str, Any]:

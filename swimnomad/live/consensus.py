@@ -75,6 +75,7 @@ class LiveConsensus(Consensus):
         protocol: int = 2,
         on_failure: Callable[[str], None] | None = None,
         replace: Replace = replacement,
+        compute_inline: bool = False,
     ) -> None:
         """Take up what storage holds; nothing runs yet.
 
@@ -88,12 +89,13 @@ class LiveConsensus(Consensus):
             protocol: The version of Raft's protocol, for the statistics.
             on_failure: Told when the disk failed; the node is stopped then.
             replace: How a saved state takes the place of the machine's.
+            compute_inline: Encode and decode snapshots without a thread, for virtual time.
 
         Raises:
             UsageError: What storage holds cannot be used.
         """
         self._store = store
-        self._storage = StoreWorker(store)
+        self._storage = StoreWorker(store, compute_inline=compute_inline)
         self._write_log = write_log
         self._log = None if write_log is None else RaftEventLog(write_log, trio.current_time)
         self._on_failure = on_failure

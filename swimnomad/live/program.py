@@ -25,7 +25,10 @@ from swimnomad.live.syslog import syslog_of
 LEAVE_BUDGET = 5.0
 """Seconds that a graceful leave may take before the agent stops all the same."""
 
-GC_THRESHOLDS = (50_000, 50, 100)
+GC_THRESHOLDS = (20_000, 5, 2_500)
+"""A young collection examines at most 120,000 objects, and a full one is very rare."""
+SWITCH_INTERVAL = 0.001
+"""Seconds that a thread waits for the GIL; the event loop does so after every system call."""
 
 GO_NAMES = {
     signal.SIGINT: "interrupt",
@@ -46,9 +49,10 @@ def run_agent(config: AgentConfig, reload: Callable[[], AgentConfig] | None = No
         Exit status: 0 after a graceful leave, 1 after anything else (a signal without a leave, a
         leave that took too long or was cut short by a second signal, a failed start or join).
     """
-    # Tables of many small objects live long; looking through all of them again and again would stop
-    # a large agent for tenths of a second, long enough to be suspected.
+    # A full garbage collection can pause a large agent long enough to be suspected.
     gc.set_threshold(*GC_THRESHOLDS)
+    gc.freeze()  # Modules never become garbage.
+    sys.setswitchinterval(SWITCH_INTERVAL)
     lift_file_limit()
     console = Console(sys.stdout, sys.stderr, as_json=config.log_json)
     program = _Program(config, console, reload)

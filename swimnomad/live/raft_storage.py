@@ -83,13 +83,16 @@ class StoreWorker:
     """A `Storage` that writes to a store in the background.
 
     Before `run_in` nothing is there to wait in the background, so everything happens at once.
+    With `compute_inline`, so does `work`: a virtual clock would not wait for its thread.
     """
 
-    def __init__(self, store: RaftStore) -> None:
+    def __init__(self, store: RaftStore, *, compute_inline: bool = False) -> None:
+        self._compute_inline = compute_inline
         self._store = store
         self._sinks: dict[Ticket, _Sink] = {}
         self._marks: tuple[Mark, ...] | None = None
         self._nursery: trio.Nursery | None = None
+        self._computing = trio.CapacityLimiter(1)
 
     def run_in(self, nursery: trio.Nursery) -> None:
         """Where writing goes on in the background."""
@@ -167,14 +170,19 @@ class StoreWorker:
         self._marks = None
 
     def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
-        """See `Storage`."""
-        if self._store.is_instant or self._nursery is None:
+        """See `Storage`. Tasks run one at a time, because each competes for the GIL."""
+        if self._compute_inline or self._nursery is None:
             then(task())
         else:
-            self._nursery.start_soon(self._work, task, then)
+            self._nursery.start_soon(self._work, task, then, self._computing)
 
-    async def _work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
-        then(await trio.to_thread.run_sync(task))
+    async def _work(
+        self,
+        task: Callable[[], T],
+        then: Callable[[T], None],
+        limiter: trio.CapacityLimiter | None = None,
+    ) -> None:
+        then(await trio.to_thread.run_sync(task, limiter=limiter))
 
     def _try(self, task: Callable[[], None], then: OnWritten) -> None:
         def attempt() -> str | None:
@@ -184,7 +192,10 @@ class StoreWorker:
                 return str(error)
             return None
 
-        self.work(attempt, then)
+        if self._store.is_instant or self._nursery is None:
+            then(attempt())
+        else:
+            self._nursery.start_soon(self._work, attempt, then)
 
     def rest(self, then: Callable[[], None]) -> None:
         """See `Storage`."""

@@ -20,6 +20,7 @@ import re
 import tarfile
 import zlib
 from collections.abc import Mapping
+from functools import partial
 from typing import Final, NoReturn
 
 import msgspec
@@ -40,6 +41,7 @@ _SLACK: Final = 1024 * 1024
 """Bytes of an unpacked archive that are in no file of it; a few blocks, really."""
 _SUM_LINE: Final = re.compile(r"([0-9a-fA-F]{64})\s+\*?(\S+)")
 _GZIP_LEVEL: Final = 6
+_READ_BYTES: Final = 1024 * 1024
 _VERSION: Final = 1
 
 
@@ -172,7 +174,8 @@ def _files_in(archive: bytes) -> Mapping[str, bytes]:
                 reader.left += entry.size
                 file = entries.extractfile(entry)
                 assert file is not None  # of a regular file
-                data = file.read()
+                # One large read would copy the state several times while it holds the GIL.
+                data = b"".join(iter(partial(file.read, _READ_BYTES), b""))
                 if len(data) != entry.size:
                     raise EOFError
                 files[entry.name] = data

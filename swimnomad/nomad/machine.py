@@ -48,9 +48,14 @@ class RestoreEnded(SwimnomadError):
     """A restore came to its end without effect."""
 
 
+def piece_count(data: bytes) -> int:
+    """Return the number of entries that `pieces_of` yields."""
+    return max(-(-len(data) // PIECE_BYTES), 1)
+
+
 def pieces_of(data: bytes) -> Iterator[bytes]:
     """The entries that let a saved state replace the present one."""
-    count = max(-(-len(data) // PIECE_BYTES), 1)
+    count = piece_count(data)
     for number in range(count):
         start = number * PIECE_BYTES
         yield _PIECE.pack(number, count) + data[start : start + PIECE_BYTES]
@@ -59,16 +64,16 @@ def pieces_of(data: bytes) -> Iterator[bytes]:
 class Replacement:
     """A restore whose last piece has come. No entry may be applied before its end."""
 
-    def __init__(self, applier: Applier, data: bytes, index: int) -> None:
+    def __init__(self, applier: Applier, pieces: list[bytes], index: int) -> None:
         self._applier = applier
-        self._data = data
+        self._pieces = pieces
         self._index = index
         self._found: tuple[Any, int] | SwimnomadError | None = None
 
     def prepare(self) -> Replacement:
         """Read the saved state; this takes its time, in any thread."""
         try:
-            self._found = self._applier.read_saved(self._data)
+            self._found = self._applier.read_saved(b"".join(self._pieces))
         except SwimnomadError as error:
             self._found = error
         return self
@@ -142,9 +147,8 @@ class Applier:
         self._pieces.append(entry.data[_PIECE.size :])
         if number + 1 < count:
             return None
-        data = b"".join(self._pieces)
-        self._pieces.clear()
-        return Replacement(self, data, entry.index)
+        pieces, self._pieces = self._pieces, []
+        return Replacement(self, pieces, entry.index)
 
     def read_saved(self, data: bytes) -> tuple[Any, int]:
         """The state by which a saved one would replace the present one now, and its index.
@@ -154,24 +158,25 @@ class Applier:
         """
         return self._replace(self.machine, data, self.state_index)
 
-    def save(self, configuration: tuple[RaftPeer, ...]) -> SavedSnapshot:
-        """The state as it is now, for `read_saved` and `pieces_of`.
+    def save(self, configuration: tuple[RaftPeer, ...]) -> Callable[[], SavedSnapshot]:
+        """Return a function that encodes the current state as a backup, later and in any thread.
 
         Raises:
             OperationError: Nothing was ever written.
         """
         if not self.applied_index:
             raise OperationError(NOTHING_TO_SAVE, may_have_happened=False)
-        data = self.machine.snapshot()
-        return SavedSnapshot(self.state_index, self.applied_term, configuration, data)
+        encode, index, term = self.machine.capture(), self.state_index, self.applied_term
+        return lambda: SavedSnapshot(index, term, configuration, encode())
 
     # --- Raft's snapshots -------------------------------------------------------------------------
 
-    def snapshot(self) -> bytes:
-        """Everything that the entries up to `applied_index` have made."""
+    def capture(self) -> Callable[[], bytes]:
+        """Return a function that encodes the state at `applied_index`, later and in any thread."""
         assert not self._pieces, "pieces of a restore are in no snapshot"
-        contents = self.machine.snapshot()
-        return _AHEAD.pack(_AHEAD_MAGIC, self.ahead) + contents if self.ahead else contents
+        encode, head = self.machine.capture(), _AHEAD.pack(_AHEAD_MAGIC, self.ahead)
+        # Unlike `+`, `join` releases the GIL while it copies.
+        return (lambda: b"".join((head, encode()))) if self.ahead else encode
 
     def read(self, contents: bytes) -> tuple[int, Any]:
         """What a snapshot says, for `adopt`. Takes its time, in any thread; changes nothing.
@@ -184,7 +189,9 @@ class Applier:
             if len(contents) < _AHEAD.size:
                 raise DamagedSnapshot("the snapshot of the state is damaged: it ends too early")
             _, ahead = _AHEAD.unpack_from(contents)
-            contents = contents[_AHEAD.size :]
+            # One slice would hold the GIL for the whole copy.
+            starts = range(_AHEAD.size, len(contents), PIECE_BYTES)
+            contents = b"".join([contents[start : start + PIECE_BYTES] for start in starts])
         return ahead, self.machine.read(contents)
 
     def adopt(self, found: tuple[int, Any], snapshot: Snapshot) -> None:

@@ -133,13 +133,13 @@ class WatchedApplier(Applier):
         self._watch.note_applied(self._name, self.applied_index, entry, term)
         return super().apply(entry)
 
-    def snapshot(self) -> bytes:
-        """The whole state."""
-        contents = super().snapshot()
+    def capture(self) -> Callable[[], bytes]:
+        """Encode the state at once, and report its checksum."""
+        contents = super().capture()()
         self._watch.note_state(self._name, self.applied_index, crc32(contents))
-        return contents
+        return lambda: contents
 
     def adopt(self, found: tuple[int, object], snapshot: Snapshot) -> None:
         """Become what a snapshot says, and look whether that is what it was taken of."""
         super().adopt(found, snapshot)
-        self.snapshot()
+        self.capture()

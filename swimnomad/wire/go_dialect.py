@@ -53,6 +53,16 @@ def _pack_head(short: int, short_max: int, long: int, count: int) -> bytes:
     return bytes((long + 1,)) + count.to_bytes(4, "big")
 
 
+def pack_list_head(count: int) -> bytes:
+    """Return the bytes that precede the items of a list."""
+    return _pack_head(0x90, 15, 0xDC, count)
+
+
+def pack_map_head(count: int) -> bytes:
+    """Return the bytes that precede the entries of a map."""
+    return _pack_head(0x80, 15, 0xDE, count)
+
+
 def _pack_list(items: Iterable[object], pack_item: Pack) -> bytes:
     parts = [pack_item(item) for item in items]
     return _pack_head(0x90, 15, 0xDC, len(parts)) + b"".join(parts)
@@ -252,18 +262,28 @@ class Record(Schema[T]):
             for field in written
         )
         self._omits = any(field.omit_empty for field in fields)
-        self._head = _pack_head(0x80, 15, 0xDE, len(fields))
+        self._head = pack_map_head(len(fields))
 
     def encode(self, value: T) -> bytes:
         """The record in MessagePack."""
+        return b"".join(self._parts(value))
+
+    def encode_around(self, value: T, key: str) -> tuple[bytes, bytes]:
+        """Return the bytes before and after the value of one field, which the caller encodes."""
+        parts = self._parts(value)
+        position = 2 * parts[1::2].index(pack(key)) + 2
+        return b"".join(parts[:position]), b"".join(parts[position + 1 :])
+
+    def _parts(self, value: T) -> list[bytes]:
+        """Return the head of the map, followed by alternating keys and values."""
         parts = [self._head]
         for get, key, pack_value, omit_empty in self._pieces:
             item = get(value)
             if not omit_empty or item:
                 parts += (key, pack_value(item))
         if self._omits:
-            parts[0] = _pack_head(0x80, 15, 0xDE, len(parts) // 2)
-        return b"".join(parts)
+            parts[0] = pack_map_head(len(parts) // 2)
+        return parts
 
     @property
     def nested(self) -> Kind:

@@ -45,6 +45,10 @@ class Machine:
     def snapshot(self) -> bytes:
         return b"\n".join(b"%d %s" % item for item in self.applied)
 
+    def capture(self):
+        contents = self.snapshot()
+        return lambda: contents
+
     def read(self, data: bytes) -> list[tuple[int, bytes]]:
         applied = []
         for line in data.split(b"\n") if data else []:
@@ -109,6 +113,7 @@ class Member:
             write_log=self._write_log,
             on_failure=self.failures.append,
             replace=replace,
+            compute_inline=store.is_instant,
         )
 
     def _write_log(self, level: Level, module: str, message: str, **pairs: object) -> None:

@@ -10,6 +10,7 @@ import trio
 
 from swimnomad.live.raft_store import Draft, MemoryStore
 from swimnomad.raft.effects import Change
+from swimnomad.raft.events import StateReplaced
 from swimnomad.raft.inputs import Ticket
 from swimnomad.raft.log import EntryKind, LogEntry
 from swimnomad.raft.snapshot import Snapshot
@@ -75,7 +76,7 @@ class Recorder:
         self._note(incoming)
 
     def emit(self, event: Any) -> None:
-        self._note(f"emit {event.term}")
+        self._note("emit restored" if isinstance(event, StateReplaced) else f"emit {event.term}")
 
     def fail(self, reason: str) -> None:
         self.failures.append(reason)

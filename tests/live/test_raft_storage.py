@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import threading
 from collections.abc import Callable
 
 import pytest
@@ -10,8 +11,8 @@ from trio.testing import wait_all_tasks_blocked
 
 from swimnomad.live.raft_storage import StoreWorker
 from swimnomad.live.raft_store import MemoryStore
-from swimnomad.nomad.machine import Applier
-from swimnomad.nomad.server_core.effect_stream import EffectStream
+from swimnomad.nomad.machine import Applier, pieces_of
+from swimnomad.nomad.server_core.effect_stream import APPLIED_BYTES_PER_TURN, EffectStream
 from swimnomad.raft.effects import (
     Answer,
     Apply,
@@ -28,10 +29,11 @@ from swimnomad.raft.effects import (
 )
 from swimnomad.raft.events import LeaderChanged
 from swimnomad.raft.inputs import SnapshotFailed, SnapshotTaken, Ticket
+from swimnomad.raft.log import EntryKind, LogEntry
 from swimnomad.raft.messages import TimeoutNow, TimeoutNowReply
 from swimnomad.raft.servers import Configuration, Server
 from swimnomad.raft.snapshot import Snapshot
-from tests.live.raft_clusters import Machine
+from tests.live.raft_clusters import PATIENCE, Machine
 from tests.live.raft_recorder import Recorder, SlowStore, command
 
 A = "127.0.0.1:4647"
@@ -154,6 +156,39 @@ async def test_many_entries_are_applied_in_turns() -> None:
         assert len(machine.applied) == 512
         await recorder.until(1)
         assert len(machine.applied) == 2048
+
+
+async def test_large_entries_are_applied_in_turns_and_messages_do_not_wait_for_them() -> None:
+    recorder, machine = Recorder(), Machine()
+    stream = Stream(MemoryStore(), recorder, machine)
+    entries = tuple(command(index, b"x" * APPLIED_BYTES_PER_TURN) for index in (1, 2, 3))
+    async with trio.open_nursery() as nursery:
+        stream.run_in(nursery)
+        stream.add([Apply(entries), said(1), Send(A, TimeoutNow(), 1), said(2)])
+        assert (len(machine.applied), recorder.done) == (1, ["send 1"])
+        await recorder.until(2)
+        assert (len(machine.applied), recorder.done) == (3, ["send 1", "emit 1", "emit 2"])
+
+
+async def test_heartbeats_continue_while_a_restored_state_is_loaded() -> None:
+    store, recorder, machine, may_finish = MemoryStore(), Recorder(), Machine(), threading.Event()
+    stream = Stream(store, recorder, machine)
+
+    def load_slowly(data):
+        assert may_finish.wait(PATIENCE)
+        return machine.read(data), 1
+
+    stream.applier.read_saved = load_slowly
+    restore = LogEntry(1, 1, EntryKind.RESTORE, next(pieces_of(b"1 restored")))
+    async with trio.open_nursery() as nursery:
+        stream.run_in(nursery)
+        stream.add([Apply((restore, command(2))), said(1)])
+        stream.add([PersistTerm(2, None), Send(A, TimeoutNow(), 1), Apply((command(3),))])
+        stream.add([Answer(TICKET, TimeoutNowReply())])
+        assert (recorder.done, machine.texts) == (["send 1", "answer 1"], [])
+        may_finish.set()
+        assert await recorder.until(4) == ["send 1", "answer 1", "emit restored", "emit 1"]
+        assert machine.texts == ["restored", "x", "x"]
 
 
 def snapshot_of(data: bytes, index: int = 3) -> Snapshot:

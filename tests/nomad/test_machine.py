@@ -55,7 +55,7 @@ def saved(*names: str) -> bytes:
     log = Log()
     for name in names:
         log.write(name)
-    return log.applier.save(()).data
+    return log.applier.save(())().data
 
 
 def test_a_saved_state_replaces_what_was_written_before_and_not_what_follows() -> None:
@@ -134,7 +134,7 @@ def test_no_index_falls_when_the_saved_state_was_further(
     other = Log()
     for number in range(50):
         other.write(f"p{number}")
-    further = other.applier.save(())
+    further = other.applier.save(())()
     assert (further.index, further.term) == (50, 1)
     log = Log()
     log.write("before")
@@ -143,7 +143,7 @@ def test_no_index_falls_when_the_saved_state_was_further(
     outcome = log.write("after")
     assert isinstance(outcome, Written)
     assert outcome.index == 52
-    assert log.applier.save(()).index == 52
+    assert log.applier.save(())().index == 52
 
 
 def test_a_server_that_begins_with_a_snapshot_counts_on_as_the_others(
@@ -154,13 +154,13 @@ def test_a_server_that_begins_with_a_snapshot_counts_on_as_the_others(
     log.restore(saved(*(f"p{number}" for number in range(50))))
     other = Log()
     snapshot = Snapshot(log.applier.applied_index, 1, Configuration(), 0)
-    other.applier.adopt(other.applier.read(log.applier.snapshot()), snapshot)
+    other.applier.adopt(other.applier.read(log.applier.capture()()), snapshot)
     for each in (log, other):
         each.write("after")
-    assert other.applier.snapshot() == log.applier.snapshot()
+    assert other.applier.capture()() == log.applier.capture()()
     assert other.applier.state_index == log.applier.state_index == 52
     with pytest.raises(DamagedSnapshot, match="ends too early"):
-        other.applier.read(log.applier.snapshot()[:12])
+        other.applier.read(log.applier.capture()()[:12])
 
 
 def test_a_server_that_reads_its_log_again_comes_to_the_same_state() -> None:
@@ -171,9 +171,9 @@ def test_a_server_that_reads_its_log_again_comes_to_the_same_state() -> None:
     again = Applier(StateStore())
     for entry in log.entries:
         apply(again, entry)
-    assert again.snapshot() == log.applier.snapshot()
+    assert again.capture()() == log.applier.capture()()
 
 
 def test_there_is_nothing_to_save_before_the_first_write() -> None:
     with pytest.raises(OperationError, match="nothing new to snapshot"):
-        Log().applier.save(())
+        Log().applier.save(())()

@@ -15,7 +15,7 @@ def names(server: SimServer) -> list[str]:
 def test_a_saved_state_replaces_that_of_all_servers() -> None:
     region = Region()
     region.written("saved")
-    saved = region.leader().core.save()
+    saved = region.leader().core.applier.save(())()
     region.written("replaced")
     outcomes: list[OperationError | None] = []
     region.leader().core.restore(saved.data, 5.0, outcomes.append)
@@ -33,7 +33,7 @@ def test_a_restore_at_a_leader_that_dies_happens_everywhere_or_nowhere() -> None
         region = Region(seed=seed)
         region.written("saved")
         leader = region.leader()
-        saved = leader.core.save()
+        saved = leader.core.applier.save(())()
         region.written("replaced")
         if seed % 2:
             wall = LinkFault(transport="tcp", blocked=True)

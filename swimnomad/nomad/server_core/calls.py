@@ -96,7 +96,8 @@ class Consensus(ConsensusView):
         """
         if not stale:
             await self.read_index(deadline)
-        return self.core.save()
+        saved: SavedSnapshot = await self._ask(lambda _, then: self.core.save(then), deadline)
+        return saved
 
     async def restore_snapshot(self, data: bytes, deadline: float) -> None:
         """Let a saved state replace that of the region, on all servers.

@@ -21,7 +21,6 @@ from swimnomad.nomad.consensus import (
     LeadershipReady,
     NotWritten,
     RaftPeer,
-    SavedSnapshot,
     WriteCommitted,
     failure_of,
     server_of,
@@ -190,13 +189,14 @@ class ConsensusCore(ConsensusView):
         configuration = Configuration(tuple(map(server_of, peers)))
         self._ask(lambda number, _: Bootstrap(number, configuration), seconds, then)
 
-    def save(self) -> SavedSnapshot:
-        """The replicated state as it is here; current if a `read` was done just before.
-
-        Raises:
-            OperationError: Nothing was ever written.
-        """
-        return self.applier.save(self.configuration)
+    def save(self, then: Then) -> None:
+        """Encode the local state as a `SavedSnapshot`, which is current right after a `read`."""
+        try:
+            encode = self.applier.save(self.configuration)
+        except OperationError as error:
+            then(error)
+        else:
+            self._storage.work(encode, then)
 
     def restore(
         self,

@@ -6,6 +6,10 @@ stream grows; so the next write takes all `Persist…` that stand in the stream 
 synchronisation serves many. What stands between them happens afterwards, later than it could but
 never too early. The contents of a snapshot are written by themselves.
 
+The state machine may be busy for seconds, when it loads a restored state or catches up. Its own
+effects and all events then wait in order, while messages and writes go ahead: none of them depends
+on what has been applied, and a leader that sent no heartbeats meanwhile would be deposed.
+
 Timers are no part of the stream: they tell nobody anything, and one that the node has replaced must
 not fire because its successor waits for a disk.
 
@@ -40,6 +44,7 @@ from swimnomad.raft.effects import (
 )
 from swimnomad.raft.events import StateReplaced
 from swimnomad.raft.inputs import RaftInput, SnapshotFailed, SnapshotTaken, Ticket
+from swimnomad.raft.log import LogEntry
 from swimnomad.raft.messages import Mark
 from swimnomad.raft.snapshot import Snapshot
 from swimnomad.raft.writing import CHANGES, take_changes
@@ -49,7 +54,11 @@ OnWritten = Callable[[str | None], None]
 """Called once with the outcome of a write: None once it is durable, else why it failed."""
 
 APPLIED_PER_TURN: Final = 512
-"""Entries applied before anybody else gets a turn."""
+"""Entries applied before other tasks get a turn."""
+APPLIED_BYTES_PER_TURN: Final = 256 * 1024
+"""The same limit in bytes; the entry that reaches it is the last of the turn."""
+_AFTER_APPLY: Final = (Apply, TakeSnapshot, Emit)
+_AFTER_EVERYTHING: Final = (PersistSnapshot, Restore)
 RESULTS_MAX: Final = 8192
 """Results of entries kept for those who may have proposed them."""
 
@@ -128,7 +137,10 @@ class EffectStream:
         self._fail = fail
         self._queue: deque[Effect] = deque()
         self._is_running = self._is_waiting = self._has_ended = False
-        self._applied_in_turn = 0
+        self._held: deque[Effect] = deque()
+        """Effects that wait for the busy state machine; they precede those in the queue."""
+        self._is_machine_busy = False
+        self._applied_in_turn = self._bytes_in_turn = 0
         self._results: OrderedDict[int, object] = OrderedDict()
         self._handlers: dict[type[Any], Callable[[Any], None]] = {
             Send: send,
@@ -146,14 +158,14 @@ class EffectStream:
 
     def __len__(self) -> int:
         """Effects that wait."""
-        return len(self._queue)
+        return len(self._queue) + len(self._held)
 
     def add(self, effects: Sequence[Effect]) -> None:
         """Put effects at the end and carry out what can be."""
         if self._has_ended:
             effects = [effect for effect in effects if type(effect) is Emit]
         self._queue.extend(effects)
-        self._applied_in_turn = 0
+        self._applied_in_turn = self._bytes_in_turn = 0
         self._run()
 
     def take_result(self, index: int) -> object:
@@ -163,8 +175,9 @@ class EffectStream:
     def drop(self) -> None:
         """Forget what waits. From now on events are announced, and nothing else happens."""
         self._has_ended = True
-        self._is_waiting = False
+        self._is_waiting = self._is_machine_busy = False
         self._queue.clear()
+        self._held.clear()
 
     def _run(self) -> None:
         if self._is_running:
@@ -173,8 +186,13 @@ class EffectStream:
         queue, handlers = self._queue, self._handlers
         try:
             while queue and not self._is_waiting:
+                if self._is_machine_busy and isinstance(queue[0], _AFTER_EVERYTHING):
+                    break
                 effect = queue.popleft()
-                handlers[type(effect)](effect)
+                if self._is_machine_busy and isinstance(effect, _AFTER_APPLY):
+                    self._held.append(effect)
+                else:
+                    handlers[type(effect)](effect)
         finally:
             self._is_running = False
 
@@ -208,13 +226,16 @@ class EffectStream:
         if self._applier.is_restoring:
             self._give(SnapshotFailed(RESTORING))
             return
-        contents = self._applier.snapshot()
-        snapshot = msgspec.structs.replace(effect.snapshot, size=len(contents))
 
-        def report(error: str | None) -> None:
-            self._give(SnapshotTaken(snapshot) if error is None else SnapshotFailed(error))
+        def save(contents: bytes) -> None:
+            snapshot = msgspec.structs.replace(effect.snapshot, size=len(contents))
 
-        self._storage.save(snapshot, contents, report)
+            def report(error: str | None) -> None:
+                self._give(SnapshotTaken(snapshot) if error is None else SnapshotFailed(error))
+
+            self._storage.save(snapshot, contents, report)
+
+        self._storage.work(self._applier.capture(), save)
 
     # --- the state machine ------------------------------------------------------------------------
 
@@ -223,20 +244,35 @@ class EffectStream:
         for place, entry in enumerate(effect.entries, 1):
             result = apply(entry)
             if isinstance(result, Replacement):
-                if rest := effect.entries[place:]:
-                    self._queue.appendleft(Apply(rest))
-                self._is_waiting = True
+                self._hold(effect.entries[place:])
                 self._storage.work(result.prepare, partial(self._replace, entry.index))
                 return
             if result is not None:
                 results[entry.index] = result
-        while len(results) > RESULTS_MAX:
-            results.popitem(last=False)
-        self._applied_in_turn += len(effect.entries)
-        if self._applied_in_turn >= APPLIED_PER_TURN:
-            self._applied_in_turn = 0
-            self._is_waiting = True
-            self._storage.rest(self._go_on)
+                if len(results) > RESULTS_MAX:
+                    results.popitem(last=False)
+            self._applied_in_turn += 1
+            self._bytes_in_turn += len(entry.data)
+            if (
+                self._applied_in_turn >= APPLIED_PER_TURN
+                or self._bytes_in_turn >= APPLIED_BYTES_PER_TURN
+            ):
+                self._hold(effect.entries[place:])
+                self._storage.rest(self._resume_machine)
+                return
+
+    def _hold(self, entries: tuple[LogEntry, ...]) -> None:
+        """Pause the state machine; these entries are the first to be applied afterwards."""
+        self._is_machine_busy = True
+        if entries:
+            self._held.append(Apply(entries))
+
+    def _resume_machine(self) -> None:
+        self._is_machine_busy = False
+        self._applied_in_turn = self._bytes_in_turn = 0
+        self._queue.extendleft(reversed(self._held))
+        self._held.clear()
+        self._run()
 
     def _replace(self, index: int, replacement: Replacement) -> None:
         if self._has_ended:
@@ -244,7 +280,7 @@ class EffectStream:
         self._results[index] = result = replacement.finish()
         if result is True:
             self._emit(StateReplaced(index))
-        self._go_on()
+        self._resume_machine()
 
     def _restore(self, effect: Restore) -> None:
         snapshot = effect.snapshot

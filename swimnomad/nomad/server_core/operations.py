@@ -8,14 +8,14 @@ from __future__ import annotations
 
 import itertools
 from collections import deque
-from collections.abc import Callable, Hashable
+from collections.abc import Callable, Hashable, Iterator
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol
 
 from swimnomad.errors import OperationError
 from swimnomad.names import Operation
 from swimnomad.nomad.consensus import DEADLINE_GRACE, TIMED_OUT, NotWritten
-from swimnomad.nomad.machine import ABANDONED, pieces_of
+from swimnomad.nomad.machine import ABANDONED, piece_count, pieces_of
 from swimnomad.raft.log import EntryKind
 
 Then = Callable[[Any], None]
@@ -119,7 +119,8 @@ class Restores:
         self._clock = clock
         self._write = write
         self._waiting: deque[_Restore] = deque()
-        self._pieces: deque[bytes] = deque()
+        self._pieces: Iterator[bytes] = iter(())
+        self._pieces_left = 0
 
     def add(
         self, data: bytes, seconds: float, then: Then, is_abandoned: Callable[[], bool]
@@ -130,7 +131,8 @@ class Restores:
             self._begin()
 
     def _begin(self) -> None:
-        self._pieces.extend(pieces_of(self._waiting[0].data))
+        data = self._waiting[0].data
+        self._pieces, self._pieces_left = pieces_of(data), piece_count(data)
         self._write_next()
 
     def _write_next(self) -> None:
@@ -138,15 +140,16 @@ class Restores:
         if restore.is_abandoned():
             self._end(NotWritten(NOT_WANTED, may_have_happened=False))
             return
-        piece, seconds = self._pieces.popleft(), restore.deadline - self._clock.now
+        self._pieces_left -= 1
+        piece, seconds = next(self._pieces), restore.deadline - self._clock.now
         self._write(EntryKind.RESTORE, piece, seconds, self._on_written)
 
     def _on_written(self, outcome: object) -> None:
         error = outcome if isinstance(outcome, OperationError) else None
-        if self._pieces and error is None:
+        if self._pieces_left and error is None:
             self._write_next()
             return
-        if self._pieces:
+        if self._pieces_left:
             # Whatever became of that piece: without the last one nothing is replaced.
             error = NotWritten(f"the state was not replaced: {error}", may_have_happened=False)
         self._end(error)
@@ -155,7 +158,7 @@ class Restores:
         if error is not None:
             # There is no snapshot while pieces wait for the rest. No harm if none do.
             self._write(EntryKind.RESTORE, ABANDONED, ABANDON_TIME, lambda _: None)
-            self._pieces.clear()
+        self._pieces = iter(())
         self._waiting.popleft().then(error)
         if self._waiting:
             self._begin()

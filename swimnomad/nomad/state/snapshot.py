@@ -11,7 +11,8 @@ A snapshot is read whole or not at all: what does not fit anywhere in it refuses
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable, Mapping
+import io
+from collections.abc import Callable, Iterable, Mapping
 from typing import Final, Protocol
 
 import msgspec
@@ -20,7 +21,8 @@ from swimnomad.api.acl import Policy, Token
 from swimnomad.api.fields import Index
 from swimnomad.api.nodes import Node
 from swimnomad.api.operators import AutopilotConfig, SchedulerConfig
-from swimnomad.errors import SwimnomadError
+from swimnomad.errors import MalformedMessage, SwimnomadError
+from swimnomad.incremental import run_now
 from swimnomad.names import Value
 from swimnomad.nomad.identifiers import key_of
 from swimnomad.nomad.state.limits import node_flaw, policy_flaw, token_flaw
@@ -32,8 +34,10 @@ from swimnomad.nomad.state.records import (
     KeyringRecord,
     is_plain,
 )
-from swimnomad.nomad.state.tables import LATER_TABLES, Table
-from swimnomad.nomad.state.work import WorkRecords
+from swimnomad.nomad.state.tables import LATER_TABLES, Records, Table
+from swimnomad.nomad.state.work import TABLE_OF, Deduplicator, Work, WorkRecords, WorkTables
+from swimnomad.wire.go_dialect import pack_list_head, pack_map_head
+from swimnomad.wire.long_lists import KeyPath, extract_lists_untrusted
 
 MAGIC: Final = b"swimnomad-state\n"
 VERSION: Final = 1
@@ -96,14 +100,74 @@ class Image(Value, frozen=True, kw_only=True):
         return msgspec.structs.replace(self, indexes=first, later=later if rest else msgspec.UNSET)
 
 
+class LoadedState:
+    """An image with its lookup tables built, so that a store can adopt it without delay."""
+
+    def __init__(self, image: Image) -> None:
+        self.image = image
+        self.nodes = Records({key_of(node.id): node for node in image.nodes})
+        self.policies = Records({policy.name: policy for policy in image.policies})
+        self.tokens = Records({key_of(token.accessor_id): token for token in image.all_tokens})
+        self.accessors = {
+            key_of(one.secret_id): key_of(one.accessor_id) for one in image.all_tokens
+        }
+        self.work = WorkTables((image.later or LaterTables()).work)
+
+
+# Snapshots are encoded and decoded in a worker thread. msgspec holds the GIL during a call, so it
+# gets one record at a time.
 _ENCODER: Final = msgspec.msgpack.Encoder()
 _DECODER: Final = msgspec.msgpack.Decoder(Image)
+_LISTS: Final = {"nodes": Node, "policies": Policy, "tokens": Token, "expiring_tokens": Token}
+_WORK_PATH: Final = ("later", "work")
+_WORK_LISTS: Final = dict(zip(WorkRecords.__struct_fields__, TABLE_OF, strict=True))
 
 
 def write_image(image: Image) -> bytes:
-    """The image as a snapshot."""
-    body = _ENCODER.encode(image)
-    return b"".join((MAGIC, bytes((VERSION,)), _digest(body), body))
+    """Encode an image as a snapshot."""
+    file = io.BytesIO()
+    file.write(MAGIC + bytes((VERSION,)) + bytes(_DIGEST_BYTES))
+    _write_value(file, image)
+    with file.getbuffer() as view:
+        view[len(MAGIC) + 1 : _HEAD_BYTES] = _digest(view[_HEAD_BYTES:])
+    return file.getvalue()
+
+
+def _write_value(file: io.BytesIO, value: object) -> None:
+    if isinstance(value, Image | LaterTables | WorkRecords):
+        fields = msgspec.structs.asdict(value).items()
+        present = {name: one for name, one in fields if one is not msgspec.UNSET}
+        file.write(pack_map_head(len(present)))
+        for name, one in present.items():
+            file.write(_ENCODER.encode(name))
+            _write_value(file, one)
+    elif isinstance(value, tuple):
+        file.write(pack_list_head(len(value)))
+        for record in value:
+            file.write(_ENCODER.encode(record))
+    else:
+        file.write(_ENCODER.encode(value))
+
+
+def _decode_image(data: bytes) -> Image:
+    share = Deduplicator().share
+
+    def work_decoder(kind: type[Work]) -> Callable[[bytes], Work]:
+        decode = msgspec.msgpack.Decoder(kind).decode
+        return lambda item: share(decode(item))
+
+    decoders: dict[KeyPath, Callable[[bytes], object]] = {
+        **{(name,): msgspec.msgpack.Decoder(kind).decode for name, kind in _LISTS.items()},
+        **{(*_WORK_PATH, name): work_decoder(kind) for name, kind in _WORK_LISTS.items()},
+    }
+    remainder, lists = run_now(extract_lists_untrusted(data, decoders, _HEAD_BYTES))
+    image = _DECODER.decode(remainder)
+    work = WorkRecords(*(lists.get((*_WORK_PATH, name), ()) for name in _WORK_LISTS))
+    return msgspec.structs.replace(
+        image,
+        **{name: lists.get((name,), ()) for name in _LISTS},
+        later=image.later and msgspec.structs.replace(image.later, work=work),
+    )
 
 
 def read_image(data: bytes) -> Image:
@@ -120,12 +184,17 @@ def read_image(data: bytes) -> Image:
         raise DamagedSnapshot(
             f"the snapshot of the state has version {version}, and this program reads {VERSION}"
         )
-    body = data[_HEAD_BYTES:]
-    if data[len(MAGIC) + 1 : _HEAD_BYTES] != _digest(body):
+    if data[len(MAGIC) + 1 : _HEAD_BYTES] != _digest(memoryview(data)[_HEAD_BYTES:]):
         raise _damaged("its checksum does not fit its contents")
     try:
-        image = _DECODER.decode(body)
-    except (msgspec.MsgspecError, ValueError, OverflowError, RecursionError) as error:
+        image = _decode_image(data)
+    except (
+        MalformedMessage,
+        msgspec.MsgspecError,
+        ValueError,
+        OverflowError,
+        RecursionError,
+    ) as error:
         raise _damaged(str(error)) from None
     if flaw := _flaw(image):
         raise _damaged(flaw)
@@ -146,7 +215,7 @@ class Running(Protocol):
         ...
 
 
-def replacement(running: Running, data: bytes, index: int) -> tuple[Image, int]:
+def replacement(running: Running, data: bytes, index: int) -> tuple[LoadedState, int]:
     """The image by which a saved state replaces that of a running region, and its index.
 
     Every server computes this for itself, with the same outcome; so these rules may never change:
@@ -172,14 +241,14 @@ def replacement(running: Running, data: bytes, index: int) -> tuple[Image, int]:
         cluster=running.cluster or image.cluster,
         keyring=running.keyring,
     )
-    return replaced.with_indexes(indexes), index
+    return LoadedState(replaced.with_indexes(indexes)), index
 
 
 def _damaged(reason: str) -> DamagedSnapshot:
     return DamagedSnapshot(f"the snapshot of the state is damaged: {reason}")
 
 
-def _digest(body: bytes) -> bytes:
+def _digest(body: memoryview) -> bytes:
     return hashlib.blake2b(body, digest_size=_DIGEST_BYTES).digest()
 
 
@@ -213,6 +282,6 @@ def _count_flaw(what: str, keys: Iterable[str], most: int) -> str:
     found = list(keys)
     if len(found) > most:
         return f"{len(found)} {what}; {most} are allowed"
-    if any(first >= second for first, second in zip(sorted(found), sorted(found)[1:])):  # noqa: B905
+    if len(set(found)) < len(found):
         return f"two of its {what} are one"
     return ""

@@ -54,7 +54,7 @@ from swimnomad.nomad.state.records import (
     with_drain,
     with_event,
 )
-from swimnomad.nomad.state.snapshot import Image, LaterTables, read_image, write_image
+from swimnomad.nomad.state.snapshot import Image, LaterTables, LoadedState, read_image, write_image
 from swimnomad.nomad.state.tables import Listener, Records, Table
 from swimnomad.nomad.state.work import TABLE_OF, Deduplicator, WorkTables, stamped
 
@@ -143,20 +143,32 @@ class StateStore:
 
     def snapshot(self) -> bytes:
         """The whole state; equal states give equal bytes."""
-        return write_image(
-            Image(
-                last_index=self._last_index,
-                indexes={},
-                nodes=tuple(self._nodes),
-                policies=tuple(self._policies),
-                tokens=tuple(one for one in self._tokens if not one.expiration_time_ns),
-                expiring_tokens=tuple(one for one in self._tokens if one.expiration_time_ns),
-                autopilot=self._autopilot,
-                cluster=self._cluster,
-                keyring=self._keyring,
-                later=LaterTables(scheduler=self.scheduler, work=self.work.records()),
-            ).with_indexes(self._indexes)
+        return self.capture()()
+
+    def capture(self) -> Callable[[], bytes]:
+        """Return a function that encodes the current state, later and in any thread."""
+        image = Image(
+            last_index=self._last_index,
+            indexes={},
+            nodes=tuple(self._nodes),
+            policies=tuple(self._policies),
+            autopilot=self._autopilot,
+            cluster=self._cluster,
+            keyring=self._keyring,
         )
+        tokens, work = tuple(self._tokens), self.work.snapshot()
+        scheduler, indexes = self.scheduler, dict(self._indexes)
+
+        def encode() -> bytes:
+            complete = msgspec.structs.replace(
+                image,
+                tokens=tuple(one for one in tokens if not one.expiration_time_ns),
+                expiring_tokens=tuple(one for one in tokens if one.expiration_time_ns),
+                later=LaterTables(scheduler=scheduler, work=work.records()),
+            )
+            return write_image(complete.with_indexes(indexes))
+
+        return encode
 
     def restore(self, data: bytes) -> None:
         """Replace the whole state by that of a snapshot.
@@ -166,29 +178,28 @@ class StateStore:
         """
         self.adopt(self.read(data))
 
-    def read(self, data: bytes) -> Image:
+    def read(self, data: bytes) -> LoadedState:
         """What a snapshot says, for `adopt`. Takes its time, in any thread; changes nothing.
 
         Raises:
             DamagedSnapshot: It is none, or damaged.
         """
-        return read_image(data)
+        return LoadedState(read_image(data))
 
-    def adopt(self, image: Image) -> None:
-        """Replace the whole state by an image that was read."""
-        self._nodes = Records({key_of(node.id): node for node in image.nodes})
-        self._policies = Records({policy.name: policy for policy in image.policies})
-        self._tokens = Records({key_of(token.accessor_id): token for token in image.all_tokens})
-        self._accessors = {
-            key_of(token.secret_id): key_of(token.accessor_id) for token in image.all_tokens
-        }
+    def adopt(self, loaded: LoadedState) -> None:
+        """Replace the whole state; the store takes ownership of the tables."""
+        image = loaded.image
+        self._nodes = loaded.nodes
+        self._policies = loaded.policies
+        self._tokens = loaded.tokens
+        self._accessors = loaded.accessors
         self._autopilot = image.autopilot
         self._cluster = image.cluster
         self._keyring = image.keyring
         self._indexes = {Table(name): index for name, index in image.all_indexes.items()}
         later = image.later or LaterTables()
         self.scheduler = later.scheduler or _FIRST_SCHEDULER
-        self.work = WorkTables(later.work)
+        self.work = loaded.work
         self.changes.reset(image.last_index)
         self._last_index = image.last_index
         self._tell(tuple(Table))
@@ -318,7 +329,7 @@ class StateStore:
         keys = dict.fromkeys(map(key_of, command.node_ids))
         if not keys or any(key not in self._nodes for key in keys):
             return Refused(NODE_NOT_FOUND)
-        self.changes.add(index, "NodeDeregistration", *map(self._nodes.remove, keys))
+        self.changes.add(index, "NodeDeregistration", *self._nodes.remove(keys))
         return self._write(index, Table.NODES)
 
     def _set_node_status(self, command: SetNodeStatus, index: int) -> Outcome:
@@ -388,7 +399,7 @@ class StateStore:
         return self._write(index, Table.POLICIES) if policies else Unchanged()
 
     def _delete_policies(self, command: DeletePolicies, index: int) -> Outcome:
-        self.changes.add(index, "ACLPolicyDeleted", *map(self._policies.remove, command.names))
+        self.changes.add(index, "ACLPolicyDeleted", *self._policies.remove(command.names))
         return self._write(index, Table.POLICIES)
 
     def _upsert_tokens(self, command: UpsertTokens, index: int) -> Outcome:
@@ -433,11 +444,10 @@ class StateStore:
         return token
 
     def _delete_tokens(self, command: DeleteTokens, index: int) -> Outcome:
-        self.changes.add(index, "ACLTokenDeleted", *map(self.token, command.accessor_ids))
-        for accessor_id in command.accessor_ids:
-            token = self._tokens.remove(key_of(accessor_id))
-            if token is not None:
-                del self._accessors[key_of(token.secret_id)]
+        deleted = self._tokens.remove(map(key_of, command.accessor_ids))
+        self.changes.add(index, "ACLTokenDeleted", *deleted)
+        for token in deleted:
+            del self._accessors[key_of(token.secret_id)]
         return self._write(index, Table.TOKENS)
 
     def _bootstrap_acl(self, command: BootstrapAcl, index: int) -> Outcome:

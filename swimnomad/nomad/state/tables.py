@@ -4,10 +4,14 @@ from __future__ import annotations
 
 import enum
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from itertools import compress
 from typing import Generic, TypeVar
 
 R = TypeVar("R")
+
+_FEW_KEYS = 256
+"""Most keys that are deleted one by one; each deletion moves the records behind it."""
 
 
 class Table(enum.StrEnum):
@@ -70,12 +74,18 @@ class Records(Generic[R]):
             self._values.insert(position, record)
         self._records[key] = record
 
-    def remove(self, key: str) -> R | None:
-        """Delete a record and return it."""
-        if key in self._records:
-            position = bisect_left(self._keys, key)
-            del self._keys[position], self._values[position]
-        return self._records.pop(key, None)
+    def remove(self, keys: Iterable[str]) -> list[R]:
+        """Delete the records with these keys, and return those that existed."""
+        removed = {key: self._records.pop(key) for key in keys if key in self._records}
+        if len(removed) <= _FEW_KEYS:
+            for key in removed:
+                position = bisect_left(self._keys, key)
+                del self._keys[position], self._values[position]
+        else:
+            is_kept = [key not in removed for key in self._keys]
+            self._keys = list(compress(self._keys, is_kept))
+            self._values = list(compress(self._values, is_kept))
+        return list(removed.values())
 
     def beginning_with(self, prefix: str) -> Iterator[R]:
         """Iterate over the records whose keys have this prefix."""

@@ -94,7 +94,7 @@ class _JobRecords:
     def __init__(self, by_key: Mapping[str, Work]) -> None:
         self.by_key = by_key
         self.revision = max((one.modify_index for one in by_key.values()), default=0), len(by_key)
-        self._by_kind: dict[type[Work], tuple[Any, ...]] = {}
+        self._by_kind: dict[type, tuple[Any, ...]] = {}
 
     def of_kind(self, kind: type[W]) -> tuple[W, ...]:
         if kind not in self._by_kind:

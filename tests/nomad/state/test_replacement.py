@@ -28,7 +28,8 @@ def test_servers_keep_who_they_are_and_take_over_the_rest() -> None:
     old, new = replica(1), replica(2)
     old.apply(UpsertPolicies((policy("saved"),)))
     new.apply(UpsertPolicies((policy("replaced"),)))
-    image, index = replacement(new.state, old.state.snapshot(), 9)
+    loaded, index = replacement(new.state, old.state.snapshot(), 9)
+    image = loaded.image
     assert index == image.last_index == 9
     assert [each.name for each in image.policies] == ["saved"]
     assert (image.cluster, image.keyring) == (new.state.cluster, new.state.keyring)
@@ -39,9 +40,9 @@ def test_every_table_counts_as_written_and_the_first_token_keeps_its_number() ->
     old.apply(BootstrapAcl(token(1, type="management", policies=()), 0))
     bootstrapped = old.state.index_of(Table.BOOTSTRAP)
     assert bootstrapped
-    image, index = replacement(replica(2).state, old.state.snapshot(), 9)
+    loaded, index = replacement(replica(2).state, old.state.snapshot(), 9)
     new = Replica().state
-    new.adopt(image)
+    new.adopt(loaded)
     assert new.index_of(Table.BOOTSTRAP) == bootstrapped
     assert {new.index_of(table) for table in Table} == {index, bootstrapped}
 

@@ -26,7 +26,7 @@ from swimnomad.rpc.failures import (
     parse_coded,
     relayed,
 )
-from swimnomad.rpc.limits import RpcLimits
+from swimnomad.rpc.limits import REPLY_FACTOR, RpcLimits
 from swimnomad.rpc.mux import MuxSession, MuxStream
 from swimnomad.rpc.serving import CALLS, STREAMING
 from swimnomad.rpc.streaming import (
@@ -100,7 +100,7 @@ class CallLine:
 
     def __init__(self, stream: MuxStream, limits: RpcLimits) -> None:
         self.stream = stream
-        self.calls = ClientCalls(limits.message_bytes_max)
+        self.calls = ClientCalls(REPLY_FACTOR * limits.message_bytes_max)
         self._sent_when = math.inf
 
     @property

@@ -17,6 +17,10 @@ from swimnomad.wire.objects import OBJECT_BYTES_MAX
 
 STREAMING_RESERVE: Final = 20
 """Connections of one client address that streaming calls may not take."""
+REPLY_FACTOR: Final = 16
+"""How many times larger than a request a reply may be."""
+REPLY_BYTES_MAX: Final = REPLY_FACTOR * OBJECT_BYTES_MAX
+"""Largest list that a server sends; it fits the allocations of 1,000 fake jobs."""
 
 
 class RpcLimits(Value, frozen=True):
@@ -35,7 +39,7 @@ class RpcLimits(Value, frozen=True):
     unread_bytes_max: int = 64 * 1024 * 1024
     """Bytes received on one session that nobody has read; more end the session."""
     message_bytes_max: int = OBJECT_BYTES_MAX
-    """Bytes of one request, reply or piece of a stream."""
+    """Bytes of one request or piece of a stream; a reply may have `REPLY_FACTOR` times as many."""
     unfinished_bytes_max: int = 256 * 1024 * 1024
     """Bytes of all requests of a listener that are not whole yet; who exceeds it is cut off."""
     stall_timeout: float = 60.0

@@ -78,7 +78,7 @@ class SessionLink:
         except RpcFailed as failed:
             text = failed.text.removeprefix(_RELAYED)
             raise RpcFailed(text, may_have_happened=failed.may_have_happened) from None
-        return decode_reply(request, body, self._peer)
+        return await decode_reply(request, body, self._peer)
 
     @asynccontextmanager
     async def stream(self, request: AgentMonitor) -> AsyncIterator[Pieces]:

@@ -14,7 +14,9 @@ from swimnomad.errors import MalformedMessage, OperationError
 from swimnomad.nomad.failures import RequestFailed
 from swimnomad.nomad.remote import RemoteStreamFailed
 from swimnomad.rpc.failures import BadArguments, RpcFailed, unknown_method
+from swimnomad.rpc.long_replies import decode_rpc_reply_untrusted, encode_rpc_reply
 from swimnomad.rpc.snapshots import SnapshotMethods
+from swimnomad.timeslices import offload
 
 if TYPE_CHECKING:
     from swimnomad.api.fields import Codec
@@ -105,12 +107,12 @@ class AgentMethods:
         entry = self._methods.get(method)
         if entry is None:
             raise unknown_method(method, self._services)
-        request = decode_arguments(entry.arguments, arguments)
+        request = await offload(partial(decode_arguments, entry.arguments, arguments), arguments)
         try:
             reply = await self._agent.ask(request, self._link_of(peer))
         except OperationError as error:
             raise as_rpc_failure(error) from None
-        return entry.reply.encode(reply)
+        return await encode_rpc_reply(entry, reply)
 
     def streaming(self, method: str) -> StreamingHandler | None:
         """What serves a streaming method; None if there is no such method."""
@@ -125,7 +127,8 @@ class AgentMethods:
         self, kind: type[Streamed], request: bytes, writer: StreamWriter, peer: Peer
     ) -> None:
         try:
-            asked: Streamed = OPERATIONS[kind].arguments.decode_untrusted(request)
+            decode = partial(OPERATIONS[kind].arguments.decode_untrusted, request)
+            asked: Streamed = await offload(decode, request)
         except MalformedMessage as error:
             await writer.fail(500, f"msgpack decode error [pos 1]: {error}")
             return
@@ -145,7 +148,7 @@ def encode_request(request: Request[Any]) -> tuple[str, bytes]:
     return method.name, method.arguments.encode(request)
 
 
-def decode_reply(request: Request[Reply], body: bytes, peer: Address) -> Reply:
+async def decode_reply(request: Request[Reply], body: bytes, peer: Address) -> Reply:
     """The reply to a request, which `peer` wrote.
 
     Raises:
@@ -153,7 +156,7 @@ def decode_reply(request: Request[Reply], body: bytes, peer: Address) -> Reply:
     """
     method = OPERATIONS[type(request)]
     try:
-        reply: Reply = method.reply.decode_untrusted(body)
+        reply: Reply = await decode_rpc_reply_untrusted(method, body)
     except MalformedMessage as error:
         text = f"rpc error: {peer} answered {method.name} with nonsense: {error}"
         raise RpcFailed(text, may_have_happened=True) from None

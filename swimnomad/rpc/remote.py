@@ -16,6 +16,7 @@ from swimnomad.rpc.failures import RpcFailed
 from swimnomad.rpc.methods import decode_reply, encode_request
 from swimnomad.rpc.service import FileTransfer
 from swimnomad.rpc.snapshots import ask_about_snapshot
+from swimnomad.timeslices import offload
 
 Reply = TypeVar("Reply")
 
@@ -67,9 +68,9 @@ class PoolRemote:
         if isinstance(request, OperatorSnapshotSave | OperatorSnapshotRestore):
             opening = partial(self._pool.transfer, server, region)
             return cast(Reply, await ask_about_snapshot(opening, request))
-        name, arguments = encode_request(request)
+        name, arguments = await offload(partial(encode_request, request), request)
         body = await self._pool.call(server, region, name, arguments)
-        return decode_reply(request, body, server)
+        return await decode_reply(request, body, server)
 
     async def offers(self, server: Address, region: str, service: str) -> bool:
         """Whether a server has any methods of a service.

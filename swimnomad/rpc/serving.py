@@ -99,11 +99,13 @@ class RpcServer:
         self, calls: ServerCalls, call: CallReceived, line: ByteStream, peer: Peer
     ) -> bool:
         """Answer one call; whether the conversation goes on."""
-        answer = b""
+        answer = long_body = b""
         goes_on = True
         with line.until_peer_leaves(self.limits.departure_grace):
             try:
                 body = await self.service.answer(call.method, call.arguments, peer)
+                if len(body) > _SEND_BYTES:  # Copying it behind the header would block the loop.
+                    body, long_body = b"", body
                 answer = calls.answer(call, body)
             except RpcFailed as failure:
                 answer = calls.refuse(call, failure)
@@ -116,6 +118,7 @@ class RpcServer:
         if not answer:  # cancelled: the caller has left
             return False
         await self._send(line, answer)
+        await self._send(line, long_body)
         return goes_on
 
     def _log_own_mistake(self, method: str) -> None:

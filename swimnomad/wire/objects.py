@@ -9,6 +9,7 @@ Source: the MessagePack specification; hashicorp/net-rpc-msgpackrpc, codec.go.
 
 from __future__ import annotations
 
+import io
 from typing import Final
 
 import msgpack  # type: ignore[import-untyped]  # the package ships no types
@@ -21,6 +22,8 @@ OBJECT_BYTES_MAX: Final = 16 * 1024 * 1024
 
 _SMALL_OBJECTS_MAX: Final = 64
 """Parts of an object (and parts in one piece of it) that are walked over in Python."""
+_LONG_OBJECT_BYTES: Final = 1024 * 1024
+"""Size from which an object is collected in a `BytesIO`, which returns it without a copy."""
 
 
 class ObjectSplitter:
@@ -36,6 +39,7 @@ class ObjectSplitter:
         self._walked = 0  # bytes of the buffer that were looked at
         self._pending = 1  # parts still missing of the object at its beginning
         self._walker: msgpack.Unpacker | None = None
+        self._long: io.BytesIO | None = None  # replaces the buffer while it holds a long object
         self._failure: MalformedMessage | None = None
 
     @property
@@ -46,7 +50,7 @@ class ObjectSplitter:
     @property
     def buffered_bytes(self) -> int:
         """Bytes of the object that is not whole yet."""
-        return len(self._buffer)
+        return len(self._buffer) if self._long is None else self._long.tell()
 
     def receive(self, data: bytes) -> list[bytes]:
         """Take the next bytes; return the objects that they complete.
@@ -63,6 +67,10 @@ class ObjectSplitter:
         objects: list[bytes] = []
         buffer = self._buffer
         try:
+            if self._walker is not None and self.buffered_bytes >= _LONG_OBJECT_BYTES:
+                data = self._extend_long(data, objects)
+                if not data:
+                    return objects
             if not buffer:
                 start = self._split(data, objects)
                 if start < len(data):
@@ -76,10 +84,28 @@ class ObjectSplitter:
                 del buffer[:start]
         except MalformedMessage as error:
             self._failure = error
-            self._walker, self._buffer = None, bytearray()
+            self._walker, self._long, self._buffer = None, None, bytearray()
             if not objects:
                 raise
         return objects
+
+    def _extend_long(self, data: bytes, objects: list[bytes]) -> bytes:
+        """Append to a long object; if that completes it, return the bytes that follow it."""
+        assert self._walker is not None
+        if self._long is None:
+            self._long = io.BytesIO()
+            self._long.write(self._buffer)
+            self._buffer.clear()
+        self._walker.feed(data)
+        end = self._walk()
+        used = len(data) if end is None else end - self._long.tell()
+        self._long.write(data[:used])
+        if self._long.tell() > self._bytes_max:
+            raise MalformedMessage(f"an object of more than {self._bytes_max} bytes")
+        if end is not None:
+            objects.append(self._long.getvalue())
+            self._walker, self._long, self._walked, self._pending = None, None, 0, 1
+        return data[used:]
 
     def receive_first(self, data: bytes) -> tuple[bytes, bytes] | None:
         """As `receive`, but stop behind one object: it, and all bytes that follow it.

@@ -101,3 +101,18 @@ def test_nesting_has_an_end() -> None:
     splitter = ObjectSplitter()
     with pytest.raises(MalformedMessage):
         splitter.receive(b"\x91" * 100_000)
+
+
+@pytest.mark.parametrize("size", [65_536, 1_000_003])
+def test_objects_of_several_megabytes(size: int) -> None:
+    huge = msgpack.packb([bytes([number % 256]) * 1000 for number in range(3000)])
+    samples = [SMALL, huge, huge, LONG, SMALL, huge]
+    data, splitter, found = b"".join(samples), ObjectSplitter(len(huge)), []
+    for start in range(0, len(data), size):
+        found += splitter.receive(data[start : start + size])
+        assert splitter.buffered_bytes == min(start + size, len(data)) - sum(map(len, found))
+    assert found == samples
+    splitter = ObjectSplitter(len(huge) - 1)
+    assert not splitter.receive(huge[:-size])
+    with pytest.raises(MalformedMessage, match="an object of more than"):
+        splitter.receive(huge[-size:])

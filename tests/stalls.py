@@ -33,3 +33,24 @@ def measure_stalls():
         stalls.before_io_wait(0)
         trio.lowlevel.remove_instrument(stalls)
         gc.unfreeze()
+
+
+async def longest_gil_hold(call):
+    """Run a function in a thread; return its result and its most CPU time between two turns.
+
+    That is the length of its longest call into C that holds the GIL, plus the time by which the
+    operating system delays the loop.
+    """
+    results, longest = [], 0.0
+
+    async def work():
+        results.append(await trio.to_thread.run_sync(call))
+
+    with measure_stalls():
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(work)
+            while not results:
+                start = time.process_time()
+                await trio.sleep(0.001)
+                longest = max(longest, time.process_time() - start)
+    return results[0], longest

@@ -33,7 +33,7 @@ class JobSite(Site):
         kept = replicated(raft, StateWatch(raft.state), acl_enabled=acl)
         agent = AgentWorld().start(config, None, kept)
         self.state, self.services, self.app = raft.state, agent.services, create_app(agent.agent)
-        self.scheduler = JobScheduler(kept, self.services)
+        self.kept, self.scheduler = kept, JobScheduler(kept, self.services)
         for number in range(1, nodes + 1):
             self.add_node(number)
 

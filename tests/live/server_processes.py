@@ -37,6 +37,7 @@ server {{
   enabled = true
   bootstrap_expect = {expect}
   raft_multiplier = {multiplier}
+  {settings}
   server_join {{
     retry_join = {seeds}
     retry_interval = "500ms"
@@ -259,16 +260,25 @@ def frozen(*processes: AgentProcess) -> Iterator[None]:
 
 @asynccontextmanager
 async def region_of(
-    count: int, directory: Path, *, multiplier: int = 1, profile: str = "local", clients: int = 0
+    count: int,
+    directory: Path,
+    *,
+    multiplier: int = 1,
+    profile: str = "local",
+    clients: int = 0,
+    settings: str = "",
 ) -> AsyncIterator[Region]:
     """So many servers that expect each other, started at once; ended afterwards.
 
     So many clients are there as well; whoever wants them starts them, best when a server leads.
+    `settings` is more HCL for the `server` block.
     """
     block = f"127.{random.randint(160, 249)}.{1 + os.getpid() % 250}"
     hosts = [f"{block}.{number}" for number in range(1, count + 1)]
     known = json.dumps(hosts)
-    server = _SERVER.format(expect=count, multiplier=multiplier, seeds=known, profile=profile)
+    server = _SERVER.format(
+        expect=count, multiplier=multiplier, seeds=known, profile=profile, settings=settings
+    )
     servers = [
         AgentProcess(f"s{number}", host, directory / f"s{number}", server)
         for number, host in enumerate(hosts, 1)

@@ -213,15 +213,20 @@ def _run(scenario: Scenario, backend: str, seeds: range) -> list[Result]:
 
 
 def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> None:
+    from swimnomad.cli.output import echo_wrapped
     from swimnomad.cli.run_summary import seed_line
+    from swimnomad.scenario.compare import YARDSTICK
+    from swimnomad.scenario.prose import listed
 
-    _echo_rows(comparison)
+    real = [backend for backend in results if backend != YARDSTICK]
+    agreement = f"Everything measured on {listed(real)} is within the range of the simulator."
+    for line in comparison.differences or [agreement]:
+        echo_wrapped(line)
     for backend, its in results.items():
-        failed = [result for result in its if not result.passed]
-        for result in failed[:1]:
-            click.echo(f"{backend}, {seed_line(result)}")
-    for line in comparison.differences or ["nothing differs"]:
-        click.echo(line)
+        if failure := next((result for result in its if not result.passed), None):
+            echo_wrapped(f"{backend}, {seed_line(failure)}")
+    click.echo()
+    _echo_rows(comparison)
 
 
 def _echo_rows(comparison: Comparison) -> None:

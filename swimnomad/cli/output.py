@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import re
+import shutil
 import sys
+import textwrap
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 
@@ -27,6 +29,9 @@ STATUS_STYLES: Mapping[str, str] = {
 }
 PIPE_WIDTH = 10_000
 """Columns assumed where nothing shall be folded or cut, as for programs."""
+TEXT_WIDTH = 80
+"""Columns at which the text of results is wrapped."""
+_SPACE_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|k?B/s)\b)")
 
 
 _UNSEEN = re.compile("[\x7f-\x9f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]")
@@ -48,6 +53,24 @@ def json_text(value: object) -> str:
 def echo_line(text: str, *, err: bool = False) -> None:
     """Print a line that holds words of others; control characters are escaped."""
     click.echo(printable(text), err=err)
+
+
+def result_width() -> int:
+    """Return the columns available for a result: the terminal's, or 80 in a pipe or a file."""
+    return max(shutil.get_terminal_size().columns, 20) if sys.stdout.isatty() else TEXT_WIDTH
+
+
+def echo_wrapped(text: str, *, indent: str = "") -> None:
+    """Print a sentence within 80 columns; names, paths and quantities are never split."""
+    lines = textwrap.wrap(
+        _SPACE_BEFORE_UNIT.sub("\0", printable(text)),
+        min(result_width(), TEXT_WIDTH),
+        initial_indent=indent,
+        subsequent_indent=f"{indent}  ",
+        break_long_words=False,
+        break_on_hyphens=False,
+    )
+    click.echo("\n".join(lines).replace("\0", " "))
 
 
 def console() -> Console:
@@ -82,8 +105,7 @@ def echo_table(
     for row in rows:
         table.add_row(*(Text(printable(cell)) if isinstance(cell, str) else cell for cell in row))
     screen = console()
-    if not folds:
-        screen.width = PIPE_WIDTH
+    screen.width = result_width() if folds else PIPE_WIDTH
     screen.print(table)
 
 

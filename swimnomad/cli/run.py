@@ -141,6 +141,12 @@ FILE = click.Path(path_type=Path)
 @option(
     "--narrate", "--tell", "is_told", is_flag=True, help="Print each event as it happens (one run)."
 )
+@option(
+    "--verbose",
+    "-v",
+    is_flag=True,
+    help="Also print percentiles, traffic and the journal hash (one run).",
+)
 def command(
     *,
     files: tuple[ScenarioFile, ...],
@@ -155,6 +161,7 @@ def command(
     no_journal: bool,
     is_opened: bool,
     is_told: bool,
+    verbose: bool,
 ) -> int:
     """Run a scenario file and judge it by its checks.
 
@@ -191,6 +198,7 @@ def command(
         is_told=is_told,
         cluster=cluster,
         has_journals=not no_journal,
+        verbose=verbose,
     )
     status = runs.run_many(seeds or range(one, one + 1), jobs) if is_many else runs.run_one(one)
     if is_opened and report is not None:
@@ -212,6 +220,7 @@ class Runs:
     is_told: bool = False
     cluster: str | None = None
     base: str | None = None
+    verbose: bool = False
     has_journals: bool = True
     """Whether the report directory gets journals."""
     reports: RunReports | None = field(default=None, init=False)
@@ -246,7 +255,7 @@ class Runs:
             with run_progress(1) as progress:
                 result = self._run(file, scenario, seed, folder, progress.is_at)
         if not self.is_quiet:
-            print_report(result, console())
+            print_report(result, console(), verbose=self.verbose)
         if folder is not None:
             self._save(folder, result)
             if (folder / PAGE_NAME).exists():
@@ -479,4 +488,4 @@ def _write_report(folder: Path, result: Result) -> None:
 
     (folder / RESULT).write_bytes(result.to_json() + b"\n")
     with (folder / TEXT).open("w", encoding="utf-8") as file:
-        print_report(result, Console(file=file, width=PIPE_WIDTH))
+        print_report(result, Console(file=file, width=PIPE_WIDTH), verbose=True)

@@ -10,8 +10,9 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.failures import OPERATION_FAILED
+from swimnomad.cli.output import echo_line, echo_wrapped
 from swimnomad.cli.progress import run_progress
-from swimnomad.cli.run_summary import LEGEND, failed_checks, seed_line, summary_lines
+from swimnomad.cli.run_summary import LEGEND, failed_checks, outcome, seed_line, summary_lines
 
 if TYPE_CHECKING:
     from swimnomad.cli.scenario_file import ScenarioFile
@@ -109,7 +110,7 @@ class ManyRuns:
             if result is None:
                 return
             self.shown += 1
-            click.echo(seed_line(result))
+            echo_wrapped(seed_line(result))
 
     def _sum_up(self) -> None:
         if len(self.cases) > 1:
@@ -119,23 +120,27 @@ class ManyRuns:
         if not case.results:
             return
         for result in case.ordered[self.shown :]:
-            click.echo(seed_line(result))
-        for line in (*summary_lines(case.ordered), LEGEND):
-            click.echo(line)
+            echo_wrapped(seed_line(result))
+        click.echo()
+        for line in summary_lines(case.ordered):
+            echo_wrapped(line)
+        if any(result.checks or result.detection.count for result in case.ordered):
+            echo_wrapped(LEGEND)
         if failure := case.failure:
-            command = self.repeat(case.file, failure.seed)
-            click.echo(f"lowest failing seed: {failure.seed}; repeat: {command}")
+            click.echo(f"lowest failing seed: {failure.seed}")
+            echo_line(f"  repeat: {self.repeat(case.file, failure.seed)}")
 
     def _sum_up_files(self) -> None:
         for case in self.cases:
             if case.results and not case.is_complete:
                 _print_outcome(case)
         if len(self.cases[0].seeds) > 1:
-            click.echo(LEGEND)
+            echo_wrapped(LEGEND)
         failures = [(case, case.failure) for case in self.cases if case.failure]
         for case, failure in failures:
-            click.echo(f"\n{case.file.word}, seed {failure.seed}: FAILED: {failed_checks(failure)}")
-            click.echo(f"  repeat: {self.repeat(case.file, failure.seed)}")
+            click.echo()
+            echo_wrapped(f"{case.file.word}, seed {failure.seed}: FAILED: {failed_checks(failure)}")
+            echo_line(f"  repeat: {self.repeat(case.file, failure.seed)}")
         unfinished = sum(not case.is_complete and not case.failure for case in self.cases)
         passed = len(self.cases) - len(failures) - unfinished
         rest = f", {unfinished} not finished" if unfinished else ""
@@ -146,10 +151,8 @@ def _print_outcome(case: Case) -> None:
     """One of several files: a line, or some more if it ran with several seeds."""
     if len(case.seeds) == 1:
         (result,) = case.ordered
-        outcome = f"passed in {result.wall_seconds:.2f} s" if result.passed else "FAILED"
-        click.echo(f"{case.file.word}: {outcome}")
+        echo_wrapped(f"{case.file.word}: {outcome(result)}")
         return
-    first, *others = summary_lines(case.ordered)
-    click.echo(f"{case.file.word}: {first}")
-    for line in others:
-        click.echo(f"  {line}")
+    echo_line(f"{case.file.word}:")
+    for line in summary_lines(case.ordered):
+        echo_wrapped(line, indent="  ")

@@ -83,7 +83,7 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     "--report",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Write index.html there, with heat maps and curves, and the page of each combination's"
+    help="Write index.html to DIR, with the conclusion, charts and the report of each combination's"
     " slowest run.",
 )
 @option("--open", "is_opened", is_flag=True, help="Show what --report has written in a browser.")
@@ -182,12 +182,9 @@ def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, is_asked: bool
     missing = sweep.total - kept
     combinations, seeds = len(sweep.grid), len(sweep.seeds)
     text = f"{combinations:,} combinations × {seeds:,} seeds = {sweep.total:,} runs"
+    click.echo(f"{text}, {kept:,} of them cached" if kept else text, err=True)
     if store is not None:
-        folder = store.path.parent
-        text += (
-            f", {kept:,} of them found in {folder}" if kept else f"; results are kept in {folder}"
-        )
-    click.echo(text, err=True)
+        click.echo(f"cache: {store.path.parent}", err=True)
     done = 0
     try:
         if missing >= TRIED_FROM:

@@ -13,7 +13,8 @@ import click
 
 from swimnomad.cli.failures import STDOUT, write_json, writing
 from swimnomad.errors import UsageError
-from swimnomad.sweep.measures import MEASURES, Estimate, show_interval, show_number
+from swimnomad.sweep.conclusion import conclusion
+from swimnomad.sweep.measures import MEASURES, Estimate, display_order, show_interval, show_number
 from swimnomad.sweep.outcomes import CellValue, Combination, Outcomes, SweepTable, summary_rows
 from swimnomad.texts import printable
 
@@ -24,8 +25,9 @@ if TYPE_CHECKING:
 
 ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
 LEGEND = (
-    "below each value: its 95 % interval, – where the runs are too few",
-    "↓ ↑: surely (95 %) lower or higher than in the first row, seed by seed",
+    "Counts are means per run; times and rates are medians.",
+    "Below each value: its 95% confidence interval (– if there are too few runs).",
+    "↓ ↑: significantly lower or higher than the first row, paired by seed.",
 )
 Row = Mapping[str, CellValue]
 
@@ -74,31 +76,34 @@ class SweepFiles:
 
 
 def _print_table(table: SweepTable, grid: Grid) -> None:
-    """Print a row for each combination, with the interval of each value below it.
+    """Print the conclusion, then a row for each combination with intervals below the values.
 
     What is too wide for the terminal becomes several tables, which all begin with the settings.
     """
-    from swimnomad.cli.output import console, echo_table
+    from swimnomad.cli.output import echo_table, echo_wrapped, result_width
 
+    headings = dict(zip((one.key for one in grid.settings), grid.headings, strict=True))
+    for sentence in conclusion(table, headings):
+        echo_wrapped(sentence)
     found = table.combinations
     settings = [
         _Column(heading, [[one.settings[setting.key]] for one in found])
         for heading, setting in zip(grid.headings, table.settings, strict=True)
     ]
-    room = console().width - sum(column.width for column in settings)
+    room = result_width() - sum(column.width for column in settings)
     parts: list[list[_Column]] = [[]]
     for column in _columns(found):
         if parts[-1] and sum(one.width for one in parts[-1]) + column.width > room:
             parts.append([])
         parts[-1].append(column)
-    for number, part in enumerate(parts):
-        if number:
-            click.echo()
+    for part in parts:
+        click.echo()
         columns = [*settings, *part]
         rows = zip(*(map(_cell, column.cells) for column in columns), strict=True)
-        echo_table([column.title for column in columns], rows)
-    for line in LEGEND if len(found) > 1 else LEGEND[:1]:
-        click.echo(line)
+        echo_table([column.title for column in columns], rows, folds=True)
+    click.echo()
+    for line in LEGEND if len(found) > 1 else LEGEND[:-1]:
+        echo_wrapped(line)
 
 
 @dataclass(frozen=True)
@@ -114,12 +119,9 @@ class _Column:
 
 
 def _columns(found: Sequence[Combination]) -> Iterator[_Column]:
-    passed = (
-        [f"{round(one.passed.value * one.runs)} of {one.runs}", _percent(one.passed)]
-        for one in found
-    )
+    passed = ([f"{one.runs_passed} of {one.runs}", _percent(one.passed)] for one in found)
     yield _Column("passed", list(passed))
-    for name in found[0].measures:
+    for name in display_order(found[0].measures):
         measure = MEASURES[name]
         cells = []
         for one in found:

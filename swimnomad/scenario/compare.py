@@ -7,8 +7,8 @@ lowest to the highest value, plus an allowance. Whatever lies outside is called 
 If both came from one distribution, a real value would lie outside of what n seeds span with a
 chance of 2 / (n + 1): one in fifty with the usual 100. Percentiles and confidence intervals
 would say more with many real runs, but nobody waits for those. Of several real runs the median
-counts, so that a single outlier does not decide; checks and false positives count in every run,
-since a single false positive is one too many.
+counts, so that a single outlier does not decide; checks, flaps and false positives count in every
+run, since a single one matters.
 
 The allowance is for what a real machine adds and a simulator has not, and for nothing else:
 
@@ -16,7 +16,7 @@ The allowance is for what a real machine adds and a simulator has not, and for n
   processes late. A simulated step takes no time. How long a process takes to start does not count.
 - traffic, a twentieth: every timer that is late delays the next one, so a real node does a little
   less in the same time.
-- checks and false positives: nothing.
+- checks, flaps and false positives: nothing.
 
 A difference that comes again with another seed is a mistake of the simulator's model, or of the
 agents: to be found, and not to be allowed for.
@@ -168,6 +168,7 @@ def _measures(scenario: Scenario, example: Result) -> Iterator[tuple[str, Unit, 
         yield "… after", Unit.SECONDS, partial(_after, place)
     for name in ("p50", "p90", "p99", "max"):
         yield f"detection, {name}", Unit.SECONDS, attrgetter(f"detection.{name}_s")
+    yield "flaps", Unit.COUNT, attrgetter("flaps")
     yield "false positives", Unit.COUNT, attrgetter("false_positives")
     yield "messages sent by a node", Unit.RATE, lambda run: run.load.messages if run.load else None
     yield "bytes sent by a node", Unit.RATE, lambda run: run.load.bytes if run.load else None
@@ -249,4 +250,4 @@ def _show_allowed(row: Row) -> str:
     low, high = row.allowed
     if row.unit is Unit.HELD:
         return f"{YARDSTICK} {show_cell(row, YARDSTICK)}"
-    return f"allowed are {show_number(low, row.unit)} to {show_number(high, row.unit)}"
+    return f"expected {show_number(low, row.unit)} to {show_number(high, row.unit)}"

@@ -193,7 +193,8 @@ def _curve(
 def _top(picture: Picture) -> float:
     """The highest value that is drawn; intervals of rare events may reach far beyond it."""
     _, highest = picture.span
-    ends = [one.measures[picture.name].high or 0.0 for one in picture.combinations.values()]
+    found = [one.measures[picture.name] for one in picture.combinations.values()]
+    ends = [end for one in found for end in (one.value, one.high or 0.0)]
     known = [end for end in ends if math.isfinite(end)]
     return min(max(known, default=highest), 2 * highest) or max(known, default=0.0) or 1.0
 

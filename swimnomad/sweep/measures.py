@@ -19,7 +19,7 @@ P. McCullagh, J. A. Nelder, Generalized Linear Models, §6.2 (counts that vary m
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from functools import lru_cache
@@ -30,6 +30,9 @@ from swimnomad.scenario.statistics import CONFIDENCE, Z, percentile
 
 NEVER = math.inf
 """In place of a time, where it never came to that."""
+
+FLAPS, DETECTION, TRAFFIC = "flaps", "detection_p99_s", "bytes_per_node_second"
+"""Names of the measures that the conclusion and the trade-off chart use."""
 
 EXACT_SIGNS_MAX = 1000
 """Seeds up to which the sign test is exact; above, the normal distribution is as good."""
@@ -60,6 +63,12 @@ class Measure:
     about: str
     read: Callable[[Result], float | None]
 
+    @property
+    def label(self) -> str:
+        """The title with what it is counted over, for an axis."""
+        per = {Quantity.SECONDS: "", Quantity.COUNT: " per run"}.get(self.quantity, " per node")
+        return self.title + per
+
 
 def _per_node_second(total: float | None, result: Result) -> float | None:
     seconds = result.nodes * result.cluster_seconds
@@ -70,41 +79,52 @@ MEASURES: Mapping[str, Measure] = {
     "detection_p50_s": Measure(
         "detection p50",
         Quantity.SECONDS,
-        "from a crash until half of the others have reported it",
+        "time from a crash until half of the peers have marked the node failed",
         lambda result: result.detection.p50_s,
     ),
     "detection_p99_s": Measure(
         "detection p99",
         Quantity.SECONDS,
-        "from a crash until 99 % of the others have reported it",
+        "time from a crash until 99% of the peers have marked the node failed",
         lambda result: result.detection.p99_s,
     ),
     "false_positives": Measure(
         "false positives",
         Quantity.COUNT,
-        "reports that a living member failed",
+        "failure events about live nodes that were not paused, partitioned or just restarted",
         lambda result: result.false_positives,
     ),
     "close_calls": Measure(
         "close calls",
         Quantity.COUNT,
-        "suspicions of living members that were refuted in time",
+        "suspicions of live nodes that were refuted in time",
         lambda result: result.close_calls,
     ),
     "messages_per_node_second": Measure(
         "messages",
         Quantity.RATE,
-        "sent by a node in a second",
+        "messages that one node sends per second",
         lambda result: _per_node_second(result.messages, result),
     ),
     "bytes_per_node_second": Measure(
         "bytes",
         Quantity.BYTES,
-        "sent by a node in a second",
+        "bytes that one node sends per second",
         lambda result: _per_node_second(result.bytes, result),
     ),
+    FLAPS: Measure(
+        "flaps",
+        Quantity.COUNT,
+        "episodes in which at least one peer marked a live node failed, except across a partition",
+        lambda result: result.flaps,
+    ),
 }
-"""Name in JSON, CSV and Parquet to each measure."""
+"""Name in JSON, CSV and Parquet to each measure, in the order of the columns there."""
+
+
+def display_order(names: Iterable[str]) -> list[str]:
+    """Return the names of measures in the order for people: flaps first."""
+    return sorted(names, key=lambda name: name != FLAPS)
 
 
 class Estimate(Value, frozen=True):
@@ -117,6 +137,8 @@ class Estimate(Value, frozen=True):
 
 def show_number(number: float | None, quantity: Quantity) -> str:
     """A number with its unit; `–` if it is not known."""
+    if quantity is Quantity.COUNT and number is not None and 0 < number < 100:
+        return f"{number:.3g}" if number >= 0.001 else f"{number:.6f}"
     scale, unit = _unit(quantity, number)
     return f"{_digits(number, scale)}{unit}"
 

@@ -12,7 +12,16 @@ from swimnomad.names import Value
 from swimnomad.scenario.result import Result
 from swimnomad.scenario.statistics import wilson_interval
 from swimnomad.sweep.grid import Grid, Setting
-from swimnomad.sweep.measures import MEASURES, NEVER, Estimate, Quantity, estimate, is_changed
+from swimnomad.sweep.measures import (
+    DETECTION,
+    FLAPS,
+    MEASURES,
+    NEVER,
+    Estimate,
+    Quantity,
+    estimate,
+    is_changed,
+)
 
 if TYPE_CHECKING:
     import numpy as np
@@ -29,7 +38,7 @@ class Combination(Value, frozen=True):
     checks; `measures`: name to the number over all runs, null where most runs never came to it;
     `changes`: measures that are surely higher (1) or lower (-1) than those of the first combination
     with the same seeds; `slowest_seed`: the run in which detection took longest, or without
-    detection the one with most false positives and close calls.
+    detection the one with most flaps, false positives and close calls.
     """
 
     settings: dict[str, str]
@@ -38,6 +47,15 @@ class Combination(Value, frozen=True):
     measures: dict[str, Estimate]
     changes: dict[str, int]
     slowest_seed: int
+
+    @property
+    def runs_passed(self) -> int:
+        """Number of runs in which all checks passed."""
+        return round(self.passed.value * self.runs)
+
+    def value(self, name: str) -> float:
+        """Return the estimate of a measure without its interval."""
+        return self.measures[name].value
 
 
 class SweepTable(Value, frozen=True):
@@ -52,6 +70,11 @@ class SweepTable(Value, frozen=True):
     settings: tuple[Setting, ...]
     combinations: tuple[Combination, ...]
     backend: str = "sim"
+
+    def is_nonzero(self, name: str) -> bool:
+        """Return whether any combination has a finite value above 0 for a measure."""
+        found = (one.measures[name] for one in self.combinations if name in one.measures)
+        return any(0 < estimate.value < NEVER for estimate in found)
 
     def to_json(self) -> bytes:
         """The JSON object, fields in this order."""
@@ -136,7 +159,7 @@ class Outcomes:
     def _slowest(self, runs: NDArray[np.float64]) -> int:
         import numpy as np
 
-        order = ("close_calls", "false_positives", "detection_p99_s")  # the last decides first
+        order = ("close_calls", "false_positives", FLAPS, DETECTION)  # the last decides first
         known = np.nan_to_num(runs, nan=-1.0, posinf=np.finfo(float).max)
         ranks = [-known[:, _column(name)] for name in order]
         return int(self.seeds[int(np.lexsort(ranks)[0])])

@@ -1,7 +1,7 @@
 """The page of a sweep: `index.html` in the folder of `sweep --report`.
 
-One file without a script. Heat maps and curves for each measure, then a table of everything. Each
-combination leads to the page of its slowest run.
+One file without a script. It has the conclusion, a trade-off chart, charts of each measure that is
+not always zero, and a table. Each combination links to the page of its slowest run.
 """
 
 from __future__ import annotations
@@ -14,16 +14,18 @@ from xml.etree.ElementTree import Element
 from swimnomad.report.markup import document, tag
 from swimnomad.report.overview import overview_style
 from swimnomad.sweep.charts import MAPS_MAX, Picture, draw
+from swimnomad.sweep.conclusion import conclusion
 from swimnomad.sweep.grid import Setting
-from swimnomad.sweep.measures import MEASURES, show_interval, show_number
+from swimnomad.sweep.measures import MEASURES, display_order, show_interval, show_number
 from swimnomad.sweep.outcomes import Combination, SweepTable
+from swimnomad.sweep.tradeoff import tradeoff_chart
 
 ROWS_MAX = 2_000
 """Combinations in the table: a browser takes long to lay out more."""
 LEGEND = (
-    "Times and rates are medians over all seeds, counts are means of a run; below them the 95 %"
-    " interval, – where the runs are too few. ↓ ↑: surely (95 %) lower or higher than in the first"
-    " row, seed by seed."
+    "Times and rates are medians over all seeds, and counts are means per run. Below each value is"
+    " its 95% confidence interval (– if there are too few runs). ↓ ↑: significantly lower or higher"
+    " than the first row (sign test, paired by seed)."
 )
 ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
 
@@ -52,6 +54,8 @@ def sweep_page(
     places = [tuple(one.settings[key] for key in keys) for one in table.combinations]
     by_values = dict(zip(places, table.combinations, strict=True))
     addresses = {places[number]: address for number, address in pages.items()}
+    names = display_order(table.combinations[0].measures)
+    zero = [name for name in names if not any(one.value(name) for one in table.combinations)]
     measures = [
         tag(
             "section",
@@ -61,10 +65,13 @@ def sweep_page(
                 tag("div", one, class_="wide")
                 for one in draw(Picture(name, varied, headings, by_values, addresses))
             ),
+            id=name,
         )
-        for name in table.combinations[0].measures
-        if varied
+        for name in names
+        if varied and name not in zero
     ]
+    answer, *details = conclusion(table, headings)
+    omitted = ", ".join(MEASURES[name].title for name in zero)
     first, last = table.seeds
     count = len(table.combinations)
     return document(
@@ -72,6 +79,9 @@ def sweep_page(
         overview_style() + Path(__file__).with_name("page.css").read_text(encoding="utf-8"),
         tag("h1", table.scenario),
         tag("p", description, class_="about") if description else None,
+        tag("p", answer, class_="conclusion"),
+        tag("ul", *(tag("li", detail) for detail in details), class_="conclusion"),
+        tradeoff_chart(table, headings, pages),
         tag(
             "dl",
             _pair("Combinations", f"{count:,}"),
@@ -82,6 +92,7 @@ def sweep_page(
         tag("p", "Repeat: ", tag("code", command)),
         _left_out(varied),
         tag("div", *measures, class_="measures"),
+        tag("p", f"Not charted, because always 0: {omitted}.", class_="quiet") if zero else None,
         tag("h2", "All combinations"),
         _table(table, headings, pages),
         tag("p", LEGEND, class_="quiet"),
@@ -101,7 +112,7 @@ def _left_out(varied: Sequence[Setting]) -> Element | None:
 
 
 def _table(table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, str]) -> Element:
-    names = list(table.combinations[0].measures)
+    names = display_order(table.combinations[0].measures)
     titles = [*(headings[one.key] for one in table.settings), "passed"]
     titles += [*(MEASURES[name].title for name in names), "slowest run"]
     rows = [
@@ -126,7 +137,7 @@ def _table(table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, s
 
 def _cells(one: Combination, names: Sequence[str], page: str | None) -> list[Element | str]:
     cells: list[Element | str] = [*one.settings.values()]
-    passed = round(one.passed.value * one.runs)
+    passed = one.runs_passed
     cells.append(
         tag("span", f"{passed} of {one.runs}", class_=None if passed == one.runs else "failed")
     )

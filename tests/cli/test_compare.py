@@ -55,7 +55,10 @@ def test_runs_that_agree_are_status_0(
     monkeypatch.setattr("swimnomad.scenario.run.run_scenario", run_as_live)
     outcome = swimnomad("compare", scenario(tmp_path, KILLS), "--sim-runs", "30")
     assert (outcome.status, outcome.err) == (0, ""), outcome.out
-    assert outcome.out.splitlines()[-1] == "nothing differs"
+    lines = outcome.out.splitlines()
+    assert lines[0] == "Everything measured on live is within the range of the simulator."
+    assert ["flaps", "0", "0"] in [line.split() for line in lines]
+    assert max(map(len, lines)) <= 80
 
 
 @pytest.mark.live
@@ -65,20 +68,21 @@ def test_a_real_cluster_is_held_against_the_simulator(
     target = tmp_path / "table.json"
     path = scenario(tmp_path, KILLS)
     outcome = swimnomad("compare", path, "--sim-runs", "30", "--json", str(target))
-    heading, *rows = outcome.out.splitlines()
+    answer, _, shown = outcome.out.partition("\n\n")
+    rows, heading = answer.replace("\n  ", " ").splitlines(), shown.splitlines()[0]
     assert heading.split("  ")[0] == "case"
     assert "sim, 30 runs" in heading
     assert "live, 1 run" in heading
     table = json.loads(target.read_text())
     assert (table["scenario"], table["runs"]) == ("case", {"sim": 30, "live": 1})
     measured = {row["name"]: row["cells"]["live"] for row in table["rows"]}
-    for name in ("detection, p50", "false positives", "messages sent by a node"):
+    for name in ("detection, p50", "flaps", "false positives", "messages sent by a node"):
         assert measured[name]["middle"] is not None
     # On a busy machine a real cluster does differ: its timers are late. Then that must be said.
     differing = [row["name"] for row in table["rows"] if row["cells"]["live"]["differs"]]
     said = [row.split(": ")[1] for row in rows if row.startswith("live differs: ")]
     assert said == differing
-    assert (rows[-1] == "nothing differs") == (not differing)
+    assert rows[0].startswith("Everything measured") == (not differing)
     assert (outcome.status, outcome.err) == (int(bool(differing)), "")
 
 

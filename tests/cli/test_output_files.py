@@ -23,6 +23,13 @@ network: {loss: 15%}
 duration: 60m
 expect: [{false-positives: 1000}]
 """
+THOUSAND = """\
+cluster: {nodes: 1000, profile: lan, start: converged}
+steps:
+  - {after: 1s, kill: random, id: crash}
+expect:
+  - {detected: , within: 60s, of: crash}
+"""
 SWEEP = "sweep s.yaml --keep cache --seeds 1..1 --jobs 1 --set"
 INPUTS = {
     "s.yaml": SCENARIO,
@@ -135,6 +142,7 @@ def run_with_size_limit(limit, *words):
     )
 
 
+@pytest.mark.needs("time")
 @pytest.mark.parametrize("words", [(), ("--seeds", "1..2", "--jobs", "2")])
 def test_journal_that_fills_the_disk_costs_neither_result_nor_page(words):
     Path("s.yaml").write_text(HOUR.replace("60m", "15s"))
@@ -145,6 +153,14 @@ def test_journal_that_fills_the_disk_costs_neither_result_nor_page(words):
     assert list(Path("r").rglob("report.html"))
     assert not list(Path("r").rglob("journal"))
     assert json.loads(Path("out.json").read_text())
+
+
+@pytest.mark.needs("time")
+def test_thousand_nodes_fit_a_small_disk_without_the_journal():
+    Path("s.yaml").write_text(THOUSAND)
+    done = run_with_size_limit(5_000_000, "--no-journal")
+    assert (done.returncode, done.stderr) == (0, "report: r/report.html\n")
+    assert "\nPASS  " in done.stdout
 
 
 def test_result_is_printed_when_no_file_can_be_written():

@@ -39,6 +39,10 @@ FIELDS = [
     "convergence_s",
     "excused_reports",
     "reserve_s",
+    "flaps",
+    "flap_episodes",
+    "warnings",
+    "summary",
 ]
 HOLDS = """\
 cluster: {nodes: 3, profile: lan}
@@ -93,8 +97,9 @@ def test_a_scenario_that_holds_prints_a_report_and_is_status_0(
     outcome = swimnomad("run", scenario(tmp_path, HOLDS))
     assert (outcome.status, outcome.err) == (0, "")
     assert "case on sim, seed 1" in outcome.out
-    assert "false-positives" in outcome.out
-    assert "passed: 3 nodes" in outcome.out
+    assert "\nPASS  " in outcome.out
+    assert "sha256" not in outcome.out
+    assert "journal: sha256" in swimnomad("run", scenario(tmp_path, HOLDS), "--verbose").out
 
 
 def test_a_name_that_looks_like_markup_is_shown_as_it_is(
@@ -129,6 +134,7 @@ def test_json_on_standard_output_is_exactly_one_object(
             "expected",
             "measured",
             "after_s",
+            "limit_s",
         }
 
 
@@ -171,7 +177,7 @@ def test_a_report_folder_keeps_page_record_result_text_and_journal(
     assert result["passed"] is True
     last = (folder / "record.jsonl").read_text().splitlines()[-1]
     assert json.loads(last)["result"] == result
-    assert "false-positives" in (folder / "report.txt").read_text()
+    assert "\nPASS  " in (folder / "report.txt").read_text()
 
 
 def test_a_run_that_breaks_off_still_gives_its_report(
@@ -194,11 +200,13 @@ def test_seeds_are_summed_up_in_their_order(swimnomad: CommandLine, tmp_path: Pa
         "run", scenario(tmp_path, HOLDS), "--seeds", "3..5", "--report", str(folder)
     )
     assert outcome.status == 0
-    first, second, third, summary, legend = outcome.out.splitlines()
-    assert [line.split(":")[0] for line in (first, second, third)] == ["seed 3", "seed 4", "seed 5"]
-    assert summary == "passed: 3 of 3 seeds (100.0%, 43.9% to 100.0%)"
-    assert "Wilson" in legend
-    assert "order statistics" in legend
+    assert outcome.out.splitlines() == [
+        *(f"seed {seed}: passed, 0 flaps" for seed in (3, 4, 5)),
+        "",
+        "No live node was marked failed in 3 runs.",
+        "passed: 3 of 3 seeds (43.9% to 100%)",
+        "Ranges in parentheses are 95% confidence intervals.",
+    ]
     assert f"overview: {folder / 'index.html'}" in outcome.err
     index, *runs = sorted(folder.iterdir())
     assert [path.name for path in runs] == ["seed-3", "seed-4", "seed-5"]
@@ -234,10 +242,10 @@ def test_the_lowest_failing_seed_comes_with_the_command_that_repeats_it(
     path = scenario(tmp_path, FAILS, "with a blank.yaml")
     outcome = swimnomad("run", path, "--seeds", "4..6", "--jobs", "1")
     assert outcome.status == 1
-    *_, rate, _, lowest = outcome.out.splitlines()
-    assert rate == "passed: 0 of 3 seeds (0.0%, 0.0% to 56.1%)"
-    assert lowest.startswith("lowest failing seed: 4; repeat: ")
-    words = shlex.split(lowest.partition("repeat: ")[2])
+    *_, rate, _, lowest, repeat = outcome.out.splitlines()
+    assert rate == "passed: 0 of 3 seeds (0% to 56.1%)"
+    assert lowest == "lowest failing seed: 4"
+    words = shlex.split(repeat.removeprefix("  repeat: "))
     assert words == ["swimnomad", "run", path, "--on", "sim", "--seed", "4"]
     assert swimnomad(*words[1:]).status == 1
 
@@ -278,8 +286,8 @@ def test_several_files_run_together_and_are_told_apart(
     )
     assert outcome.status == 1
     lines = outcome.out.splitlines()
-    assert f"{good}: passed: 2 of 2 seeds (100.0%, 34.2% to 100.0%)" in lines
-    assert f"{bad}: passed: 0 of 2 seeds (0.0%, 0.0% to 65.8%)" in lines
+    assert lines[lines.index(f"{good}:") + 2] == "  passed: 2 of 2 seeds (34.2% to 100%)"
+    assert lines[lines.index(f"{bad}:") + 2] == "  passed: 0 of 2 seeds (0% to 65.8%)"
     assert f"  repeat: swimnomad run {bad} --on sim --seed 1" in lines
     assert lines[-1] == "2 files: 1 passed, 1 failed"
     assert sorted(path.name for path in folder.iterdir()) == ["bad", "good", "index.html"]
@@ -301,13 +309,12 @@ def test_of_several_files_the_failures_come_last_and_then_the_total(
     first, second, third, fourth = (scenario(tmp_path, text, name) for name, text in texts.items())
     outcome = swimnomad("run", first, second, third, fourth, "--jobs", "1", "--seed", "3")
     assert outcome.status == 1
-    reason = "FAILED: status (expected "
-    lines = [re.sub(r"in [\d.]+ s", "in TIME", line) for line in outcome.out.splitlines()]
-    assert [line.partition(reason)[0] for line in lines] == [
-        f"{first}: FAILED",
-        f"{second}: passed in TIME",
-        f"{third}: FAILED",
-        f"{fourth}: passed in TIME",
+    lines = re.sub(r"\n  (?!repeat)", " ", outcome.out).splitlines()  # Join wrapped lines.
+    assert [line.partition("FAILED: status: ")[0] for line in lines] == [
+        f"{first}: FAILED, 0 flaps",
+        f"{second}: passed, 0 flaps",
+        f"{third}: FAILED, 0 flaps",
+        f"{fourth}: passed, 0 flaps",
         "",
         f"{first}, seed 3: ",
         f"  repeat: swimnomad run '{first}' --on sim --seed 3",
@@ -329,14 +336,29 @@ def test_several_files_with_one_seed_are_a_list_too(swimnomad: CommandLine, tmp_
 def test_detection_over_many_runs_has_intervals(swimnomad: CommandLine, tmp_path: Path) -> None:
     path = scenario(tmp_path, DETECTS)
     lines = swimnomad("run", path, "--seeds", "1..8", "--jobs", "1").out.splitlines()
-    median = next(line for line in lines if line.startswith("detection, median report of a run"))
+    median, _, p99 = lines[lines.index("detection by the median peer, over runs:") + 1 :][:3]
     # Eight values enclose a median with 99 %, but say nothing about the upper end of a p99.
     found = re.search(r"p50 ([\d.]+) s \(([\d.]+) s to ([\d.]+) s\)", median)
     assert found
     value, low, high = map(float, found.groups())
     assert low < value < high
-    assert re.search(r"p99 [\d.]+ s \(([\d.]+ s|–) to –\)", median)
-    assert any(line.startswith("detection, last report of a run") for line in lines)
+    assert re.fullmatch(r"  p99 [\d.]+ s \(too few runs for a confidence interval\)", p99)
+    assert "detection by the slowest peer, over runs:" in lines
+    assert max(map(len, lines)) <= 80
+
+
+def test_summary_of_seeds_starts_with_the_flaps(swimnomad: CommandLine, tmp_path: Path) -> None:
+    text = """\
+cluster: {nodes: 5, profile: lan, start: converged}
+duration: 30s
+steps: [pause: node-3, {after: 15s, resume: node-3}]
+"""
+    outcome = swimnomad("run", scenario(tmp_path, text), "--seeds", "1..2", "--jobs", "1")
+    seeds, summary = outcome.out.split("\n\n")
+    assert seeds == "seed 1: finished, 1 flap\nseed 2: finished, 1 flap"
+    assert summary.startswith("In 2 runs, node-3 was marked failed twice while paused, by all 4")
+    assert "\nThat is 1 flap in each run.\n" in summary
+    assert max(map(len, summary.splitlines())) <= 80
 
 
 ENDLESS = """\
@@ -363,7 +385,7 @@ def test_ctrl_c_shows_what_is_known_and_leaves_no_process(tmp_path: Path) -> Non
         workers = psutil.Process(process.pid).children()
         process.send_signal(signal.SIGINT)
         out, err = process.communicate(timeout=20)
-    assert first.startswith(f"{short}: passed: 2 of 2 seeds")
+    assert first == f"{short}:\n"
     assert process.returncode == 1, err
     assert "interrupted after 2 of 4 runs" in err
     assert "Traceback" not in err

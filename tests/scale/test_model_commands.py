@@ -65,7 +65,7 @@ def test_kept_results_of_the_two_simulators_do_not_mix(swimnomad) -> None:
     Path("large.yaml").write_text(TEXT.replace("20000", "5"))
     runs = [swimnomad(*SWEEP, "cluster.nodes=5", "--on", on) for on in ("model", "auto", "model")]
     assert [one.json()["backend"] for one in runs] == ["model", "sim", "model"]
-    assert ["found in" in one.err for one in runs] == [False, False, True]
+    assert ["cached" in one.err for one in runs] == [False, False, True]
 
 
 def test_a_sweep_stays_exact_if_the_model_lacks_a_word(swimnomad) -> None:

@@ -86,7 +86,7 @@ def test_a_time_must_lie_where_the_seeds_do_or_half_a_second_beside(
     assert not row.cells["sim"].differs
     assert bool(found.differences) is differs
     if differs:
-        expected = f"live differs: detection, p50: {show_cell(row, 'live')}; allowed are 5.5 s to"
+        expected = f"live differs: detection, p50: {show_cell(row, 'live')}; expected 5.5 s to"
         assert any(line.startswith(expected) for line in found.differences)
 
 

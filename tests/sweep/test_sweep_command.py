@@ -56,10 +56,10 @@ def test_the_table_is_the_same_with_any_number_of_processes(swimnomad: CommandLi
 
 def test_a_sweep_with_more_seeds_and_values_does_what_is_missing(swimnomad: CommandLine) -> None:
     first = swimnomad("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..3", "--jobs", "1")
-    assert "2 combinations × 3 seeds = 6 runs; results are kept in" in first.err
+    assert "2 combinations × 3 seeds = 6 runs\ncache: " in first.err
     wider = ("sweep", "lab.yaml", "--set", f"{PROBES},3s", "--seeds", "2..4", "--jobs", "1")
-    assert "3 combinations × 3 seeds = 9 runs, 4 of them found in" in swimnomad(*wider).err
-    assert "= 9 runs, 9 of them found in" in swimnomad(*wider).err
+    assert "3 combinations × 3 seeds = 9 runs, 4 of them cached" in swimnomad(*wider).err
+    assert "= 9 runs, 9 of them cached" in swimnomad(*wider).err
 
 
 def test_an_interrupted_sweep_shows_what_it_has_and_goes_on_later(
@@ -85,7 +85,7 @@ def test_an_interrupted_sweep_shows_what_it_has_and_goes_on_later(
     assert "2 of 2" in cut.out
     assert "1 of 1" in cut.out
     again = swimnomad(*words, "--json", "-")
-    assert "4 of them found" in again.err  # the fourth was kept, though nobody saw it
+    assert "4 of them cached" in again.err  # the fourth was kept, though nobody saw it
     assert again.out == whole
 
 
@@ -107,13 +107,13 @@ def test_a_narrow_terminal_gets_several_tables(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..1", "--jobs", "1")
+    monkeypatch.setattr(output, "TEXT_WIDTH", 200)
     wide = swimnomad(*words).out
-    monkeypatch.setattr(output, "PIPE_WIDTH", 60)
+    monkeypatch.setattr(output, "TEXT_WIDTH", 60)
     narrow = swimnomad(*words).out
-    assert wide.count("probe_interval") == 1
-    assert narrow.count("probe_interval") > 1
-    tables = narrow.partition("below each value")[0]
-    assert max(map(len, tables.splitlines())) <= 60
+    assert wide.count("\nprobe_interval ") == 1
+    assert narrow.count("\nprobe_interval ") > 1
+    assert max(map(len, narrow.splitlines())) <= 60
     assert sorted(set(wide.split())) == sorted(set(narrow.split()))
 
 

@@ -236,7 +236,8 @@ async def server_health(agent: Agent, call: Call) -> object:
 
 async def acl_bootstrap(agent: Agent, call: Call) -> object:
     """PUT /v1/acl/bootstrap: the first token."""
-    body = json_object(call.body) if call.body.lstrip().startswith(b"{") else {}
+    # Nomad 1.0.4 ignores the body. A malformed object may hide a secret, so that is an error.
+    body = json_object(call.body) if b"{" in call.body else {}
     secret = fields_in(ACLBootstrap, {"bootstrapsecret": body.get("bootstrapsecret")})
     reply = await _ask(ACLBootstrap, agent, call, **secret)
     return written_answer(reply.index, call, to_json((reply.tokens or ())[0]))

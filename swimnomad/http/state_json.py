@@ -45,7 +45,7 @@ def read_token(body: bytes) -> Token:
     given = _given(body, _TokenBody, 500)
     time, ttl = given.pop("expiration_time_ns", ""), given.pop("expiration_ttl", 0)
     try:
-        given["expiration_time_ns"] = parse_time(time) or None if time else None
+        given["expiration_time_ns"] = (parse_time(time) if time else 0) or None
     except ValueError as error:
         raise RequestFailed(f"ExpirationTime: {error}", status=400) from None
     try:

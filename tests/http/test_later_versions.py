@@ -264,7 +264,9 @@ def test_stale_false_asks_the_leader(query, stale):
 
 async def test_the_bootstrap_secret_can_be_given_and_sent_as_a_bearer_token():
     one = JobSite(acl=True)
-    assert (await refused(one, "PUT", "/v1/acl/bootstrap", {"BootstrapSecret": "x"}))[0] == 400
+    with_bom = f'\ufeff{{"BootstrapSecret": "{uuid(7)}"}}'.encode()
+    for body in ({"BootstrapSecret": "x"}, with_bom):
+        assert (await refused(one, "PUT", "/v1/acl/bootstrap", body))[0] == 400
     assert (await one.write("acl/bootstrap", {"BootstrapSecret": uuid(7)}))["SecretID"] == uuid(7)
     assert (await one.ask("GET", "/v1/nodes", Authorization=f"Bearer {uuid(7)}")).status == 200
     of_proxy = await one.ask("GET", "/v1/nodes", Authorization="Bearer eyJhbGciOi")

@@ -53,6 +53,7 @@ NOT_RECORDED = {
     "ACL.ListPolicies",
     "ACL.ListTokens",
     "ACL.UpsertPolicies",
+    *("NodePool.GetNodePool", "NodePool.List", "NodePool.ListJobs", "NodePool.ListNodes"),
     "ACL.UpsertTokens",
     *(
         name

@@ -9,6 +9,8 @@ DEV := $(VENV)/.dev
 WHOLE := $(VENV)/.whole
 # Many tests wait for processes and sockets, so more workers than cores keep two cores busy.
 TEST_WORKERS ?= 6
+# Random seed of `make test-properties`.
+SEED ?= 1
 
 # Processes are started by the hundred. Without kept bytecode, which some machines forbid by default,
 # each of them compiles the program anew.
@@ -29,7 +31,7 @@ define install  # $(1): the lock, of which $@ is a copy afterwards; $(2): megaby
 @touch $@
 endef
 
-.PHONY: setup demo test test-needed test-containers test-nomad-api check format bench reproduce lock clean
+.PHONY: setup demo test test-needed test-properties test-containers test-nomad-api check format bench reproduce lock clean
 
 setup: $(DEV)
 
@@ -55,6 +57,9 @@ test: $(DEV)  ## what this machine lacks for a test is named at the end
 
 test-needed: $(DEV)  ## what `make test` skips where something is missing; here that is an error
 	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --needed
+
+test-properties: $(DEV)  ## convergence of 3 to 30 nodes under random settings and faults; three minutes
+	$(BIN)/python -m pytest tests/properties/test_convergence.py -q --hypothesis-profile deep --hypothesis-seed $(SEED)
 
 test-containers: $(DEV)  ## real clusters in containers; the image must have been built
 	$(BIN)/python -m pytest tests/containers -m containers -q --needed

@@ -8,7 +8,7 @@ import signal
 from contextlib import suppress
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
 from tests.loopback import stay_on_loopback
 from tests.needs import (  # noqa: F401 - pytest finds hooks by their names
@@ -22,6 +22,15 @@ stay_on_loopback()
 # A busy machine is no failure: how long an example takes is measured by the benchmarks.
 settings.register_profile("swimnomad", deadline=None)
 settings.load_profile("swimnomad")
+# For `make test-properties`, which also fixes the random seed.
+settings.register_profile(
+    "deep",
+    deadline=None,
+    max_examples=300,
+    derandomize=False,
+    database=None,
+    suppress_health_check=[HealthCheck.too_slow],
+)
 
 # Who runs tests in the background of a script has them ignore Ctrl-C, and so would all programs
 # that the tests start and interrupt.

@@ -1,0 +1,62 @@
+"""Random clusters under random faults keep every invariant, and converge once the faults end.
+
+`make test` runs a few small examples. `make test-properties` selects the Hypothesis profile `deep`,
+which runs hundreds with up to 30 nodes.
+"""
+
+from __future__ import annotations
+
+from itertools import permutations
+
+import yaml
+from hypothesis import given, note, settings
+from hypothesis import strategies as st
+
+from swimnomad.scenario.backend import run_to_end
+from swimnomad.scenario.facts import Facts
+from swimnomad.scenario.loader import load_text
+from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.sim_backend import SimBackend
+from swimnomad.serf.events import Status
+from tests.properties.random_scenarios import DELAY_MAX, scenarios
+
+DEEP_NODES_MAX = 30
+IS_DEEP = settings.get_current_profile_name() == "deep"
+seeds = st.integers(1, 1000)
+
+
+def stale_tags(cluster):
+    """Yield each live member whose tags a running node has wrong."""
+    hosts = cluster.world.hosts
+    nodes = [cluster.core(name).serf for name in hosts if hosts[name].is_running]
+    for observer, subject in permutations(nodes, 2):
+        member = observer.members.get(subject.name)
+        if member and member.status is Status.ALIVE and member.tags != subject.local_member.tags:
+            yield f"{observer.name} has outdated tags for {subject.name}"
+
+
+def check_convergence(document, seed):
+    """Run the faults, then wait until every node has the right members and tags."""
+    text = yaml.safe_dump(document, sort_keys=False, default_flow_style=None)
+    note(f"# To reproduce: swimnomad run FILE --seed {seed}\n{text}")
+    scenario, facts = load_text(text), Facts(0.0)
+    backend = SimBackend(facts, seed, has_journal=False, has_invariants=True)
+    result = run_to_end(Runner(scenario, backend, facts, seed).run())
+    failed = [f"{check.name}: {check.measured}" for check in result.checks if not check.passed]
+    assert not failed, failed[0]
+
+    cluster, invariants = backend.cluster, backend.invariants
+    world = cluster.world
+    deadline = world.now + backend.patience(result.nodes)
+    # Give delayed packets time to do harm before the member lists count as correct.
+    world.run_for(DELAY_MAX)
+    while wrong := [*invariants.disagreements(), *stale_tags(cluster)]:
+        assert world.now < deadline, f"no convergence: {wrong[0]}"
+        world.run_for(2.0)
+    assert not invariants.violations, invariants.violations[0]
+
+
+@(settings() if IS_DEEP else settings(max_examples=12, derandomize=True))
+@given(scenarios(DEEP_NODES_MAX if IS_DEEP else 8), seeds)
+def test_clusters_converge_after_random_faults(document, seed):
+    check_convergence(document, seed)

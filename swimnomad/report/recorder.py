@@ -110,6 +110,10 @@ class LineMaker(RunObserver):
         end = None if until is None else _time(until)
         self._write(StepLine(_time(now), _text(step), word, _text(text), numbers, end))
 
+    def network_loss(self, now: float, name: str, text: str, nodes: Sequence[str]) -> None:
+        """Record the network's own packet loss as a `loss` step that never ends."""
+        self.step(now, name, "loss", f"network: {text}", nodes, None)
+
     def over(self, now: float, step: str) -> None:
         """Note that what a step did has ended."""
         self._write(OverLine(_time(now), _text(step)))

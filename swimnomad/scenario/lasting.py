@@ -24,7 +24,7 @@ from swimnomad.scenario.backend import Backend
 from swimnomad.scenario.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.facts import Facts
 from swimnomad.scenario.fault_log import Fault
-from swimnomad.scenario.links import LinkRule, standing_rules
+from swimnomad.scenario.links import LinkRule, lossy_links, standing_rules
 
 NodeFault = Literal["starve", "disk", "skew"]
 NODE_FAULTS: tuple[NodeFault, ...] = ("starve", "disk", "skew")
@@ -77,6 +77,8 @@ class LastingFaults:
         """Put what the network does to packets at the nodes, once they run."""
         names, has_links = self.cluster.node_places, self.backend.name == "sim"
         self._standing = standing_rules(network, names, has_links=has_links)
+        for number, (text, nodes) in enumerate(lossy_links(network, names), 1):
+            self.facts.observer.network_loss(self.backend.now, f"network-{number}", text, nodes)
         await self.install()
 
     async def set_standing(self, name: str, rule: LinkRule | None) -> None:

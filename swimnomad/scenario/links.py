@@ -15,6 +15,8 @@ from msgspec.structs import replace
 from swimnomad.faults import Direction, LinkFault, partition_faults
 from swimnomad.names import Value
 from swimnomad.scenario.cluster import LinkFields, NetworkSpec, Stalled
+from swimnomad.scenario.targets import some_names
+from swimnomad.scenario.units import write_share
 from swimnomad.scenario.wiring import (
     TRANSPORTS,
     Way,
@@ -99,6 +101,30 @@ class LinkRule(Value, frozen=True):
             if self.direction != "in":
                 add(name, "out", peers if self.direction == "out" else outside)
         return faults
+
+
+def lossy_links(
+    network: NetworkSpec, names: Mapping[str, str]
+) -> Iterator[tuple[str, Sequence[str]]]:
+    """Yield a description of each packet loss in a `network` section, with the affected nodes.
+
+    `names` maps each node to its zone or region.
+    """
+    if network.loss:
+        yield f"{write_share(network.loss)} packet loss", tuple(names)
+    places = places_of(network, names)
+    for link in network.links:
+        if not link.loss:
+            continue
+        if link.between:
+            ends, where = [(end,) for end in link.between], f"between {some_names(link.between)}"
+        else:
+            ends = [link.source or ("*",), link.target or ("*",)]
+            where = f"from {some_names(ends[0])} to {some_names(ends[1])}"
+        # A link between one node and all others is a fault of that node.
+        sides = [side for end in ends if len(side := nodes_at(end, places)) < len(names)]
+        nodes = tuple(dict.fromkeys(name for side in sides or [tuple(names)] for name in side))
+        yield f"{write_share(link.loss)} packet loss {where}", nodes
 
 
 def stall_rule(

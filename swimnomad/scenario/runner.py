@@ -273,6 +273,8 @@ class Runner:
         length = step.args.length
         end = start + length if length else None
         name = step.id or f"step-{place}"
+        if step.args.ENDED_BY == "heal" and name not in self._context.lasting.steps_in_force():
+            end = start  # It left nothing to heal, as a clock jump does.
         self._observer.step(start, name, step.word, step.text(hit), hit, end)
         self._tell_faults()
 

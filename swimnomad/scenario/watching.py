@@ -64,6 +64,9 @@ class RunObserver:
         """The network itself stalls; arguments as of `step`."""
         self.step(now, name, "stall", f"network stall: {text}", nodes, until)
 
+    def network_loss(self, now: float, name: str, text: str, nodes: Sequence[str]) -> None:
+        """The `network` section makes links of these nodes lose packets for the whole run."""
+
     def over(self, now: float, step: str) -> None:
         """What a step did to links, processes or disks has ended."""
 

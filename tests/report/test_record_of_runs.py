@@ -87,8 +87,8 @@ def test_a_frozen_leader_and_how_close_it_came(run):
     names = record.names
     first, second = of(record, StepLine)
     (leader,) = first.nodes
-    assert (first.id, first.text) == ("freeze", f"freeze {names[leader]}")
-    assert second.text == f"let {names[leader]} go on"
+    assert (first.id, first.text) == ("freeze", f"pause {names[leader]}")
+    assert second.text == f"resume {names[leader]}"
     lives = [(line.time, line.life) for line in of(record, LifeLine) if line.node == leader]
     assert lives == [(0.0, "running"), (first.time, "paused"), (second.time, "running")]
     leads = of(record, LeadsLine)
@@ -161,8 +161,8 @@ def test_partitions_lost_packets_and_encrypted_ones(run):
     result, record = run(CUT)
     assert of(record, MeetsLine)[0] == MeetsLine(0.0, None, (0, 1, 2, 3))
     cut, deaf, _, _ = of(record, StepLine)
-    assert (cut.text, cut.until) == ("cut off node-1 for 10 s", 11.0)
-    assert deaf.text == "lose 100% of datagrams at node-2"
+    assert (cut.text, cut.until) == ("partition node-1 from the other nodes for 10 s", 11.0)
+    assert deaf.text == "drop 100% of UDP packets (not TCP) to and from node-2"
     assert [(line.time, line.id) for line in of(record, OverLine)] == [
         (11.0, "cut"),
         (12.0, "deaf"),
@@ -192,6 +192,28 @@ def test_only_who_cannot_reach_most_of_the_others_is_cut_off(run, step, expected
         "duration: 2s\nexpect: [{false-positives: 0}]"
     )
     assert {line.node for line in of(record, CutLine)} == expected
+
+
+@pytest.mark.parametrize(("change", "until"), [("jump: 5s", 1.0), ("rate: 2", None)])
+def test_a_clock_jump_ends_at_once_and_a_wrong_rate_lasts(run, change, until):
+    _, record = run(f"steps: [{{at: 1s, skew: {{target: node-1, {change}}}}}]\nduration: 2s")
+    assert [line.until for line in of(record, StepLine)] == [until]
+
+
+@pytest.mark.parametrize(
+    ("network", "nodes"),
+    [
+        ("{loss: 5%}", [(0, 1, 2, 3)]),
+        ("{links: [{between: [node-1, node-3], loss: 5%}]}", [(0, 2)]),
+        ("{links: [{from: node-2, to: '*', loss: 5%}]}", [(1,)]),
+        ("{links: [{between: [node-1, node-3], latency: 5ms}]}", []),
+    ],
+)
+def test_packet_loss_in_the_network_section_is_recorded_as_a_fault(run, network, nodes):
+    _, record = run(f"cluster: {{nodes: 4}}\nnetwork: {network}\nduration: 1s")
+    steps = of(record, StepLine)
+    assert [line.nodes for line in steps] == nodes
+    assert all(line.word == "loss" and "5%" in line.text for line in steps)
 
 
 def test_what_was_sent_adds_up_to_the_total(run):

@@ -14,6 +14,7 @@ from xml.etree.ElementTree import Element
 
 from swimnomad.report.markup import tag
 from swimnomad.scenario.result import Result
+from swimnomad.scenario.runs_summary import show_interval
 from swimnomad.scenario.statistics import Percentile, percentile
 from swimnomad.scenario.units import show_seconds
 
@@ -62,9 +63,10 @@ def distributions_of(results: Sequence[Result]) -> list[Distribution]:
         if is_new and (any(known.values()) or (without and known)):
             found.append(Distribution(title, known, without, failed))
 
-    add("Detection: the last report of a kill", lambda result: result.detection.max_s, is_due=False)
-    add("Detection: the median report", lambda result: result.detection.p50_s, is_due=False)
+    add("Detection time of the slowest peer", lambda result: result.detection.max_s, is_due=False)
+    add("Detection time of the median peer", lambda result: result.detection.p50_s, is_due=False)
     add("Convergence after the last step", lambda result: result.convergence_s, is_due=True)
+    add("Longest flap", _longest_flap, is_due=False)
     for place, title in _timed_checks(results):
         add(title, partial(_time_of, place=place), is_due=True)
     calls = {one.seed: one.closest_call.left_s for one in results if one.closest_call is not None}
@@ -72,6 +74,16 @@ def distributions_of(results: Sequence[Result]) -> list[Distribution]:
         title = "Time left at the closest call"
         found.append(Distribution(title, calls, frozenset(), failed, (0.01, 0.1, 0.5)))
     return found
+
+
+def _longest_flap(result: Result) -> float | None:
+    """Return the seconds of a run's longest flap; one that never ended lasts until the end."""
+    lengths = (
+        (result.cluster_seconds if flap.end_s is None else flap.end_s) - flap.start_s
+        for flap in result.flap_episodes
+        if not flap.across_partition
+    )
+    return max(lengths, default=None)
 
 
 def _is_same(one: Mapping[int, float], other: Mapping[int, float]) -> bool:
@@ -184,13 +196,6 @@ def _describe(distribution: Distribution) -> str:
         f"{name} {show_seconds(one.value)}" for name, one in distribution.percentiles.items()
     )
     return f"{distribution.title}, {_runs(len(distribution.values))}: {', '.join(figures)}"
-
-
-def show_interval(found: Percentile) -> str:
-    """A percentile with its interval."""
-    low = "–" if found.low is None else show_seconds(found.low)
-    high = "–" if found.high is None else show_seconds(found.high)
-    return f"{show_seconds(found.value)} ({low} to {high})"
 
 
 def _seeds(seeds: Sequence[int]) -> str:

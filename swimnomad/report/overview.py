@@ -13,10 +13,13 @@ from pathlib import Path
 from urllib.parse import quote
 from xml.etree.ElementTree import Element
 
-from swimnomad.report.distributions import distributions_of, histogram, show_interval
+from swimnomad.report.distributions import distributions_of, histogram
 from swimnomad.report.markup import document, tag
 from swimnomad.report.page import page_style
+from swimnomad.scenario.flap_text import flap_rows
+from swimnomad.scenario.prose import plural
 from swimnomad.scenario.result import Result
+from swimnomad.scenario.runs_summary import show_interval, summarize_runs
 from swimnomad.scenario.statistics import Percentile, wilson_interval
 from swimnomad.scenario.units import show_seconds
 
@@ -24,11 +27,12 @@ SQUARES_MAX = 2000
 """More runs than this share squares."""
 NUMBERED_MAX = 200
 """So many squares have room for the seed."""
+FLAP_ROWS_MAX = 10
 DETAIL_MAX = 600
 """Characters of what went wrong in one run."""
 LEGEND = (
-    "In brackets: 95 % intervals, Wilson's for the rate, between order statistics for percentiles"
-    " over runs; – where the runs are too few."
+    "Ranges in parentheses are 95% confidence intervals: Wilson's for the pass rate, and from order"
+    " statistics for percentiles over runs."
 )
 
 
@@ -80,13 +84,15 @@ def overview_page(runs: RunSet) -> str:
         overview_style(),
         tag("h1", runs.name),
         tag("p", runs.description, class_="about"),
+        tag("p", " ".join(summarize_runs(runs.results)), id="summary"),
         _figures(runs),
-        tag("h2", "Every run"),
+        tag("h2", "All runs"),
         _key(),
         _squares(runs),
-        tag("h2", "How long it took") if charts else None,
+        *_flaps(runs.results),
+        tag("h2", "Distributions") if charts else None,
         tag("div", *charts, class_="charts") if charts else None,
-        tag("h2", "Runs to look at") if runs.reasons else None,
+        tag("h2", "Notable runs") if runs.reasons else None,
         _worst(runs) if runs.reasons else None,
         tag("h2", "Checks"),
         _checks(runs.results),
@@ -110,7 +116,8 @@ def scenarios_page(sets: Sequence[RunSet], addresses: Sequence[str]) -> str:
             (
                 tag("a", runs.name, href=address),
                 tag("span", outcome, class_="passed" if has_all_passed else "failed"),
-                _false_positives(runs.results),
+                _total([result.flaps for result in runs.results]),
+                _total([result.false_positives for result in runs.results]),
                 _longest(result.detection.max_s for result in runs.results),
                 _nearest(runs.results),
                 _what_failed(first_failed) if first_failed else runs.description,
@@ -118,7 +125,8 @@ def scenarios_page(sets: Sequence[RunSet], addresses: Sequence[str]) -> str:
         )
     failed = sum(runs.passed < len(runs.results) for runs in sets)
     headline = f"{len(sets)} scenarios" + (f", {failed} with failed runs" if failed else "")
-    headings = ("Scenario", "Outcome", "False positives", "Slowest detection", "Closest call", "")
+    figures = ("Flaps", "False positives", "Slowest detection", "Closest call")
+    headings = ("Scenario", "Outcome", *figures, "")
     return document(
         f"{len(sets)} scenarios", overview_style(), tag("h1", headline), _table(headings, rows)
     )
@@ -136,27 +144,39 @@ def _figures(runs: RunSet) -> Element:
     pairs = [("Passed", tag("dd", rate, class_="passed" if passed == count else "failed"))]
     if count < runs.total:
         pairs.append(("Interrupted", tag("dd", f"after {count} of {runs.total} runs")))
-    pairs.append(("False positives", tag("dd", _false_positives(runs.results))))
-    if excused := sum(result.excused_reports for result in runs.results):
-        title = "Reports that a member failed which was frozen, cut off or restarted lately"
-        pairs.append(("Excused", tag("dd", f"{excused} reports", title=title)))
+    pairs.append(("Flaps", tag("dd", _total([result.flaps for result in runs.results]))))
+    false_positives = [result.false_positives for result in runs.results]
+    pairs.append(("False positives", tag("dd", _total(false_positives))))
     if any(result.close_calls is not None for result in runs.results):
         calls = sum(result.close_calls or 0 for result in runs.results)
         hit = sum(bool(result.close_calls) for result in runs.results)
-        text = f"{calls} in {hit} runs, the closest {_nearest(runs.results)}" if calls else "none"
-        pairs.append(("Close calls", tag("dd", text)))
+        text = f"{calls} in {plural(hit, 'run')}, the closest with {_nearest(runs.results)} left"
+        pairs.append(("Close calls", tag("dd", text if calls else "none")))
     pairs.append(("Backend", tag("dd", runs.backend)))
     return tag("dl", *(tag("div", tag("dt", name), value) for name, value in pairs))
 
 
-def _false_positives(results: Sequence[Result]) -> Element | str:
-    count = sum(result.false_positives for result in results)
-    if not count:
+def _total(counts: Sequence[int]) -> Element | str:
+    """Return the sum of a count that should be 0 in each run, and the number of affected runs."""
+    total = sum(counts)
+    if not total:
         return "none"
-    hit = sum(result.false_positives > 0 for result in results)
-    return tag(
-        "span", str(count) if len(results) == 1 else f"{count} in {hit} runs", class_="failed"
+    runs = "" if len(counts) == 1 else f" in {plural(sum(map(bool, counts)), 'run')}"
+    return tag("span", f"{total}{runs}", class_="failed")
+
+
+def _flaps(results: Sequence[Result]) -> Iterator[Element]:
+    """Yield the section that lists the nodes with the most flaps, if any node flapped."""
+    rows = flap_rows(
+        [flap for result in results for flap in result.flap_episodes if not flap.across_partition]
     )
+    if not rows:
+        return
+    shown = [(node, str(count), *rest) for node, count, *rest in rows[:FLAP_ROWS_MAX]]
+    yield tag("h2", "Flaps in all runs")
+    yield _table(("Node", "Flaps", "Longest", "Most common cause"), shown)
+    if len(rows) > len(shown):
+        yield tag("p", f"{plural(len(rows) - len(shown), 'more node')} flapped.", class_="quiet")
 
 
 def _nearest(results: Sequence[Result]) -> str:
@@ -170,14 +190,15 @@ def _longest(found: Iterator[float | None]) -> str:
 
 
 def _key() -> Element:
-    words = (("passed", "passed"), ("failed", "failed"), ("false", "passed with false positives"))
+    flapped = "passed with flaps or false positives"
+    words = (("passed", "passed"), ("failed", "failed"), ("false", flapped))
     parts: list[Element | str] = []
     for kind, text in words:
         parts += [tag("i", class_=kind), f"{text} "]
     return tag(
         "p",
         *parts,
-        tag("span", "Framed runs have a page of their own, the others a report as text."),
+        tag("span", "Outlined runs link to their report, the others to their result as text."),
         class_="key",
     )
 
@@ -193,11 +214,12 @@ def _squares(runs: RunSet) -> Element:
 
 def _square(runs: RunSet, group: Sequence[Result], *, is_numbered: bool) -> Element:
     failed = [result for result in group if not result.passed]
-    shown = failed[0] if failed else max(group, key=lambda result: result.false_positives)
+    shown = failed[0] if failed else max(group, key=lambda one: (one.flaps, one.false_positives))
     if failed:
         kind, outcome = "failed", f"FAILED: {_what_failed(shown)}"
-    elif shown.false_positives:
-        kind, outcome = "false", f"passed, false positives: {shown.false_positives}"
+    elif shown.flaps or shown.false_positives:
+        counts = plural(shown.flaps, "flap"), plural(shown.false_positives, "false positive")
+        kind, outcome = "false", f"passed with {' and '.join(counts)}"
     else:
         kind, outcome = "passed", "passed"
     title = f"seed {shown.seed}: {outcome}"
@@ -224,14 +246,15 @@ def _worst(runs: RunSet) -> Element:
             (
                 tag("a", f"seed {seed}", href=runs.address_of(seed)),
                 tag("span", ", ".join(reasons), class_=None if result.passed else "failed"),
+                str(result.flaps),
                 _longest(iter((result.detection.max_s,))),
                 "–" if result.convergence_s is None else show_seconds(result.convergence_s),
                 _nearest((result,)),
                 tag("div", *what, tag("code", runs.repeat(seed))),
             )
         )
-    headings = ("Run", "Why", "Last report", "Convergence", "Closest call", "What failed; repeat")
-    return _table(headings, rows)
+    figures = ("Flaps", "Detection", "Convergence", "Closest call")
+    return _table(("Run", "Reason", *figures, "Failed checks and command to repeat"), rows)
 
 
 def _what_failed(result: Result) -> str:
@@ -259,7 +282,7 @@ def _checks(results: Sequence[Result]) -> Element:
         passed = held[name, expected]
         kind = "passed" if passed == count else "failed"
         rows.append((name, expected, tag("span", f"{passed} of {count}", class_=kind)))
-    return _table(("Check", "Expected", "Held in"), rows)
+    return _table(("Check", "Expected", "Passed"), rows)
 
 
 def _table(headings: Sequence[str], rows: Sequence[Sequence[Element | str]]) -> Element:

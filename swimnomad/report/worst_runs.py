@@ -32,6 +32,7 @@ def _slowness(result: Result) -> float | None:
 
 REASONS: Mapping[str, Callable[[Result], float | None]] = {
     "failed": lambda result: None if result.passed else -result.seed,
+    "flaps": lambda result: result.flaps or None,
     "false positives": lambda result: result.false_positives or None,
     "slow detection": lambda result: result.detection.max_s,
     "slow convergence": _slowness,

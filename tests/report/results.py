@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from swimnomad.scenario.close_calls import CloseCall
+from swimnomad.scenario.flaps import Flap
 from swimnomad.scenario.result import CheckResult, Result, detection_of
 
 
@@ -15,6 +18,7 @@ def result(
     false_positives: int = 0,
     measured: str = "nothing",
     convergence: float = 0.0,
+    flaps: Sequence[Flap] = (),
 ) -> Result:
     """One run: the last report of a kill after `last` seconds, a close call with `left` seconds."""
     call = None if left is None else CloseCall(3.0, "node-1", "node-2", left, 1)
@@ -38,4 +42,6 @@ def result(
         close_calls=0 if left is None else 1,
         closest_call=call,
         convergence_s=convergence,
+        flaps=sum(not flap.across_partition for flap in flaps),
+        flap_episodes=tuple(flaps),
     )

@@ -9,6 +9,7 @@ import pytest
 from swimnomad.report.distributions import distributions_of, nice_step
 from swimnomad.report.overview import SQUARES_MAX, RunSet, overview_page, scenarios_page
 from swimnomad.report.worst_runs import WorstRuns
+from swimnomad.scenario.flaps import Flap
 from swimnomad.scenario.result import Result
 from tests.report.page_reader import PageReader
 from tests.report.results import result
@@ -40,7 +41,7 @@ def test_it_says_how_many_passed_and_leads_to_the_runs() -> None:
     results[7] = result(8, last=4.8, left=0.25)
     page = PageReader(overview_page(run_set(results)))
     assert "19 of 20 (95.0%; 76.4% to 99.1%)" in page.text
-    assert "1 in 1 runs, the closest 0.250 s" in page.text
+    assert "1 in 1 run, the closest with 250 ms left" in page.text
     assert "none from node-1" in page.text
     assert "swimnomad run lab --seed 7" in page.text
     squares = [one for one in page.named("a") if "title" in one]
@@ -53,6 +54,28 @@ def test_it_says_how_many_passed_and_leads_to_the_runs() -> None:
         "title": "seed 1: passed",
         "tabindex": "-1",
     }
+
+
+def test_flaps_are_counted_by_node_and_their_runs_are_marked() -> None:
+    short, long = (Flap("node-3", 5.0, end, 4, 4, "node-1", "pause") for end in (6.0, 8.5))
+    expected = Flap("node-2", 1.0, 25.0, 2, 4, "node-1", "partition", across_partition=True)
+    results = [
+        result(1, flaps=[short]),
+        result(2, flaps=[expected]),
+        result(3, flaps=[short, long]),
+    ]
+    runs = run_set([*results, result(4)])
+    page = PageReader(overview_page(runs))
+    assert "In 4 runs, node-3 was marked failed 3 times while paused" in page.text
+    assert "Flaps3 in 2 runs" in page.text
+    assert "".join(("node-3", "3", "3.5 s", "while paused")) in page.text
+    assert "node-2" not in page.text
+    squares = [one["class"] for one in page.named("a") if "title" in one]
+    assert squares == ["false paged", "passed", "false paged", "passed"]
+    assert runs.reasons == {3: ["flaps"], 1: ["flaps"]}
+    (longest,) = distributions_of(runs.results)
+    assert (longest.title, longest.values) == ("Longest flap", {1: 1.0, 3: 3.5})
+    assert "3 in 2 runs" in PageReader(scenarios_page([runs], ["index.html"])).text
 
 
 def test_what_others_say_stays_text() -> None:
@@ -85,7 +108,7 @@ def test_many_runs_share_squares() -> None:
 def test_each_figure_is_shown_once_with_the_runs_that_have_none() -> None:
     results = [result(seed, last=4.0 + seed) for seed in range(5)]
     detection, *rest = distributions_of(results)
-    assert detection.title == "Detection: the last report of a kill"
+    assert detection.title == "Detection time of the slowest peer"
     assert rest == []  # median, check and convergence say the same or nothing
     results[2] = result(2, passed=False)
     *_, check = distributions_of(results)

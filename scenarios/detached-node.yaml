@@ -15,7 +15,7 @@
 #
 # In the report: hundreds of close calls in a minute. The healthy nodes refute with half a minute
 # left; node-20 itself comes within seconds of being declared failed. Its health score, under
-# Curves, explains why it suspects others so slowly.
+# Charts, explains why it suspects others so slowly.
 #
 # Topic: bad networks. Backends: all.
 description: One of twenty nodes receives little for a minute; with Lifeguard no healthy one sees a failure.

@@ -12,7 +12,8 @@
 #
 # In the report: the leader's lane passes to another server a second or two after the freeze. Above
 # the frozen server's lane the number of those that suspect it rises to four, until it resumes and
-# refutes (▲). Close calls says how much time was left.
+# refutes (▲). Close calls says how much time was left. No write succeeds during the pause: all
+# five clients end up waiting for the paused server.
 #
 # Topic: leaders and writes. Backends: all.
 description: The leader is frozen during writes; another one is elected, and it refutes in time.

@@ -8,7 +8,7 @@
 # Raise the share to 60% and watch the suspicions; turn the TCP fallback off and watch the rest.
 #
 # In the report: an empty timeline until node-8 dies: losing a fifth of all datagrams makes no node
-# suspect. In the curve of detection one node may be late: it learns of the death from a push/pull.
+# suspect. In the detection chart one node may be late: it learns of the death from a push/pull.
 #
 # Topic: bad networks. Backends: all.
 description: A fifth of all datagrams is lost for two minutes; only the dead node is declared failed.

@@ -9,8 +9,8 @@
 # Watch that no node is reported failed, neither the lossy one nor another one by it. Try
 # `stream_pings: false`, which comes near the paper's figure.
 #
-# In the report: all lanes are folded away, since nothing happens in them: not even node-100 is
-# suspected.
+# In the report: node-100's lane shows the packet loss, and no suspicion above it. The other lanes
+# are collapsed. Warnings counts the probes that succeeded only over TCP.
 #
 # Topic: bad networks. Backends: all.
 description: One of a hundred nodes loses 80 % of its datagrams for 40 s; no node is declared failed.

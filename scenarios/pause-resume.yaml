@@ -7,7 +7,7 @@
 # is listed as failed, refutes that, and is alive again.
 #
 # In the report: node-3's lane turns red while it is frozen and it refutes (▲) when it resumes. Its
-# health score, under Curves, rises for a moment; no other lane turns yellow.
+# health score, under Charts, rises for a moment; no other lane turns yellow.
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
 description: A node is paused until it is declared failed, then resumes; no other node fails.

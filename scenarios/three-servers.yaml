@@ -13,7 +13,7 @@
 # helper says no after 3 s, 6 s into a round that ends after 5 s. Try to pause node-2 meanwhile.
 #
 # In the report: Messages shows the only helper saying that it gets no answer either (nack). Under
-# Curves, both health scores stay at 0.
+# Charts, both health scores stay at 0.
 #
 # Topic: crashes and restarts. Backends: sim.
 description: One of three servers dies; the others declare it failed and keep a health score of 0.

@@ -59,7 +59,9 @@ SWEEP = (
 )
 REPORTS: Mapping[str, Report] = {
     "leader-frozen": Report({"timeline": "#timeline", "calls": "#calls", "messages": "#messages"}),
-    "partition-heal": Report({"timeline": "#timeline", "sees": "#sees .frame"}, moment=60.0),
+    "partition-heal": Report(
+        {"timeline": "#timeline", "faults": "#faults", "sees": "#sees .frame"}, moment=60.0
+    ),
     "kill-one": Report({"overview": "main"}, "index.html", ("--seeds", "1..100")),
     "crash-during-loss": Report(MEASURES, "index.html", SWEEP, command="sweep"),
 }

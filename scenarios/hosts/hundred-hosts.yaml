@@ -14,8 +14,8 @@
 #
 #     swimnomad run hosts/hundred-hosts --on hosts
 #
-# In the report: the curve of detection over the kills, which is what the measurements above are
-# about. Lanes of hosts that are never suspected are folded away.
+# In the report: the detection chart over the kills, which is what the measurements above are
+# about. Lanes of hosts that are never suspected are collapsed.
 #
 # Topic: crashes and restarts. Backends: hosts.
 description: Twenty of a hundred hosts are killed in an ordinary local network.

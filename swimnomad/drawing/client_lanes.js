@@ -3,7 +3,7 @@
 
 import { Rects, line, niceEnd, rect, round, svg, text, textWidth, ticks } from "./draw.js";
 import { nameOf } from "./record.js";
-import { count, latency, span } from "./words.js";
+import { count, duration } from "./words.js";
 
 export const OUTCOMES = ["ok", "failed", "indeterminate"];
 const TITLE = 18; // px
@@ -89,7 +89,7 @@ export class ClientLanes {
     const stride = this.high - this.low > 5 ? 2 : 1;
     const grid = [];
     for (let power = this.high; power >= this.low; power -= stride) {
-      grid.push(this.gridLine(this.y(10 ** power), latency(10 ** power)));
+      grid.push(this.gridLine(this.y(10 ** power), duration(10 ** power)));
     }
     // A Set draws operations that share a pixel only once.
     const shapes = new Map(OUTCOMES.map((outcome) => [outcome, new Set()]));
@@ -114,7 +114,7 @@ export class ClientLanes {
     if (to < scale.from || from > scale.to) return [];
     const x = scale.x(Math.max(from, scale.from));
     const width = scale.x(Math.min(to, scale.to)) - x;
-    const length = span(to - from);
+    const length = duration(to - from);
     const words = [`no successful write for ${length}`, `no write for ${length}`, length].find(
       (one) => textWidth(one, 11) + 4 < width,
     );
@@ -169,7 +169,7 @@ export class ClientLanes {
       .map(
         (one) =>
           `${clock(one.at)}: ${one.action} at ${nameOf(this.run, one.server)}, ` +
-          `${one.outcome} after ${latency(one.latency)}`,
+          `${one.outcome} after ${duration(one.latency)}`,
       );
     return near.length > 6 ? [...lines, `and ${count(near.length - 6, "other")}`] : lines;
   }

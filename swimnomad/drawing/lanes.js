@@ -4,10 +4,11 @@
 import { faultIntervals } from "./conditions.js";
 import { Rects, fit, line, rect, svg, text, textWidth } from "./draw.js";
 import { isGoneAt, nameOf } from "./record.js";
-import { span } from "./words.js";
+import { duration } from "./words.js";
 
 const STEP_ROW = 15;
 const STEP_ROWS_MAX = 6;
+const STEP_LINES_MAX = 16; // with more steps in view, their lines would obscure the lanes
 const DOUBTS = ["failed", "suspect", "left"]; // from the bottom up
 const RUNNING = 3; // px: thickness of the line of a running node
 const STRIP = { labelled: 11, thin: 6 }; // px: thickness of a fault on a tall and on a short lane
@@ -53,7 +54,7 @@ export function drawSteps({ labels, height }, bottom) {
       "g",
       { class: "step" },
       step.end !== null && rect(begin, top, length, bandHeight, "band"),
-      line(begin, top, begin, bottom, "since"),
+      line(begin, top, begin, labels.length > STEP_LINES_MAX ? top + STEP_ROW : bottom, "since"),
       isLabelled && text(x + 4, top + 11, "", words),
     );
   });
@@ -77,6 +78,9 @@ export function drawNode(node, others, scale, y, height) {
       .map(({ at }) =>
         svg("path", { class: "refutes", d: `M${scale.x(at).toFixed(1)} ${y + 2}l5 9h-10z` }),
       ),
+    node.flaps
+      .filter((at) => isInside(scale, at, at))
+      .map((at) => svg("circle", { class: "flap", cx: scale.x(at).toFixed(1), cy: y + 6, r: 4.5 })),
     node.errors
       .filter(({ at }) => isInside(scale, at, at))
       .map(({ at }) => text(scale.x(at), base, "error", "!")),
@@ -91,7 +95,7 @@ function drawMargin(node, { at, left }, scale, y, height) {
   const until = Math.min(at + left, next);
   if (!isInside(scale, at, until)) return [];
   const [x, width] = extent(scale, at, until);
-  const words = `${span(left)} left`;
+  const words = `${duration(left)} left`;
   const place = textWidth(words, 11) + 12 < width ? x + 8 : x + width + 5;
   const end = place + textWidth(words, 11) + 4;
   return [
@@ -109,7 +113,7 @@ function drawConditions(node, scale, y, thickness) {
     node.recoveries.map((one) => ({
       ...one,
       looks: ["recovering"],
-      labels: [`recovered in ${span(one.to - one.from)}`, span(one.to - one.from)],
+      labels: [`recovered in ${duration(one.to - one.from)}`, duration(one.to - one.from)],
     })),
     faultIntervals(node).map(({ from, to, faults }) => ({
       from,
@@ -229,7 +233,7 @@ function drawTerm(run, { from, to, state, term }, scale, y, look) {
 function drawLeaderless({ from, to }, scale, y) {
   const [x, width] = extent(scale, from, to);
   const labels = Number.isFinite(to)
-    ? [`no leader for ${span(to - from)}`, "no leader", span(to - from)]
+    ? [`no leader for ${duration(to - from)}`, "no leader", duration(to - from)]
     : ["no leader"];
   const label = labels.find((one) => textWidth(one, 10.5) + 6 <= width);
   return [rect(x, y, width, 17, "leaderless"), label ? text(x + 3, y + 12.5, "calm", label) : null];

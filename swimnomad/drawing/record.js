@@ -213,6 +213,7 @@ export const newNode = (number, name, region, since) => ({
   cuts: [], // when it was cut off: { from, to, state }
   doubts: [], // how many others saw it as what: { at, suspect, failed, left, reaped }
   faults: [], // the steps that injected a fault into it
+  flaps: [], // when its flaps started
   recoveries: [], // from the end of a fault until its effects were gone: { from, to }
   refutes: [],
   health: [],
@@ -380,5 +381,6 @@ export const nameOf = (run, who) =>
 export function conditionAt(node, at) {
   const state = stateAt(node, at);
   const faults = faultsAt(node, at).map(({ label }) => label);
-  return [state === "none" ? "not started" : state, ...faults].join(", ");
+  const absent = node.states.length ? "not started" : "not followed";
+  return [state === "none" ? absent : state, ...faults].join(", ");
 }

@@ -1,5 +1,6 @@
 // Who sees whom: observers × members at the chosen moment.
 
+import { isTargeted } from "./conditions.js";
 import { Rects, fit, html, line, picture, rect, svg, text, textWidth } from "./draw.js";
 import { conditionAt, isGoneAt, nameOf, stateAt, viewsAt } from "./record.js";
 import { Tip } from "./tip.js";
@@ -31,12 +32,12 @@ export class Sees {
     cursor.moved.push(() => this.drawSoon());
   }
 
-  /** All of a small cluster; of a large one those that anybody ever doubted. */
+  /** Return all members of a small cluster, or the faulty and suspected ones of a large one. */
   membersToShow() {
     const { nodes } = this.run;
     if (nodes.length <= NAMED) return nodes;
     const most = Math.min(400, CELLS / nodes.length);
-    return nodes.filter(({ doubts }) => doubts.length).slice(0, most);
+    return nodes.filter((node) => node.doubts.length || isTargeted(node)).slice(0, most);
   }
 
   drawSoon() {
@@ -55,7 +56,7 @@ export class Sees {
     const many = this.run.nodes.length > this.members.length;
     this.title.textContent =
       `At ${clock(at)}. Each row is an observer, each column a member` +
-      `${many ? " that was suspected or left during the run" : ""}.`;
+      `${many ? " that had a fault or was suspected" : ""}.`;
     if (this.members.length) this.frame.replaceChildren(this.drawCells(views));
     this.words.replaceChildren(...this.tell(views));
   }

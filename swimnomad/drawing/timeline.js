@@ -6,7 +6,7 @@ import { html, line, picture, rect, svg, text, textWidth, ticks } from "./draw.j
 import { drawChecks, drawLeaders, drawNode, drawSteps, groupChecks, placeSteps } from "./lanes.js";
 import { conditionAt, doubtsAt, lastAt, nameOf } from "./record.js";
 import { Tip } from "./tip.js";
-import { axisLabel, clock, count, refutation, span } from "./words.js";
+import { axisLabel, clock, count, duration, refutation } from "./words.js";
 
 const FEW = 12; // nodes that are all shown
 const MANY = 40; // lanes; with more they are lower
@@ -237,7 +237,7 @@ export class Timeline {
     const { length } = this.run.nodes;
     const folded = length - this.shown.length;
     this.search.hidden = length <= FEW;
-    this.fold.hidden = length <= FEW || Boolean(this.wanted);
+    this.fold.hidden = length <= FEW || Boolean(this.wanted) || (!folded && !this.showsAll());
     this.fold.textContent = this.showsAll() ? "Collapse quiet nodes" : `Show all ${length} nodes`;
     this.note.textContent = folded ? this.whyFolded(folded) : "";
   }
@@ -346,7 +346,7 @@ export class Timeline {
       .map(
         (one) =>
           `${clock(one.at)}: ${refutation(one, nameOf(this.run, one.accuser))}` +
-          `${one.left ? `, with ${span(one.left)} left` : ""}`,
+          `${one.left ? `, with ${duration(one.left)} left` : ""}`,
       );
     const faults = node.faults
       .filter((step) => at >= step.at - near && at <= step.end + near)

@@ -32,18 +32,20 @@ export function span(seconds) {
   return `${Number(seconds.toFixed(seconds < 10 ? 1 : 0))} s`;
 }
 
-/** Format the shortest and the longest of some durations: "4.9 s to 5.2 s". */
-export function spanRange(durations) {
-  const least = span(durations.reduce((one, other) => Math.min(one, other)));
-  const most = span(durations.reduce((one, other) => Math.max(one, other)));
-  return least === most ? most : `${least} to ${most}`;
+/** Format a measured duration as the terminal does (`show_seconds` in scenario/units.py). */
+export function duration(seconds) {
+  const digits = (value) => Number(value.toPrecision(3));
+  if (seconds > 0 && seconds < 0.9995) return `${digits(seconds * 1000)} ms`;
+  if (seconds < 999.5) return `${digits(seconds)} s`;
+  return seconds < 36_000 ? `${digits(seconds / 60)} min` : `${digits(seconds / 3600)} h`;
 }
 
-/** Format a latency with three significant digits. */
-export const latency = (seconds) =>
-  seconds < 1
-    ? `${Number((seconds * 1000).toPrecision(3))} ms`
-    : `${Number(seconds.toPrecision(3))} s`;
+/** Format the shortest and the longest of some durations: "4.87 s to 5.2 s". */
+export function durationRange(durations) {
+  const least = duration(durations.reduce((one, other) => Math.min(one, other)));
+  const most = duration(durations.reduce((one, other) => Math.max(one, other)));
+  return least === most ? most : `${least} to ${most}`;
+}
 
 export const size = (bytes) =>
   bytes < 1000

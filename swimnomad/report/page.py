@@ -11,6 +11,7 @@ import base64
 import gzip
 import hashlib
 import html
+import json
 import re
 from functools import cache
 from pathlib import Path
@@ -25,6 +26,8 @@ from swimnomad.report.record import (
     encode_line,
     encode_lines,
 )
+from swimnomad.scenario.agent_warnings import WARNING_TEXTS
+from swimnomad.scenario.flap_text import FAULT_NOUNS
 from swimnomad.texts import printable
 
 PACKED_MAX = 2_900_000
@@ -76,14 +79,17 @@ def _page_unchecked(record: Path) -> str | None:
 
 def _fill_template(header: Header, packed: str, left_out: str = "") -> str:
     script, style = _script("main.js"), page_style()
+    log_lines = {kind: text.log_line for kind, text in WARNING_TEXTS.items()}
     parts = {
-        "title": html.escape(printable(header.scenario) or "A run"),
+        "title": html.escape(printable(header.scenario) or "Unnamed run"),
         # Names and texts in a record come from the network: no script runs but the page's own.
         "policy": "default-src 'none'; img-src data:; base-uri 'none'; form-action 'none'; "
         f"script-src '{_digest(script)}'; style-src '{_digest(style)}'",
         "style": style,
         "script": script,
         "left-out": left_out,
+        "warnings": html.escape(json.dumps(log_lines)),
+        "faults": html.escape(json.dumps(dict(FAULT_NOUNS))),
         "record": packed,
     }
     template = _source("index.html")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 from pathlib import Path
 
 import pytest
@@ -14,7 +15,7 @@ from swimnomad.scenario.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps import STEPS
 from tests.interop.browser import Tab, open_tab
-from tests.report.records import write_crowd, write_frozen_leader
+from tests.report.records import write_crowd, write_followed, write_frozen_leader
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
 
@@ -24,9 +25,10 @@ SCENARIOS = Path(__file__).parents[2] / "scenarios"
 STORIES = {
     "cascading-pause": {
         "#timeline": ["paused", "7 suspect", "7 failed"],
-        "#flaps": ["node-4", "paused"],
+        "#flaps": ["node-4", "during a pause"],
     },
     "cleanup": {"#timeline": ["2 suspect", "2 failed", "2 left"]},
+    "gc-pause": {"#flaps": ["node-3", "9 of 9 peers", "during a pause"]},
     "intent-overflow": {"#timeline": ["8 quiet nodes are collapsed"]},
     "junk-flood": {"#errors": ["node-1: "], "#faults": ["no node suspected"]},
     "kill-one": {
@@ -34,20 +36,21 @@ STORIES = {
         "#messages": ["ping node-5 #", ", lost", "indirect-ping node-5", "suspects node-5"],
     },
     "leader-frozen": {
-        "#timeline": ["node-1, term 2", "node-5, term 3", "no successful write for 4.5"],
+        "#timeline": ["node-1, term 2", "node-5, term 3", "write for 4.55 s"],
         "#operations": ["No write succeeded for 4.5", "write 129 125 0 4"],
     },
     "one-lossy-node": {"#timeline": ["node-100 packet loss", "99 quiet nodes are collapsed"]},
     "partition-heal": {
-        "#timeline": ["few-1 recovered in 15 s partitioned"],
-        "#faults": ["10 nodes marked failed", "alive in all member lists 15 s after"],
+        "#timeline": ["few-1 recovered in 14.8 s partitioned"],
+        "#faults": ["10 nodes marked failed", "alive in all member lists 14.8 s after"],
         "#flaps": ["No node flapped", "across a partition: 10"],
         "#sees": ["many-7 (running) is seen as failed by few-1, few-2 and few-3"],
     },
     "slow-leave": {"#calls": ["33%"], "#timeline": ["added latency + packet loss", "6 left"]},
-    "slow-reader": {"#timeline": ["node-5 starved"], "#flaps": ["node-5", "starved"]},
-    "tcp-blocked": {"#faults": ["alive in all member lists 60 s after"]},
+    "slow-reader": {"#timeline": ["node-5 starved"], "#flaps": ["node-5", "during CPU starvation"]},
+    "tcp-blocked": {"#faults": ["alive in all member lists 60"]},
     "three-servers": {"#messages": ["nack #"], "#curves": ["health score stayed at 0"]},
+    "udp-blocked": {"#warnings": ["over TCP but UDP probes failed"]},
     "two-clusters-labels": {"#sees": ["a-1 (running) is unknown to b-1, b-2 and b-3"]},
 }
 """What the heads of shipped scenarios tell readers to look at, as it stands in the page."""
@@ -55,6 +58,7 @@ CLOSE_CALLS = """document.querySelector("#calls .wide > button")?.click();
 [...document.querySelectorAll("#calls td:nth-child(4)")]
   .reduce((sum, cell) => sum + Number(cell.textContent), 0)"""
 """The sum over all rows of the table of close calls."""
+FIGURES = "Flaps {flaps} False positives {false_positives} Close calls {close_calls}"
 LANES = """Object.fromEntries([...document.querySelectorAll("#timeline .lane")].map((lane) => [
   lane.querySelector(".name").textContent,
   [...lane.querySelectorAll(".condition, .instant")].map((one) => one.textContent || "instant"),
@@ -82,8 +86,9 @@ FAULT_LABELS = {
     "leave: NODE": "left",
 }
 NOT_FAULTS = {"start", "join", "restart", "resume", "heal", "event", "query", "key-rotate", "tags"}
-NOT_FAULTS |= {"write", "repeat", "churn"}
+NOT_FAULTS |= {"write", "repeat", "rolling", "churn"}
 """Steps that inject no fault, or only through other steps."""
+RELEASED = Path(__file__).parents[1] / "released" / "2" / "record.jsonl.gz"
 EVIL = '</script><img src="x" onerror="document.title = 1">'
 
 
@@ -163,6 +168,10 @@ async def test_pages_tell_what_the_heads_of_scenarios_say(tmp_path: Path) -> Non
                 await open_page_of(tab, record)
                 result = read_record(record).ending.result
                 assert await tab.evaluate(CLOSE_CALLS) == result["close_calls"], name
+                assert await text_of(tab, "#summary") == " ".join(result["summary"])
+                assert await text_of(tab, "#figures") == FIGURES.format(**result)
+                dots = await tab.evaluate("document.querySelectorAll('#timeline .flap').length")
+                assert dots == result["flaps"], name
                 for part, phrases in story.items():
                     text = await text_of(tab, part)
                     for told in phrases:
@@ -210,3 +219,28 @@ expect: [converged: ]
             assert lanes == {f"node-{number}" for number in range(10, 60)}
             assert (await text_of(tab, "#faults tbody tr")).startswith("1.00 s 3 s ")
             assert "until the end" in await text_of(tab, "#faults tbody tr:last-child")
+
+
+async def test_records_without_a_summary_get_one_from_their_events(tmp_path: Path) -> None:
+    record = tmp_path / "record.jsonl"
+    with trio.fail_after(LIMIT):
+        async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:
+            record.write_bytes(gzip.decompress(RELEASED.read_bytes()))
+            await open_page_of(tab, record)
+            summary = await text_of(tab, "#summary")
+            assert "node-1 (paused for 4.5 s)" in summary
+            assert "node-5 became the leader at 5.67 s, in term 3" in summary
+            assert await text_of(tab, "#outcome") == "PASS 6 checks passed"
+            assert await text_of(tab, "#figures") == "Flaps 0 False positives 0 Close calls 4"
+            assert await tab.evaluate(CLOSE_CALLS) == 4
+
+            write_followed(record)
+            await open_page_of(tab, record)
+            assert "s3 flapped once. Peers marked s4 failed" in await text_of(tab, "#summary")
+            assert await text_of(tab, "#figures") == "Flaps 1 Close calls 1"
+            assert await text_of(tab, "#flaps tbody") == "s3 9.00 s 2.5 s 2 peers s1 none"
+
+            write_frozen_leader(record, is_whole=False)
+            await open_page_of(tab, record)
+            assert await text_of(tab, "#outcome") == "INCOMPLETE the record stops at 10.00 s"
+            assert not tab.complaints

@@ -58,3 +58,25 @@ def write_crowd(path: Path) -> None:
             recorder.saw(time + 1, "node-90", node, "alive", time + 1)
     recorder.stop(30)
     recorder.close()
+
+
+def write_followed(path: Path) -> None:
+    """Write a record as `swimnomad record` does: no steps and no result, and s4 is not followed."""
+    recorder = Recorder(path)
+    recorder.start(Header(VERSION, scenario="followed", backend="agents"))
+    names = ["s1", "s2", "s3", "s4"]
+    for node in names:
+        recorder.life(0, node, "global", "absent" if node == "s4" else "running")
+    recorder.all_see_all(0, names)
+    recorder.saw(2, "s1", "s2", "suspect", None, "s1")
+    recorder.refuted(3, "s2", "suspect", "s1", 2)
+    recorder.saw(3, "s1", "s2", "alive")
+    recorder.saw(5, "s1", "s3", "suspect", None, "s1")
+    recorder.suspicion_ended(9, "s1", SuspicionEnded("s3", 0, 0.0, "failed"))
+    recorder.saw(9, "s1", "s3", "failed")
+    recorder.saw(9.1, "s2", "s3", "failed")
+    for observer in ("s1", "s2"):
+        recorder.saw(11.5, observer, "s3", "alive")
+        recorder.saw(15, observer, "s4", "failed")
+    recorder.stop(20)
+    recorder.close()

@@ -4,7 +4,7 @@ import { html } from "./draw.js";
 import { makeLongTable, momentLink } from "./long_table.js";
 import { nameOf } from "./record.js";
 import { closeCalls, describeCause } from "./story.js";
-import { clock, span } from "./words.js";
+import { clock, duration } from "./words.js";
 
 const HEADINGS = [
   "Node",
@@ -27,7 +27,7 @@ export function drawCloseCalls(run, episodes, select) {
       nameOf(run, one.accuser),
       String(one.closeCalls),
       one.left === null ? "unknown" : String(one.confirmations),
-      one.left === null ? "unknown" : span(one.left),
+      one.left === null ? "unknown" : duration(one.left),
       describeCause(run, one),
     ],
   }));

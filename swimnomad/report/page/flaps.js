@@ -1,24 +1,17 @@
 // Flaps: episodes in which a node whose process exists was marked failed by at least one peer.
 
-import { FAULTS } from "./conditions.js";
 import { html } from "./draw.js";
 import { makeLongTable, momentLink } from "./long_table.js";
 import { conditionAt, stateAt, visible } from "./record.js";
-import { clock, count, span } from "./words.js";
+import { clock, count, duration } from "./words.js";
 
 const HEADINGS = ["Node", "Start", "Duration", "Marked failed by", "First by", "Fault"];
-const OTHER_FAULTS = new Map([
-  ["pause", "paused"],
-  ["kill", "killed"],
-  ["leave", "leaving"],
-  ["network", "the network's packet loss"],
-]);
 
 /**
  * Return [{ name, from, to, by, first, fault, isAcrossPartition }]; `to` is null if it never ended.
  * They come from the result. A record without them has them reconstructed from its views.
  */
-export function findFlaps(run) {
+export function findFlaps(run, faultNouns) {
   const listed = run.result?.flap_episodes;
   if (!listed) return reconstruct(run);
   return listed.map((one) => ({
@@ -27,16 +20,15 @@ export function findFlaps(run) {
     to: one.end_s,
     by: `${one.observers} of ${count(one.peers, "peer")}`,
     first: visible(one.first_observer),
-    fault: describeFault(one),
+    fault: describeFault(one, faultNouns),
     isAcrossPartition: one.across_partition,
   }));
 }
 
-function describeFault({ node, fault, fault_node: faulty, fault_had_ended: hadEnded }) {
+function describeFault({ node, fault, fault_node: faulty, fault_had_ended: hadEnded }, nouns) {
   if (!fault) return "";
-  const label = FAULTS.get(fault)?.label ?? OTHER_FAULTS.get(fault) ?? visible(fault);
-  const where = faulty && faulty !== node ? `${visible(faulty)}, the accuser: ` : "";
-  return `${where}${label}${hadEnded ? " shortly before" : ""}`;
+  const where = faulty && faulty !== node ? ` on ${visible(faulty)}` : "";
+  return `${hadEnded ? "just after" : "during"} ${nouns.get(fault) ?? visible(fault)}${where}`;
 }
 
 function reconstruct(run) {
@@ -45,7 +37,8 @@ function reconstruct(run) {
   for (const { kind, state, at, observer, subject } of run.changes) {
     if (kind !== "sees" || state !== "failed" || observer === subject) continue;
     const node = run.nodes[subject];
-    if (stateAt(node, at) === "killed") continue;
+    // If an agent is not followed, a flap looks the same as a crash.
+    if (["killed", "none"].includes(stateAt(node, at))) continue;
     if (!open.has(subject) || (open.get(subject).to ?? Infinity) < at) {
       const flap = {
         name: node.short,
@@ -74,6 +67,16 @@ const areSeparated = (one, other, at) =>
       step.nodes.includes(one.number) !== step.nodes.includes(other.number),
   );
 
+/** Add the flaps to the nodes, for the timeline to draw. */
+export function markFlaps(run, flaps) {
+  const nodes = new Map(
+    run.nodes.flatMap((node) => [node.name, node.short].map((name) => [name, node])),
+  );
+  for (const { name, from, isAcrossPartition } of flaps) {
+    if (!isAcrossPartition) nodes.get(name)?.flaps.push(from);
+  }
+}
+
 /** Return the tables of flaps; `select(at)` moves the cursor. */
 export function drawFlaps(flaps, select) {
   const table = (rows) =>
@@ -81,7 +84,7 @@ export function drawFlaps(flaps, select) {
       cells: [
         momentLink(name, () => select(from)),
         clock(from),
-        to === null ? "until the end" : span(to - from),
+        to === null ? "until the end" : duration(to - from),
         by,
         first,
         fault || "none",

@@ -3,7 +3,7 @@
 import { html } from "./draw.js";
 import { makeLongTable, momentLink } from "./long_table.js";
 import { lastAt, stateAt } from "./record.js";
-import { clock, count, listed, span, spanRange } from "./words.js";
+import { clock, count, duration, durationRange, listed } from "./words.js";
 
 const TOGETHER = 0.2; // s; real processes of one step are stopped one after the other
 const LAST_PROBE = 1; // s after a fault in which a probe that it broke may still time out
@@ -126,18 +126,18 @@ function describeEffect({ effect, state, from, to }) {
   if (from === to) return "–";
   const nodes = (seen) => (seen.size > 3 ? count(seen.size, "node") : namesOf([...seen.keys()]));
   if (effect.failed.size) {
-    return `${nodes(effect.failed)} marked failed after ${spanRange([...effect.failed.values()].flat())}`;
+    return `${nodes(effect.failed)} marked failed after ${durationRange([...effect.failed.values()].flat())}`;
   }
   if (!effect.suspect.size) return state === "left" ? "not marked failed" : "no node suspected";
   const first = Math.min(...[...effect.suspect.values()].map(([after]) => after));
-  return `${nodes(effect.suspect)} suspected after ${span(first)}, not marked failed`;
+  return `${nodes(effect.suspect)} suspected after ${duration(first)}, not marked failed`;
 }
 
 function describeRecovery({ isOver, recovery, from, to }) {
   if (!isOver || from === to) return "–";
   if (!recovery) return "alive in all member lists when the fault ended";
   if (recovery.missing) return `${namesOf(recovery.missing)} not alive in all member lists`;
-  return `alive in all member lists ${span(recovery.at - to)} after the fault ended`;
+  return `alive in all member lists ${duration(recovery.at - to)} after the fault ended`;
 }
 
 /** Return the table of faults; `select(at)` moves the cursor. */
@@ -145,7 +145,7 @@ export function drawIncidents(incidents, select) {
   return makeLongTable(HEADINGS, incidents, (one) => ({
     cells: [
       momentLink(clock(one.from), () => select(one.from)),
-      !one.isOver ? "until the end" : one.to > one.from ? span(one.to - one.from) : "instant",
+      !one.isOver ? "until the end" : one.to > one.from ? duration(one.to - one.from) : "instant",
       one.text,
       describeEffect(one),
       html("span", { class: one.recovery?.missing ? "bad" : null }, describeRecovery(one)),

@@ -4,12 +4,12 @@ import { drawCloseCalls } from "./calls.js";
 import { Cursor } from "./cursor.js";
 import { Curves } from "./curves.js";
 import { html } from "./draw.js";
-import { drawFlaps, findFlaps } from "./flaps.js";
+import { drawFlaps, findFlaps, markFlaps } from "./flaps.js";
 import { drawIncidents, findIncidents, markRecoveries } from "./incidents.js";
 import { Messages } from "./messages.js";
 import { findMoments } from "./moments.js";
 import { drawOperations } from "./operations.js";
-import { readRecord } from "./record.js";
+import { readRecord, visible } from "./record.js";
 import { Sees } from "./sees.js";
 import { closeCalls, findEpisodes, worstMoment } from "./story.js";
 import { figures, outcome, summary } from "./summary.js";
@@ -25,6 +25,9 @@ const BACKENDS = {
   hosts: "real agents on separate hosts",
   compose: "containers",
 };
+
+/** Parse a table of texts that page.py shares with the terminal. */
+const textsOf = (json) => new Map(Object.entries(JSON.parse(json)));
 
 async function unpack(words) {
   const packed = atob(words);
@@ -54,7 +57,8 @@ function showHead(run, episodes, incidents, flaps) {
     const look = checked.status === "PASS" ? "good" : "bad";
     $("outcome").append(html("b", { class: look }, checked.status), ` ${checked.text}`);
   }
-  $("summary").textContent = summary(run, incidents, flaps).join(" ");
+  const sentences = summary(run, incidents, flaps).join(" ");
+  $("summary").textContent = sentences.replace(/(\d) (ms|s|min|h)\b/g, "$1\u00a0$2");
   $("figures").append(
     ...figures(run, flaps, episodes).map(([name, value]) =>
       html("div", {}, html("dt", {}, name), html("dd", {}, String(value))),
@@ -118,6 +122,15 @@ function showChecks(run) {
   );
 }
 
+function showWarnings(run) {
+  const counts = Object.entries(run.result?.warnings ?? {});
+  const logLines = textsOf($("warnings").dataset.logLines);
+  const rows = counts.map(([kind, number]) => ({
+    cells: [visible(number), logLines.get(kind) ?? visible(kind)],
+  }));
+  showSection("warnings", rows, () => makeTable(["Count", "Log message"], rows));
+}
+
 function showErrors(run) {
   $("errors").hidden = !run.errors.length;
   $("errors")
@@ -134,8 +147,9 @@ function showErrors(run) {
 function start(run) {
   const episodes = findEpisodes(run);
   const incidents = findIncidents(run, episodes);
-  const flaps = findFlaps(run);
+  const flaps = findFlaps(run, textsOf($("flaps").dataset.faultNouns));
   markRecoveries(incidents);
+  markFlaps(run, flaps);
   const [closest] = closeCalls(episodes);
   if (closest?.failedAt === null && closest.refuted) closest.refuted.left = closest.left;
   const worst = episodes.find(({ isLiving, failedAt }) => isLiving && failedAt !== null) ?? closest;
@@ -166,6 +180,7 @@ function start(run) {
   );
   if (worst) messages?.show(worst);
   showChecks(run);
+  showWarnings(run);
   showErrors(run);
   $("curves").append(curves.element);
   const draw = () => [timeline, sees, curves, messages].forEach((part) => part?.draw());

@@ -4,7 +4,7 @@ import { fit, html, line, picture, round, svg, text, textWidth } from "./draw.js
 import { columnsOf, findWindows, packetsAbout, spread, wordings } from "./packets.js";
 import { isCutAt, nameOf, stateAt } from "./record.js";
 import { makeTable } from "./table.js";
-import { clock, count, refutation, span } from "./words.js";
+import { clock, count, duration, refutation } from "./words.js";
 
 const LATE = 0.1; // s
 const CHOICES = 500;
@@ -259,7 +259,9 @@ export class Messages {
         ),
       ),
       columns.map((number) => this.lifeline(number, x(number), across, height, places)),
-      gaps.map(({ y, passed }) => text(left - 8, y + 4, "name small faint", `⋮ ${span(passed)}`)),
+      gaps.map(({ y, passed }) =>
+        text(left - 8, y + 4, "name small faint", `⋮ ${duration(passed)}`),
+      ),
       this.times(places, left),
       [...arrows].map(([packet, ends]) => this.arrow(packet, ends, x, height)),
       // Above all lines, or those of later packets would cross them out.
@@ -309,9 +311,9 @@ export class Messages {
     );
     // Of real agents is known when the process read it, of simulated ones when it came.
     if (frozen && arrived < frozen.to) return { kind: "unread", fate: ", unread (paused)" };
-    if (frozen) return { kind: "unread", fate: `, read ${span(delay)} later (paused)` };
+    if (frozen) return { kind: "unread", fate: `, read ${duration(delay)} later (paused)` };
     return delay > LATE
-      ? { kind: "late", fate: `, ${span(delay)} in transit` }
+      ? { kind: "late", fate: `, ${duration(delay)} in transit` }
       : { kind: "", fate: "" };
   }
 

@@ -2,7 +2,7 @@
 
 import { namesOf } from "./incidents.js";
 import { nameOf } from "./record.js";
-import { listed, refutation, span } from "./words.js";
+import { duration, listed, refutation } from "./words.js";
 
 const MOST = 2000;
 
@@ -30,11 +30,14 @@ export function findMoments(run, episodes, incidents) {
   return gathered(found.sort((one, other) => one.at - other.at)).slice(0, MOST);
 }
 
-function ofEpisode(run, { node, from, accuser, failedAt, refuted, left }) {
-  const found = [{ at: from, text: `${nameOf(run, accuser)} suspects ${node.short}` }];
+function ofEpisode(run, { node, from, accuser, failedAt, refuted, left, changes }) {
+  const found = [];
+  if (changes[0].state === "suspect") {
+    found.push({ at: from, text: `${nameOf(run, accuser)} suspects ${node.short}` });
+  }
   if (failedAt !== null) found.push({ at: failedAt, text: `${node.short} is marked failed` });
   if (refuted) {
-    const margin = failedAt === null && left !== null ? ` with ${span(left)} left` : "";
+    const margin = failedAt === null && left !== null ? ` with ${duration(left)} left` : "";
     found.push({ at: refuted.at, text: `${node.short} ${refutation(refuted)}${margin}` });
   }
   return found;

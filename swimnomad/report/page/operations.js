@@ -3,7 +3,7 @@
 import { OUTCOMES, findWriteGaps } from "./client_lanes.js";
 import { html } from "./draw.js";
 import { makeTable } from "./table.js";
-import { clock, count, latency, span } from "./words.js";
+import { clock, count, duration } from "./words.js";
 
 const OPERATIONS_MAX = 100_000; // as in recorder.py
 const HEADINGS = ["Operation", "Total", ...OUTCOMES, "p50", "p99", "max"];
@@ -14,7 +14,7 @@ function makeRow(action, operations) {
     .map((one) => one.latency)
     .sort((one, other) => one - other);
   const percentile = (rank) =>
-    times.length ? latency(times[Math.ceil(rank * times.length) - 1]) : "–";
+    times.length ? duration(times[Math.ceil(rank * times.length) - 1]) : "–";
   const counts = [operations.length, ...OUTCOMES.map((outcome) => withOutcome(outcome).length)];
   return { cells: [action, ...counts.map(String), ...[0.5, 0.99, 1].map(percentile)] };
 }
@@ -24,7 +24,7 @@ function describeGaps(gaps) {
   const { from, to } = gaps.reduce((one, other) =>
     other.to - other.from > one.to - one.from ? other : one,
   );
-  const longest = `No write succeeded for ${span(to - from)}, from ${clock(from)} to ${clock(to)}.`;
+  const longest = `No write succeeded for ${duration(to - from)}, from ${clock(from)} to ${clock(to)}.`;
   return gaps.length > 1 ? `${longest} That was the longest of ${gaps.length} gaps.` : longest;
 }
 

@@ -62,7 +62,10 @@ function addEndings(run, episodes) {
     if (!of.has(one.node.number)) of.set(one.node.number, []);
     of.get(one.node.number).push(one);
   }
-  const endings = run.suspicions.length ? run.suspicions : inferEndings(run);
+  const isReported =
+    typeof run.result?.close_calls === "number" ||
+    run.suspicions.some(({ outcome }) => outcome === "refuted");
+  const endings = isReported ? run.suspicions : inferEndings(run);
   for (const { at, subject, confirmations, left, outcome, isCloseCall } of endings) {
     const own = of.get(subject) ?? [];
     const one = lastAt(own, at, "from") ?? own[0];

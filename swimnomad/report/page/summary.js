@@ -2,7 +2,7 @@
 
 import { namesOf } from "./incidents.js";
 import { nameOf, visible } from "./record.js";
-import { clock, count, listed, spanRange } from "./words.js";
+import { clock, count, durationRange, listed } from "./words.js";
 
 /** Return the outcome of the checks as { status, text }, or null if there is nothing to say. */
 export function outcome(run) {
@@ -41,6 +41,7 @@ export function summary(run, incidents, flaps) {
     describeFaults(incidents),
     describeDetection(incidents),
     describeFlaps(flaps),
+    describeUnfollowed(run),
     describeRecovery(incidents),
     ...describeLeaders(run),
   ].filter(Boolean);
@@ -51,7 +52,7 @@ function describeFaults(incidents) {
     const same = incidents.filter((one) => one.label === label);
     const nodes = namesOf([...new Set(same.flatMap((one) => one.nodes))]);
     const lengths = same.filter((one) => one.isOver).map(({ from, to }) => to - from);
-    const length = lengths.some(Boolean) ? ` for ${spanRange(lengths)}` : "";
+    const length = lengths.some(Boolean) ? ` for ${durationRange(lengths)}` : "";
     return `${nodes} (${label}${length}${same.length > 1 ? `, ${same.length} times` : ""})`;
   });
   return groups.length ? `Affected nodes: ${groups.join("; ")}.` : "";
@@ -60,7 +61,7 @@ function describeFaults(incidents) {
 function describeDetection(incidents) {
   const killed = incidents.filter(({ state }) => state === "killed");
   const times = killed.flatMap(({ effect }) => [...effect.failed.values()].flat());
-  return times.length ? `Peers marked killed nodes failed after ${spanRange(times)}.` : "";
+  return times.length ? `Peers marked killed nodes failed after ${durationRange(times)}.` : "";
 }
 
 function describeFlaps(flaps) {
@@ -72,7 +73,16 @@ function describeFlaps(flaps) {
     const nodes = count(new Set(flaps.map(({ name }) => name)).size, "node");
     return `Across the partition, peers marked ${nodes} failed.`;
   }
-  return "No live node was marked failed.";
+  return "No node was marked failed while it was known to be running.";
+}
+
+/** `swimnomad record` knows of some members only what their peers report. */
+function describeUnfollowed(run) {
+  const failed = run.nodes.filter(
+    ({ states, doubts }) => !states.length && doubts.some((one) => one.failed),
+  );
+  if (!failed.length) return "";
+  return `Peers marked ${namesOf(failed)} failed; the record cannot tell a crash from a flap there.`;
 }
 
 function describeRecovery(incidents) {
@@ -80,7 +90,9 @@ function describeRecovery(incidents) {
   const missing = new Set(ended.flatMap(({ recovery }) => recovery.missing ?? []));
   if (missing.size) return `${namesOf([...missing])} did not return to all member lists.`;
   const times = ended.map(({ to, recovery }) => recovery.at - to);
-  return times.length ? `Member lists recovered ${spanRange(times)} after the fault ended.` : "";
+  return times.length
+    ? `Member lists recovered ${durationRange(times)} after the fault ended.`
+    : "";
 }
 
 function describeLeaders(run) {

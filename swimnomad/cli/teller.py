@@ -15,6 +15,7 @@ from rich.table import Table
 from rich.text import Text
 
 from swimnomad.cli.output import styled
+from swimnomad.scenario.report import check_lines
 from swimnomad.scenario.targets import some_names
 from swimnomad.scenario.watching import Life, RunObserver
 from swimnomad.texts import printable
@@ -138,11 +139,8 @@ class Teller(RunObserver):
     def check(self, now: float, result: CheckResult) -> None:
         """Tell what was decided, which during a step is that it failed."""
         self._has_failed |= self._is_in_step
-        if result.passed:
-            self._tell(now, f"{result.name} holds: {result.measured}", "green")
-        else:
-            text = f"{result.name} does not hold: {result.measured}; expected: {result.expected}"
-            self._tell(now, text, "bold red")
+        for line in check_lines(result):
+            self._tell(now, line, "green" if result.passed else "bold red")
 
     def saw(
         self,

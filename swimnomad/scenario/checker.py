@@ -172,8 +172,11 @@ class Checker:
         # A leave has taken effect when its step returns.
         if fault.start > pending.step_done or fault.word in ("leave", NETWORK_STALL):
             return False
-        is_detected = fault.word == "kill" and self._converged_since() is not None
-        return not (pending.has_changed and (is_detected or fault.end <= self._backend.now))
+        has_ended = fault.end <= self._backend.now
+        if fault.word == "kill" and self._converged_since() is not None:
+            # Peers have detected the crash, or the node has rejoined.
+            return not (pending.has_changed or has_ended)
+        return not (pending.has_changed and has_ended)
 
     async def supersede(self) -> None:
         """Decide what can be decided about earlier steps, before the cluster is disturbed again."""

@@ -322,7 +322,7 @@ def test_the_demo_happens_and_leaves_nothing(machine: Machine) -> None:
         assert f"{observer} sees s3: left -> alive" in demo.stdout
     assert " leads\n" in demo.stdout
     assert "done: kill s3\n" in demo.stdout
-    assert "converged holds: " in demo.stdout
+    assert "PASS  membership converged" in demo.stdout
     assert demo.stdout.endswith("Nothing is left running.\n")
     assert machine.agents() == []
 

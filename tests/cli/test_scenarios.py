@@ -48,7 +48,7 @@ def test_the_list_has_every_scenario_with_its_lesson(swimnomad: CommandLine) -> 
     rows = [line.split(maxsplit=1) for line in outcome.out.splitlines() if line.startswith("  ")]
     listed = dict(rows)
     assert sorted(listed) == sorted(scenario_names())
-    assert listed["kill-one"] == "One server dies without a word. How long until everybody knows?"
+    assert listed["kill-one"] == "One server crashes. How long until all peers know?"
     assert listed["clock-jump"].endswith("(meant for sim)")
     assert outcome.out.startswith("Crashes and restarts:\n")
 

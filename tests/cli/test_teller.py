@@ -49,13 +49,13 @@ def test_the_demo_is_told_in_virtual_time_with_every_view(swimnomad: CommandLine
         "done: kill s3",
         "s1 sees s3: alive -> suspect",
         "s1 sees s3: suspect -> failed",
-        "detected holds: 4 reports",
-        "done: declare s3 left",
+        "PASS  all 4 peers marked s3 failed",
+        "done: force s3 to leave",
         "leave: An agent that leaves announces it",
-        "done: let s5 leave",
+        "done: stop s5 gracefully",
         "restart: The agent starts again",
         "s1 sees s3: left -> alive",
-        "converged holds: ",
+        "PASS  membership converged after ",
     )
     places = [next(n for n, line in enumerate(lines) if line.startswith(one)) for one in story]
     assert places == sorted(places)
@@ -88,7 +88,7 @@ def test_a_step_that_fails_is_not_told_as_done() -> None:
     teller.step_begins(1.0, "leave")
     teller.check(6.0, CheckResult("step 3 (leave)", False, "is done", "s5 did not stop"))
     teller.step(1.0, "step-3", "leave", "let nobody leave", (), None)
-    assert "step 3 (leave) does not hold: s5 did not stop" in drawn.getvalue()
+    assert "FAIL  step 3 (leave): s5 did not stop" in drawn.getvalue()
     assert "done: " not in drawn.getvalue()
 
 
@@ -125,7 +125,8 @@ def test_what_members_are_called_cannot_steer_the_terminal() -> None:
     teller.check(1.0, CheckResult("status", False, "this", "that"))
     assert "\x1b" not in drawn.getvalue()
     assert "[red]" in drawn.getvalue()
-    assert "status does not hold: that; expected: this" in drawn.getvalue()
+    assert "FAIL  status: that" in drawn.getvalue()
+    assert "expected: this" in drawn.getvalue()
 
 
 def test_the_demo_is_short_and_would_not_be_with_the_profile_local() -> None:

@@ -24,14 +24,14 @@ expect:
 def test_a_member_that_left_is_not_revived_from_a_new_address_under_safe_rules() -> None:
     result = run_scenario(load_text(MOVED % "safe", on="sim"), 1)
     assert [(check.name, check.passed) for check in result.checks] == [("invariants", True)]
-    assert result.checks[0].measured == "they do"
+    assert result.checks[0].measured == "no invariant was violated"
 
 
 def test_the_check_tells_of_the_first_invariant_that_was_broken() -> None:
     result = run_scenario(load_text(MOVED % "upstream", on="sim"), 1)
     (check,) = result.checks
     assert (check.name, check.passed) == ("invariants", False)
-    assert check.expected == "every invariant holds, always"
+    assert check.expected == "no invariant is violated, always"
     assert check.measured.startswith("revival at node-")
 
 

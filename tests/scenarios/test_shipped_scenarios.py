@@ -142,16 +142,16 @@ def test_without_labels_the_two_clusters_are_one(seed: int, tmp_path: Path) -> N
     path = changed(path, tmp_path, "  labels: {red: a-*, blue: b-*}\n", "")
     path = changed(path, tmp_path, ", label: blue", "")
     failed = failed_checks(path, seed)
-    assert "a-1, a-2 see b-1, b-2, b-3 as alive" in failed[0]
-    assert "b-1, b-2, b-3 see a-1, a-2 as alive" in failed[1]
+    assert "a-1, a-2 list b-1, b-2, b-3 as alive" in failed[0]
+    assert "b-1, b-2, b-3 list a-1, a-2 as alive" in failed[1]
 
 
 @pytest.mark.parametrize("seed", range(1, 4))
 def test_a_node_that_kept_its_label_stays_in_its_old_cluster(seed: int, tmp_path: Path) -> None:
     path = changed(SCENARIOS / "two-clusters-labels.yaml", tmp_path, ", label: blue", "")
     failed = failed_checks(path, seed)
-    assert any("a-3 sees a-1, a-2 as alive" in one for one in failed)
-    assert any("b-1, b-2, b-3 see a-3 as none" in one for one in failed)
+    assert any("a-3 lists a-1, a-2 as alive" in one for one in failed)
+    assert any("b-1, b-2, b-3 do not list a-3" in one for one in failed)
 
 
 @pytest.mark.parametrize("seed", range(1, 4))
@@ -163,7 +163,7 @@ def test_with_labels_the_story_of_the_merge_ends_without_one(seed: int, tmp_path
     path = changed(path, tmp_path, "data: empty,", "data: empty, label: blue,")
     failed = failed_checks(path, seed)
     assert "step 6 (event)" in failed[0]
-    assert "a-1 sees b-1 as none" in failed[0]
+    assert "a-1 does not list b-1" in failed[0]
 
 
 @pytest.mark.parametrize("name", ["kill-one", "partition-heal"])

@@ -124,8 +124,9 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
         by = run.draw((self.by or "random",), others)[0]
         if by not in others:
             raise UsageError(f"{by} does not run, or is the node to be declared left")
-        now = run.backend.now
-        run.facts.faults.add(Fault(word_of(type(self)), now, (name,), end=now))
+        if run.facts.lives[name] in ("running", "paused"):
+            now = run.backend.now
+            run.facts.faults.add(Fault(word_of(type(self)), now, (name,), end=now))
         await run.backend.force_leave(by, name, prune=isinstance(self, PruneStep))
 
 

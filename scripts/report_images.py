@@ -50,8 +50,9 @@ class Report:
 
 
 MEASURES = {
-    "detection": ".measures section:nth-child(2)",
-    "false-positives": ".measures section:nth-child(3)",
+    "detection": "#detection_p99_s",
+    "flaps": "#flaps",
+    "tradeoff": ".tradeoff",
 }
 SWEEP = (
     *("--set", "cluster.overrides.probe_interval=1s,3s"),

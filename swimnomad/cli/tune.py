@@ -191,12 +191,14 @@ def _progress(limit: float) -> Iterator[Callable[[SettingsSearch, TuneProgress],
         yield lambda search, progress: None
         return
     from rich.progress import SpinnerColumn, TextColumn
+    from rich.table import Column
 
     from swimnomad.cli.progress import progress_bar
     from swimnomad.tune.showing import progress_text
 
     shown_at, start = 0.0, monotonic()
-    with progress_bar(SpinnerColumn(), TextColumn("{task.description}", markup=False)) as bar:
+    text = TextColumn("{task.description}", markup=False, table_column=Column(no_wrap=False))
+    with progress_bar(SpinnerColumn(), text) as bar:
         task = bar.add_task("starting")
 
         def tell(search: SettingsSearch, progress: TuneProgress) -> None:

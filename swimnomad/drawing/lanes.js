@@ -203,30 +203,42 @@ export function drawLeaders(run, region, terms, scale, y) {
     { class: "lane" },
     text(scale.left - 8, y + 13, "name", fit(`leader ${region}`.trim(), scale.left - 10)),
     terms
+      .filter(({ from, to, state }) => state !== null && isInside(scale, from, to))
+      .map((term, number) => drawTerm(run, term, scale, y, number % 2 ? "leads other" : "leads")),
+    findLeaderless(run, terms)
       .filter(({ from, to }) => isInside(scale, from, to))
-      .map((term, number) =>
-        term.state === null
-          ? drawLeaderless(term, scale, y)
-          : drawTerm(run, term, scale, y, number % 2 ? "leads other" : "leads"),
-      ),
+      .map((gap) => drawLeaderless(gap, scale, y)),
   );
 }
 
-function drawTerm(run, { from, to, state, term }, scale, y, look) {
+/** Return the parts of a term in which its leader was paused, and so served no request. */
+const pausesIn = (run, { from, to, state }) =>
+  (run.nodes[state]?.states ?? [])
+    .filter((one) => one.state === "paused" && one.from < to && one.to > from)
+    .map((one) => ({ from: Math.max(one.from, from), to: Math.min(one.to, to) }));
+
+/** Return the periods without a running leader. Adjacent ones are merged. */
+function findLeaderless(run, terms) {
+  const gaps = terms.flatMap((term) => (term.state === null ? [term] : pausesIn(run, term)));
+  const found = [];
+  for (const { from, to } of gaps) {
+    if (found.at(-1)?.to === from) found.at(-1).to = to;
+    else found.push({ from, to });
+  }
+  return found;
+}
+
+function drawTerm(run, interval, scale, y, look) {
+  const { from, to, state, term } = interval;
   const [x, width] = extent(scale, from, to);
   const name = nameOf(run, state);
-  // A paused leader keeps its role until the others elect a new one, but serves no request.
-  const pauses = (run.nodes[state]?.states ?? [])
-    .filter((one) => one.state === "paused" && one.from < to && one.to > from)
-    .map((one) => ({ from: Math.max(one.from, from), to: Math.min(one.to, to) }))
-    .filter((one) => isInside(scale, one.from, one.to));
-  const room = (pauses.length ? extent(scale, from, pauses[0].from)[1] : width) - 7;
+  const pause = pausesIn(run, interval).find((one) => isInside(scale, one.from, one.to));
+  const room = (pause ? extent(scale, from, pause.from)[1] : width) - 7;
   const labels = term ? [`${name}, term ${term}`, `${name} (${term})`, name, String(term)] : [name];
   const label = labels.find((one) => textWidth(one, 10.5) <= room);
   return [
     rect(x, y, Math.max(width - 1, 1), 17, look),
     label ? text(x + 4, y + 12.5, "on", label) : null,
-    pauses.map((pause) => drawLeaderless(pause, scale, y)),
   ];
 }
 

@@ -102,8 +102,10 @@ export class Timeline {
 
   /** Return the number of lanes above which the least affected nodes are folded. */
   maxLanes() {
-    // The target of a fault is shown even if no peer noticed anything.
-    return Math.min(Math.max(MANY, this.told.filter(isTargeted).length), MOST);
+    // The target of a fault is shown even if no peer noticed anything. However many targets there
+    // are, the most affected of the other nodes keep their lanes too.
+    const targets = this.told.filter(isTargeted).length;
+    return Math.min(Math.max(MANY, targets + MANY / 2), MOST);
   }
 
   /** Return the height of a node's lane in px. `this.shown` and `this.top` are set. */

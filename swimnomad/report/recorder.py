@@ -135,8 +135,14 @@ class LineMaker(RunObserver):
         """Record a client operation, up to `OPERATIONS_MAX`."""
         self._operations += 1
         if self._operations <= OPERATIONS_MAX:
-            how = access.action.value, _OUTCOMES[access.outcome], round(now - access.invoked, 6)
-            self._write(OperationLine(_time(access.invoked), self._number(now, server), *how))
+            line = OperationLine(
+                time=_time(access.invoked),
+                server=self._number(now, server),
+                action=access.action.value,
+                outcome=_OUTCOMES[access.outcome],
+                latency=round(now - access.invoked, 6),
+            )
+            self._write(line)
 
     def error(self, now: float, node: str | None, text: str) -> None:
         """Note what went wrong; the first are kept."""

@@ -116,6 +116,7 @@ def lossy_links(
     for link in network.links:
         if not link.loss:
             continue
+        ends: list[Sequence[str]]
         if link.between:
             ends, where = [(end,) for end in link.between], f"between {some_names(link.between)}"
         else:

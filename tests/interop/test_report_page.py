@@ -59,6 +59,7 @@ CLOSE_CALLS = """document.querySelector("#calls .wide > button")?.click();
   .reduce((sum, cell) => sum + Number(cell.textContent), 0)"""
 """The sum over all rows of the table of close calls."""
 FIGURES = "Flaps {flaps} False positives {false_positives} Close calls {close_calls}"
+LEADERLESS = "[...document.querySelectorAll('.leaderless + text')].map((one) => one.textContent)"
 LANES = """Object.fromEntries([...document.querySelectorAll("#timeline .lane")].map((lane) => [
   lane.querySelector(".name").textContent,
   [...lane.querySelectorAll(".condition, .instant")].map((one) => one.textContent || "instant"),
@@ -122,12 +123,13 @@ async def test_a_frozen_leader_is_told(tmp_path: Path) -> None:
     record = tmp_path / "in-time.jsonl"
     write_frozen_leader(record, EVIL)
     with trio.fail_after(LIMIT):
-        async with open_tab("about:blank", tmp_path / "browser") as tab:
+        async with open_tab("about:blank", tmp_path / "browser", "--window-size=1400,900") as tab:
             await open_page_of(tab, record)
             assert await text_of(tab, "h1") == EVIL
             assert await tab.evaluate("document.images.length") == 0
             assert "node-1 (paused for 3 s)" in await text_of(tab, "#summary")
             assert "freeze node-1 for 3 s" in await text_of(tab, "#timeline")
+            assert await tab.evaluate(LEADERLESS) == ["no leader for 1.5 s"]
             call = await text_of(tab, "#calls tbody tr")
             for told in ("node-1", "node-3 4 3", "700 ms", "was paused"):
                 assert told in call
@@ -184,6 +186,12 @@ async def test_pages_tell_what_the_heads_of_scenarios_say(tmp_path: Path) -> Non
             timeline = await text_of(tab, "#timeline")
             assert "node-77" in timeline
             assert "60 less affected nodes are collapsed" in timeline
+
+            # Many targets of a fault do not crowd out all suspected nodes.
+            write_crowd(tmp_path / "crowd.jsonl", lossy=50)
+            await open_page_of(tab, tmp_path / "crowd.jsonl")
+            lanes = await tab.evaluate(LANES)
+            assert {"node-1", *(f"node-{number}" for number in range(51, 101))} <= lanes.keys()
             assert not tab.complaints
 
 

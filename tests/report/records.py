@@ -28,6 +28,7 @@ def write_frozen_leader(path: Path, name: str = "frozen", *, is_whole: bool = Tr
     recorder.messages([(5.95, "node-4", "node-5", "udp", 5.951, ("ping node-5 #9",))])
     for delay, observer in enumerate(["node-3", "node-2", "node-4", "node-5"]):
         recorder.saw(6 + delay / 10, observer, "node-1", "suspect", 1, "node-3")
+    recorder.leader(6.2, None, 2, "global")  # Real agents report the election, too.
     recorder.leader(6.5, "node-5", 3, "global")
     recorder.life(8, "node-1", "global", "running")
     recorder.refuted(8, "node-1", "suspect", "node-3", 2)
@@ -41,14 +42,16 @@ def write_frozen_leader(path: Path, name: str = "frozen", *, is_whole: bool = Tr
     recorder.close()
 
 
-def write_crowd(path: Path) -> None:
-    """One of a hundred nodes dies; fifty others come under suspicion again and again."""
+def write_crowd(path: Path, lossy: int = 0) -> None:
+    """Write a run of 100 nodes: one is killed, 50 are suspected, the last `lossy` lose packets."""
     nodes = [f"node-{number}" for number in range(1, 101)]
     recorder = Recorder(path)
     recorder.start(Header(VERSION, scenario="crowd", backend="sim", seed=7, nodes=len(nodes)))
     for node in nodes:
         recorder.life(0, node, "global", "running")
     recorder.all_see_all(0, nodes)
+    if lossy:
+        recorder.step(1, "loss", "loss", "drop packets", nodes[-lossy:], None)
     recorder.life(2, "node-77", "global", "killed")
     recorder.saw(4, "node-1", "node-77", "suspect", 1, "node-1")
     recorder.saw(9, "node-1", "node-77", "failed", 1, "node-1")

@@ -10,18 +10,19 @@ import trio
 import trio.lowlevel
 
 from swimnomad.errors import ConfigError
-from swimnomad.lab.sim_stage import SLICE
+from swimnomad.lab.sim_stage import MOMENT, SLICE
 from swimnomad.lab.stage import Stage, describe_step
-from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck
+from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck, FlapsCheck
 from swimnomad.scenario.expect.servers import LeaderCheck
 from swimnomad.scenario.expect.views import ConvergedCheck
 from swimnomad.scenario.facts import Facts
 from swimnomad.scenario.loader import check_scenario
 from swimnomad.scenario.model import Expectation, Scenario
-from swimnomad.scenario.result import Result
+from swimnomad.scenario.result import CheckResult, Result
 from swimnomad.scenario.run import excuse_grace, expects_invariants
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.sim_backend import SimBackend
+from swimnomad.scenario.watching import RunObserver
 from swimnomad.scenario.writing import to_yaml
 from swimnomad.texts import printable
 
@@ -30,30 +31,28 @@ PATIENCE = 2.0
 
 
 async def save(stage: Stage, name: str = "") -> str:
-    """The story so far as the text of a scenario file.
+    """Return the session so far as the text of a scenario file.
 
-    What is expected is tried out in a simulation, and only what holds there is written down.
+    Candidate checks are run in a simulation, and only those that pass are written.
 
     Raises:
-        ConfigError: If nothing has happened yet that a file could tell.
+        ConfigError: If the session is not a valid scenario.
     """
     story = stage.story()
     end = math.ceil(story.duration * 1000) / 1000
     story = msgspec.structs.replace(
         story, name=printable(name or story.name), duration=round(end, 3)
     )
-    proposals = _proposals(story, len(stage.facts.false_positives))
+    proposals = _proposals(story, stage.facts)
     wanted = [one for one in (*story.expect, *proposals) if _is_possible(story, one)]
     if not wanted:
-        check_scenario(msgspec.structs.replace(story, expect=(proposals[0],)), "sim")
+        check_scenario(msgspec.structs.replace(story, expect=()), "sim")
     kept: list[Expectation] = []
     for one, after in await _holding(story, wanted, stage.seed):
         if not any(_says_as_much(other, one) for other in kept):
             kept.append(one if one in story.expect else _narrowed(one, after))
     # A report may have become needless long after the last one: then it does not hold so soon.
     kept = [one for one, _ in await _holding(story, kept, stage.seed)]
-    if not kept:
-        raise ConfigError("nothing can be checked at the end of this story: hardly a node runs")
     where = "" if stage.backend.name == "sim" else f" --on {stage.backend.name}"
     comment = (
         f"Saved from `swimnomad lab`. To replay: swimnomad run FILE{where} --seed {stage.seed}"
@@ -67,13 +66,34 @@ async def save(stage: Stage, name: str = "") -> str:
 async def _holding(
     story: Scenario, wanted: Sequence[Expectation], seed: int
 ) -> list[tuple[Expectation, float | None]]:
-    """What of this holds, and after how many seconds."""
+    """Return the expectations that pass, each with the seconds that it took.
+
+    Timed ones that are still undecided at the end are left out. They would prolong the run, which
+    would then show more than the lab did.
+    """
     if not wanted:
         return []
-    result = await _try_out(msgspec.structs.replace(story, expect=tuple(wanted)), seed)
-    checks = result.checks[-len(wanted) :]  # what failed of the steps stands first
-    pairs = zip(wanted, checks, strict=True)
-    return [(one, check.after_s) for one, check in pairs if check.passed]
+    late = _LateChecks(story.duration)
+    result = await _try_out(msgspec.structs.replace(story, expect=tuple(wanted)), seed, late)
+    checks = result.checks[-len(wanted) :]  # failed steps come first
+    return [
+        (one, check.after_s)
+        for one, check in zip(wanted, checks, strict=True)
+        if check.passed and not (check in late.results and (one.within or one.at))
+    ]
+
+
+class _LateChecks(RunObserver):
+    """Collects the results of the checks that are decided after a given time."""
+
+    def __init__(self, end: float) -> None:
+        self._end = end
+        self.results: list[CheckResult] = []
+
+    def check(self, now: float, result: CheckResult) -> None:
+        """Keep the result if it is late."""
+        if now > self._end + MOMENT:
+            self.results.append(result)
 
 
 def _narrowed(one: Expectation, after: float | None) -> Expectation:
@@ -88,15 +108,16 @@ def _says_as_much(kept: Expectation, one: Expectation) -> bool:
     return kept == one or (kept.word == one.word and one.of in ("", kept.of))
 
 
-def _proposals(story: Scenario, false_positives: int) -> list[Expectation]:
-    """What may be worth checking, whether it holds or not; so many false reports do."""
+def _proposals(story: Scenario, facts: Facts) -> list[Expectation]:
+    """Return the checks worth trying, with limits set to the counts that were observed."""
     detections = [
         Expectation(DetectedCheck(), within=round(story.duration - step.at, 3), of=step.id)
         for step in story.steps
         if step.args.IS_DETECTED and step.id and step.at is not None and story.duration > step.at
     ]
     return [
-        Expectation(FalsePositivesCheck(max=false_positives)),
+        Expectation(FalsePositivesCheck(max=len(facts.false_positives))),
+        Expectation(FlapsCheck(max=facts.flaps.count)),
         Expectation(ConvergedCheck()),
         *([Expectation(LeaderCheck())] if story.cluster.raft else ()),
         *detections,
@@ -112,9 +133,10 @@ def _is_possible(story: Scenario, expectation: Expectation) -> bool:
     return True
 
 
-async def _try_out(story: Scenario, seed: int) -> Result:
+async def _try_out(story: Scenario, seed: int, observer: RunObserver) -> Result:
     """Run a scenario; other tasks have their turns meanwhile."""
     facts, results = Facts(excuse_grace(story)), []
+    facts.observer = observer
     backend = SimBackend(
         facts, seed, has_journal=False, has_invariants=expects_invariants(story), is_driven=True
     )

@@ -20,6 +20,11 @@ from swimnomad.lab.stage import Deed, Stage, describe_step
 Json = dict[str, Any]
 TICK = 0.04
 """Seconds between two looks at what is new."""
+SUMMARY_INTERVAL = 0.5
+"""Real seconds between updates of the summary while the clock runs."""
+SUMMARY_LOAD_MAX = 0.05
+"""Fraction of real time spent on summaries, which compare all member lists of a large cluster."""
+STARTING = "The nodes are starting."
 PACKETS_KEPT = 4_000
 """Packets that wait for tabs to look."""
 
@@ -54,6 +59,13 @@ class LabSession(ABC):
         self.packet_count = 0
         """Of all that there ever were."""
         self._ticked = trio.Event()
+        self._summary: Json = {}
+        self._summary_version = (-1, -1)
+        """The values of `world` and `stage.changes` that the cached summary belongs to."""
+        self._summary_time = 0.0
+        """Its simulated time."""
+        self._summary_due = 0.0
+        """Real time of its next update while the clock runs."""
         self._revisions = 0
         self._number = 0
         """Counts what people did, also what was undone."""
@@ -101,6 +113,23 @@ class LabSession(ABC):
             "planned": self.stage.planned,
             "revision": self.revision,
         }
+
+    def describe_summary(self) -> Json:
+        """Return the summary of the run so far, as `swimnomad run` would print it."""
+        stage, calls = self.stage, self.stage.facts.close_calls
+        start, version = trio.current_time(), (self.world, stage.changes)
+        is_due = stage.now != self._summary_time and (self.is_paused or start >= self._summary_due)
+        if is_due or version != self._summary_version:
+            self._summary = {
+                "type": "summary",
+                "sentences": stage.runner.summary() if stage.is_open else (STARTING,),
+                "flaps": stage.facts.flaps.count,
+                "close_calls": calls.count if calls.is_followed else None,
+            }
+            self._summary_version, self._summary_time = version, stage.now
+            cost = trio.current_time() - start
+            self._summary_due = start + max(SUMMARY_INTERVAL, cost / SUMMARY_LOAD_MAX)
+        return self._summary
 
     def describe_lesson(self) -> Json:
         """Return the reader's position in the lesson, if there is one."""

@@ -368,6 +368,7 @@ def figures_of(stage: SimStage) -> Json:
         "detection_s": detection_of(facts.detections).p50_s,
         "close_calls": facts.close_calls.count,
         "closest_call_s": None if closest is None else closest.left_s,
+        "flaps": facts.flaps.count,
         "false_positives": len(facts.false_positives),
         "excused": facts.excused_reports,
         "messages": None if usage is None else usage.messages,

@@ -20,7 +20,7 @@ from swimnomad.report.recorder import LineMaker, header_of
 from swimnomad.scenario.backend import Backend
 from swimnomad.scenario.facts import Facts
 from swimnomad.scenario.loader import read_step
-from swimnomad.scenario.model import STEP_TIMEOUT, Scenario, TimedStep
+from swimnomad.scenario.model import STEP_TIMEOUT, Scenario, StepKind, TimedStep
 from swimnomad.scenario.run import excuse_grace
 from swimnomad.scenario.runner import Runner, StepFailed
 from swimnomad.scenario.validate import can_overlap
@@ -61,7 +61,7 @@ class Deed:
             "word": self.step.word,
             "text": self.text or describe_step(self.step),
             "step": self.name,
-            "ends": round(self.at + length, 3) if length else None,
+            "ends": round(_last_act(self), 3) if length else None,
             "is_planned": self.is_planned,
             "is_undone": is_undone,
             "problem": self.problem,
@@ -209,10 +209,19 @@ class Stage:
             changes: dict[str, object] = {
                 "background": can_overlap(deed.step) and _goes_on(deed, done)
             }
+            if deed.step.args.period:
+                changes["args"] = self._without_future_rounds(deed)
             if deed not in as_planned:
                 changes |= {"at": round(deed.at, 6), "after": None, "timeout": STEP_TIMEOUT}
             steps.append(msgspec.structs.replace(deed.step, **changes))
         return msgspec.structs.replace(self.scenario, steps=tuple(steps), duration=self.now)
+
+    def _without_future_rounds(self, deed: Deed) -> StepKind:
+        """Return a recurring fault with `times` set to the number of its rounds so far."""
+        args = deed.step.args
+        planned = args.injections(self.scenario.duration - deed.at)
+        started = math.floor((self.now - deed.at) / args.period) + 1
+        return msgspec.structs.replace(args, times=min(planned, started))
 
 
 def _goes_on(deed: Deed, others: Sequence[Deed]) -> bool:
@@ -232,7 +241,7 @@ def _goes_on(deed: Deed, others: Sequence[Deed]) -> bool:
 def _last_act(deed: Deed) -> float:
     """When something was done last that this deed has begun: churn brings its nodes back."""
     args = deed.step.args
-    return deed.at + args.length + float(getattr(args, "down", 0.0))
+    return deed.at + (args.injections(0.0) - 1) * args.period + args.span
 
 
 def describe_step(step: TimedStep) -> str:

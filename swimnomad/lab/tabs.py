@@ -65,7 +65,8 @@ class Tab:
             yield _encode(session.describe_world())
         yield from self._tell_lines()
         yield from self._tell_packets()
-        for state in (session.describe_partitions(), session.describe_lesson()):
+        states = session.describe_partitions(), session.describe_summary()
+        for state in (*states, session.describe_lesson()):
             if state != self._states.get(state["type"]):
                 self._states[state["type"]] = state
                 yield _encode(state)

@@ -65,8 +65,9 @@ async def test_refuted() -> None:
     await go_to(session, 3)
     assert (await session.node("node-1")).table[2].incarnation == 2
     assert session.stage.facts.close_calls.count > 0
+    assert session.describe_summary()["flaps"] == 0
     await go_to(session, 6)
-    assert session.stage.facts.excused_reports == 4
+    assert session.describe_summary()["flaps"] == 1
 
 
 async def test_lifeguard() -> None:
@@ -75,9 +76,10 @@ async def test_lifeguard() -> None:
     assert (await session.node("node-20")).health > 0
     assert await go_to(session, 4) == 40
     assert session.stage.facts.close_calls.count > 0
-    assert "failed" not in {getattr(line, "seen", "") for line in session.stage.lines}
+    assert session.describe_summary()["flaps"] == 0
     await go_to(session, 5)
     assert list(session.stage.facts.views["node-20"].values()).count("failed") > 1
+    assert session.describe_summary()["flaps"] > 1
     await session.previous_lesson_step()
     assert session.stage.scenario.cluster.overrides == {}
     assert position(session)["request"] == "settings"

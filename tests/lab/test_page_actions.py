@@ -21,6 +21,7 @@ pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
 
 LIMIT = 90.0
 LOG = f"{select('#log')}.textContent"
+LOG_TIMES = "[...document.querySelectorAll('#log time')].map((one) => parseFloat(one.textContent))"
 
 
 async def press(lab: LabTab, label: str, name: str) -> None:
@@ -46,6 +47,13 @@ async def test_the_log_shows_a_crash_and_the_recovery(tmp_path: Path) -> None:
             await press(lab, "Restart", "node-3")
             await lab.advance(30)
             await lab.reads("#log li", "all peers see node-3 alive again")
+
+            await press(lab, "Leave", "node-4")
+            for _ in range(10):
+                await lab.advance(1)
+            await lab.reads("#log", "marked node-4 left")
+            times = await lab.tab.evaluate(LOG_TIMES)
+            assert times == sorted(times, reverse=True)
 
 
 async def test_a_partition_is_a_gap_until_it_heals(tmp_path: Path) -> None:
@@ -130,16 +138,28 @@ async def test_a_saved_session_runs_the_same(tmp_path: Path) -> None:
     with trio.fail_after(LIMIT):
         async with open_lab(5, tmp_path / "browser") as lab:
             await press(lab, "Kill", "node-4")
+            await press(lab, "Pause", "node-2")
             await lab.advance(25)
+            await lab.click_button("Resume")
+            await lab.shows_node("node-2", "running")
+            await lab.advance(40)
             await lab.click_button("Save as scenario")
             await lab.reads(".save pre", "steps:")
             text = await lab.tab.evaluate(f"{select('.save pre')}.textContent")
             played = await lab.lines()
+            summary = await lab.tab.evaluate(f"{select('#sentences')}.textContent")
+            counts = await lab.tab.evaluate(f"{select('#counts')}.innerText")
     path = tmp_path / "my-lab.yaml"
     path.write_text(text)
     recorder = Recorder(tmp_path / "record.jsonl")
     result = run_scenario(load_scenario(path, "sim"), 1, on="sim", watched_by=recorder)
     assert result.passed, result
+    assert summary == " ".join(result.summary)
+    assert result.flaps > 0
+    assert [int(word) for word in counts.split() if word.isdigit()] == [
+        result.flaps,
+        result.close_calls,
+    ]
     end = played[-1][0]
     seen = [
         [line.time, line.observer, line.subject, line.seen]

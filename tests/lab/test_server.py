@@ -97,7 +97,7 @@ async def test_a_tab_is_told_what_happens(lab: Lab, autojump_clock: MockClock) -
     assert first["deeds"]["deeds"] == []
     await trio.sleep(1.5)
     later = news(tab)
-    assert list(later) == ["lines", "packets"]
+    assert list(later) == ["lines", "packets", "summary"]
     assert later["lines"]["now"] > first["lines"]["now"]
     sent, arrived, source, target, kind, text = later["packets"]["packets"][0]
     assert sent < arrived < sent + 0.1
@@ -160,6 +160,7 @@ async def test_the_same_with_other_settings(lab: Lab, autojump_clock: MockClock)
     assert head["nodes"] == 8
     assert end["end"] == pytest.approx(before, abs=0.1)
     figures = answer["summary"]
+    assert figures["before"]["flaps"] == 0
     assert figures["before"]["detection_s"] * 2 < (figures["after"]["detection_s"] or 99)
     await lab.post("settings", overrides={"probe_interval": "2s"}, profile="lan", seed=5)
     settings = news(lab.tab())["begin"]["settings"]

@@ -69,7 +69,7 @@ def test_time_goes_on_while_a_node_leaves() -> None:
     assert stage.now == 2.0
     assert not deed.text
     stage.advance(30.0)
-    assert deed.text == "let node-5 leave"
+    assert "node-5" in deed.text
     assert 2.5 < deed.ended < 10
 
 

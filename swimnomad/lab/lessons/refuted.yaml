@@ -15,7 +15,7 @@ steps:
     select: [node-1]
     highlight: [node node-3, details]
 
-  - until: {seen: alive, of: node-3, by-all: "*"}
+  - until: {seen: alive, of: node-3, by-all: "*", time: 8}
     text: >-
       node-3 resumed in time, learned of the suspicion, and refuted it with incarnation 2. Only
       node-3 may increase that number, and the higher number wins. This is a close call (▲ in the
@@ -28,7 +28,8 @@ steps:
     action: {pause: node-3}
     highlight: [node node-3, button pause]
 
-  - until: {seen: failed, of: node-3, by-all: "*"}
+  - until: {seen: failed, of: node-3, by-all: "*", after: 10}
+    speed: 2
     text: >-
       This time the suspicion timed out. All peers have marked node-3 failed, although its process
       still exists. Press Resume.

@@ -26,7 +26,12 @@ const NETWORK = [
 ];
 const ACTIONS = [...PROCESS, ...NETWORK];
 
-const firstLine = (step) => visible(String(step?.text ?? "").replaceAll("`", "").split("\n")[0]);
+const firstLine = (step) =>
+  visible(
+    String(step?.text ?? "")
+      .replaceAll("`", "")
+      .split("\n")[0],
+  );
 
 export class Actions {
   constructor(world, selection, keys, act) {
@@ -62,7 +67,11 @@ export class Actions {
   makeButton(action) {
     const { word, label, key, field, value, unit } = action;
     const data = { "data-key": key.toUpperCase(), "data-part": `button ${word}` };
-    const button = html("button", { type: "button", onclick: () => this.do(action), ...data }, label);
+    const button = html(
+      "button",
+      { type: "button", onclick: () => this.do(action), ...data },
+      label,
+    );
     const entry = { action, button, whole: button };
     if (field) {
       const name = `${label} in ${unit}`;
@@ -135,7 +144,8 @@ export class Actions {
 
   show() {
     const names = this.nodes().map(({ short }) => short);
-    this.title.textContent = names.length > 2 ? `${names.length} nodes` : listed(names) || "Select a node";
+    this.title.textContent =
+      names.length > 2 ? `${names.length} nodes` : listed(names) || "Select a node";
     this.title.title = listed(names, 20);
     for (const { action, button } of this.buttons) button.disabled = !this.canDo(action);
   }

@@ -19,14 +19,20 @@ export class EventLog {
   }
 
   add(lines) {
-    const events = [...lines]
-      .sort((one, other) => one[0] - other[0])
+    // The record has a step after its immediate effects, but a log reads better the other way.
+    const rank = ([, kind]) => (kind === "step" ? 0 : 1);
+    const events = lines
+      .toSorted((one, other) => one[0] - other[0] || rank(one) - rank(other))
       .flatMap(([at, kind, ...fields]) =>
         this.describe(at, kind, fields).map((event) => ({ at, ...event })),
       );
     for (const { at, style, text } of merge(events).slice(-MAX_ENTRIES)) {
       const time = html("time", {}, clock(at, 1));
-      this.list.prepend(html("li", {}, time, html("span", { class: style }, text)));
+      const entry = html("li", { "data-at": at }, time, html("span", { class: style }, text));
+      // A step that takes time, such as a leave, is reported only when it has finished.
+      let older = this.list.firstChild;
+      while (older && Number(older.dataset.at) > at) older = older.nextSibling;
+      this.list.insertBefore(entry, older);
     }
     while (this.list.children.length > MAX_ENTRIES) this.list.lastChild.remove();
   }
@@ -98,7 +104,7 @@ export class EventLog {
     const style = state === "failed" ? "bad" : null;
     const peers = run.nodes.filter((one) => one !== node && stateAt(one, at) === "running").length;
     if (peers > 1 && now[state] >= peers && before[state] < peers) {
-      return event(style, `all ${peers} peers ${VERBS[state].all}`);
+      return event(style, `${peers === 2 ? "both" : `all ${peers}`} peers ${VERBS[state].all}`);
     }
     const isFirst = before[state] === 0 && now[state] > 0 && (accuser ?? observer) === observer;
     if (!isFirst) return [];

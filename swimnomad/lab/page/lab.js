@@ -168,15 +168,19 @@ function drawOnResize() {
 // --- the server ----------------------------------------------------------------------------------
 
 let scenarioName = null;
-world.on("begin", ({ head: { scenario, nodes, backend }, settings: { can_go_back: canReplay } }) => {
-  const isSameCluster = scenario === scenarioName;
-  scenarioName = scenario;
-  selection.set([...selection.numbers].filter((number) => isSameCluster && number < nodes));
-  chartsDue = 0;
-  const size = count(nodes, backend === "sim" ? "simulated node" : "real agent");
-  $("about").textContent = scenario && scenario !== "lab" ? `${visible(scenario)}, ${size}` : size;
-  $("reset").hidden = $("kinds").hidden = !canReplay;
-});
+world.on(
+  "begin",
+  ({ head: { scenario, nodes, backend }, settings: { can_go_back: canReplay } }) => {
+    const isSameCluster = scenario === scenarioName;
+    scenarioName = scenario;
+    selection.set([...selection.numbers].filter((number) => isSameCluster && number < nodes));
+    chartsDue = 0;
+    const size = count(nodes, backend === "sim" ? "simulated node" : "real agent");
+    $("about").textContent =
+      scenario && scenario !== "lab" ? `${visible(scenario)}, ${size}` : size;
+    $("reset").hidden = $("kinds").hidden = !canReplay;
+  },
+);
 world.on("lines", ({ lines }) => {
   showCluster();
   drawChartsIfDue(lines.length > 0);

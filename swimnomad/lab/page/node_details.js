@@ -75,10 +75,11 @@ export class NodeDetails {
       [queue, (length) => `queue ${length}`],
       [ltime, (time) => `Lamport time ${time}`],
     ];
-    this.facts.textContent = facts
-      .filter(([value]) => value !== null && value !== undefined)
-      .map(([value, say]) => say(value))
-      .join(" · ") || "The process is not running.";
+    this.facts.textContent =
+      facts
+        .filter(([value]) => value !== null && value !== undefined)
+        .map(([value, say]) => say(value))
+        .join(" · ") || "The process is not running.";
     this.suspicions.replaceChildren(...suspicions.map(showSuspicion));
     // The members with news come first, since only a few rows fit.
     const rank = ({ status }) => ORDER.indexOf(status);

@@ -9,6 +9,7 @@ const LANE_MIN = 12; // px
 const LANE_USUAL = 16; // nodes are collapsed to keep this height
 const LANE_MAX = 32;
 const COMPACT_LANES = 10;
+const LABELLED_CELL_MIN = 11; // px; with smaller cells, every other label is hidden
 const AXIS = 26; // px below the lanes
 const STEP_LABELS = 38; // px that two rows of step labels take above the lanes
 
@@ -98,14 +99,22 @@ export class LiveMatrix extends Sees {
     this.run = this.world.run;
     this.frame.replaceChildren();
     super.draw();
-    if (this.members.length) this.frame.firstChild.append(...this.drawHighlights());
+    if (!this.members.length) return;
+    this.frame.firstChild.classList.toggle("dense", this.cells.across < LABELLED_CELL_MIN);
+    this.frame.firstChild.append(...this.drawHighlights());
   }
 
   drawHighlights() {
     const { left, top, across, down } = this.cells;
     const [width, height] = [across * this.members.length, down * this.run.nodes.length];
     const boxes = [
-      ...this.run.nodes.map(({ name }, row) => [`row ${name}`, left, top + row * down, width, down]),
+      ...this.run.nodes.map(({ name }, row) => [
+        `row ${name}`,
+        left,
+        top + row * down,
+        width,
+        down,
+      ]),
       ...this.members.map(({ name }, column) => {
         return [`column ${name}`, left + column * across, top, across, height];
       }),

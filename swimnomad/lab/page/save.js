@@ -6,7 +6,8 @@ import { askText } from "./server.js";
 
 const DEFAULT_NAME = "my-lab";
 
-const button = (label, onclick, more) => html("button", { type: "button", onclick, ...more }, label);
+const button = (label, onclick, more) =>
+  html("button", { type: "button", onclick, ...more }, label);
 
 export class Save {
   constructor(world) {

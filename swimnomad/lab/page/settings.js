@@ -8,6 +8,7 @@ import { makeTable } from "./table.js";
 import { size, span } from "./words.js";
 
 const FIGURES = [
+  ["flaps", "Flaps", String],
   ["detection_s", "Median detection time", span],
   ["false_positives", "False positives", String],
   ["close_calls", "Close calls", String],
@@ -22,7 +23,9 @@ export class Settings {
     Object.assign(this, { world, panel, act, warn });
     const button = (label, onclick, more) =>
       html("button", { type: "button", onclick, ...more }, label);
-    this.toggle = button("Settings", () => this.setOpen(panel.hidden), { "aria-expanded": "false" });
+    this.toggle = button("Settings", () => this.setOpen(panel.hidden), {
+      "aria-expanded": "false",
+    });
     this.fields = html("div", { class: "fields" });
     this.compareButton = html("button", {}, "Compare");
     const apply = button("Apply", () => this.apply(), { "data-part": "button apply" });
@@ -39,7 +42,13 @@ export class Settings {
         "form",
         { onsubmit: (event) => this.compare(event) },
         this.fields,
-        html("p", { class: "tools" }, this.compareButton, apply, html("span", { class: "faint" }, help)),
+        html(
+          "p",
+          { class: "tools" },
+          this.compareButton,
+          apply,
+          html("span", { class: "faint" }, help),
+        ),
       ),
       this.outcome,
     );

@@ -8,7 +8,7 @@ const CLOSE_CALLS = "Suspicions that were refuted in time";
 
 export function showSummary(counts, paragraph, { sentences, flaps, close_calls: closeCalls }) {
   const figure = (value, label, title, style) =>
-    html("span", { title }, html("b", { class: style }, value), ` ${label}${value === 1 ? "" : "s"}`);
+    html("span", { title }, html("b", { class: style }, value), value === 1 ? label : `${label}s`);
   counts.replaceChildren(
     figure(flaps, "flap", FLAPS, flaps ? "bad" : null),
     closeCalls === null ? "" : figure(closeCalls, "close call", CLOSE_CALLS),

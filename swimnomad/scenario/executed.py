@@ -49,7 +49,8 @@ def describe_steps(
     cluster = f"cluster of {plural(nodes, 'node')}{_network(scenario.network)}"
     phrases = list(_phrases(scenario, steps, nodes, now))
     if not phrases:
-        return f"A {cluster} ran for {show_seconds(now)} with no injected faults"
+        is_clean = not _network(scenario.network)
+        return f"A {cluster} ran for {show_seconds(now)}{' without faults' if is_clean else ''}"
     if len(phrases) > PHRASES_MAX:
         more = plural(len(phrases) - PHRASES_MAX + 1, "more kind")
         phrases[PHRASES_MAX - 1 :] = [f"ran {more} of step"]

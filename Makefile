@@ -40,7 +40,7 @@ $(RUNTIME): requirements/runtime.txt
 	@$(PYTHON) -c 'import ensurepip' 2>/dev/null || { echo "$(PYTHON) cannot make virtual environments: on Debian and Ubuntu, apt-get install python3-venv"; exit 1; }
 	$(call install,runtime,34)
 
-$(CHECKOUT): $(RUNTIME) pyproject.toml scripts/link_checkout.py $(wildcard swimnomad/*/_*.c)
+$(CHECKOUT): $(RUNTIME) pyproject.toml scripts/link_checkout.py $(shell find swimnomad -name '_*.c')
 	@$(BIN)/python scripts/link_checkout.py
 	@$(BIN)/python scripts/compile_core.py
 	@touch $@
@@ -71,6 +71,7 @@ check: $(DEV)
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy
+	$(BIN)/lint-imports
 	$(BIN)/python scripts/conformance.py --check
 	$(BIN)/python scripts/openapi.py --check
 
@@ -92,4 +93,5 @@ lock:  ## renew the locks; needs uv on PATH
 	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header --group go -o requirements/go.txt
 
 clean:
-	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis swimnomad/wire/*.so
+	rm -rf $(VENV) .mypy_cache .ruff_cache .pytest_cache .hypothesis .import_linter_cache
+	find swimnomad -name '*.so' -delete

@@ -27,19 +27,19 @@ from rich.console import Console
 from rich.table import Table
 
 from bench.raft import percentile
-from swimnomad.api.nodes import NodeUpdate, NodeUpdateStatus
-from swimnomad.api.operations import Request
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import ClientConfig
-from swimnomad.live.client_node import NodeDriver, open_node, read_node
-from swimnomad.live.log import AgentLog, Level, LogLine
-from swimnomad.live.program import lift_file_limit
-from swimnomad.live.rpc_ends import RpcEnds
-from swimnomad.live.services import LiveServices
-from swimnomad.live.stopping import StopSwitch
-from swimnomad.names import Address
+from swimnomad.base.names import Address
+from swimnomad.live.agent.client_node import NodeDriver, open_node, read_node
+from swimnomad.live.agent.program import lift_file_limit
+from swimnomad.live.agent.rpc_ends import RpcEnds
+from swimnomad.live.agent.services import LiveServices
+from swimnomad.live.logs.log import AgentLog, Level, LogLine
+from swimnomad.live.runtime.stopping import StopSwitch
+from swimnomad.live.tls.contexts import AgentTls
 from swimnomad.nomad.agent import Agent
-from swimnomad.tls.contexts import AgentTls
+from swimnomad.nomad.api.nodes import NodeUpdate, NodeUpdateStatus
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import ClientConfig
 from tests.live.server_processes import Region, region_of
 
 SERVERS = 3

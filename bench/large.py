@@ -14,11 +14,11 @@ import tempfile
 import time
 from pathlib import Path
 
-from swimnomad.config.gossip_settings import gossip_settings
-from swimnomad.scale.cluster import ModelCluster
-from swimnomad.scale.crash import crash_one
-from swimnomad.scenario.loader import load_scenario
+from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
+from swimnomad.sim.model.cluster import ModelCluster
+from swimnomad.sim.model.crash import crash_one
 
 CRASH = """
 description: One of many servers is killed.

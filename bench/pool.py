@@ -23,17 +23,17 @@ import trio
 from rich.console import Console
 from rich.table import Table
 
-from swimnomad.live.bind import bind_pair
-from swimnomad.live.endpoint import GossipEndpoint
-from swimnomad.live.program import GC_THRESHOLDS
-from swimnomad.names import Address
-from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.events import MemberFailed
-from swimnomad.serf.node import SerfNode
-from swimnomad.swim.config import SwimConfig, profile_settings
-from swimnomad.swim.effects import Event
-from swimnomad.swim.events import NodeSuspected
-from swimnomad.swim.inputs import Join, JoinTarget
+from swimnomad.base.names import Address
+from swimnomad.live.agent.program import GC_THRESHOLDS
+from swimnomad.live.gossip.bind import bind_pair
+from swimnomad.live.gossip.endpoint import GossipEndpoint
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.events import MemberFailed
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.config import SwimConfig, profile_settings
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.events import NodeSuspected
+from swimnomad.protocol.swim.inputs import Join, JoinTarget
 
 GOSSIP_PORT = 7946
 LOOK_INTERVAL = 0.1

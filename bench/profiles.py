@@ -12,7 +12,7 @@ import time
 
 from rich.console import Console
 
-from swimnomad.live.profiler import CpuSampler
+from swimnomad.live.profiling.profiler import CpuSampler
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.world import World
 

@@ -28,12 +28,12 @@ from typing import NamedTuple
 from rich.console import Console
 from rich.table import Table
 
-from swimnomad.report.recorder import Recorder
-from swimnomad.scenario.loader import load_scenario
-from swimnomad.scenario.model import Scenario
+from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.files.shipped import find_scenario, shipped_scenarios
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.shipped import find_scenario, shipped_scenarios
-from swimnomad.scenario.watching import NOBODY
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.observer import NOBODY
+from swimnomad.tools.report.recorder import Recorder
 
 WANTED = 1.05
 COMMAND_PAIRS = 3

@@ -20,10 +20,10 @@ import trio
 from rich.console import Console
 from rich.table import Table
 
-from swimnomad.names import Address
-from swimnomad.rpc.listener import serve_rpc
-from swimnomad.rpc.pool import Pool
-from swimnomad.rpc.service import Peer, StreamingHandler, StreamWriter
+from swimnomad.base.names import Address
+from swimnomad.live.rpc.listener import serve_rpc
+from swimnomad.live.rpc.pool import Pool
+from swimnomad.live.rpc.service import Peer, StreamingHandler, StreamWriter
 
 IN_FLIGHT = 32
 WANTED_CALLS = 3_000

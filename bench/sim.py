@@ -30,14 +30,14 @@ import psutil
 from rich.console import Console
 from rich.table import Table
 
-from swimnomad.faults import Latency
-from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.node import SerfNode
+from swimnomad.base.faults import Latency
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.config import SwimConfig, profile_settings
+from swimnomad.protocol.wire.tags import encode_tags
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.converged import boot_converged, swim_nodes
 from swimnomad.sim.world import World
-from swimnomad.swim.config import SwimConfig, profile_settings
-from swimnomad.wire.tags import encode_tags
 
 META = encode_tags({"role": "nomad", "region": "global", "dc": "dc1", "build": "1.0.4"})
 STARVED_SHARE = 0.1
@@ -220,9 +220,12 @@ def compared_cells(number: int, *checkouts: Path) -> list[str]:
 
 def run_in(checkout: Path, number: int) -> float:
     """CPU seconds of one of `COMPARED` with the program of a checkout and this measurement."""
+    # Prefer the checkout's own copy of this script, whose imports match its layout.
+    script = checkout / "bench" / "sim.py"
+    script = script if script.exists() else Path(__file__)
     # Started by its path: then `swimnomad` is that of the checkout, whatever is installed.
     done = subprocess.run(
-        [sys.executable, __file__, "--one", str(number)],
+        [sys.executable, str(script), "--one", str(number)],
         env={**os.environ, "PYTHONPATH": str(checkout.resolve())},
         check=True,
         capture_output=True,

@@ -15,13 +15,13 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from typing import Final
 
-from swimnomad.wire import lzw
-from swimnomad.wire.codec import decode_untrusted, encode
-from swimnomad.wire.compound import make_compound
-from swimnomad.wire.coordinates import CoordinatePayload, encode_coordinate
-from swimnomad.wire.frames import StreamCodec, StreamSettings, encode_stream
-from swimnomad.wire.keyring import Keyring
-from swimnomad.wire.messages import (
+from swimnomad.protocol.wire import lzw
+from swimnomad.protocol.wire.codec import decode_untrusted, encode
+from swimnomad.protocol.wire.compound import make_compound
+from swimnomad.protocol.wire.coordinates import CoordinatePayload, encode_coordinate
+from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings, encode_stream
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import (
     Ack,
     Alive,
     NodeRecord,
@@ -30,10 +30,10 @@ from swimnomad.wire.messages import (
     PushPull,
     Suspect,
 )
-from swimnomad.wire.packets import PacketCodec, PacketSettings
-from swimnomad.wire.serf_bodies import MemberState
-from swimnomad.wire.serf_messages import encode_serf
-from swimnomad.wire.tags import encode_tags
+from swimnomad.protocol.wire.packets import PacketCodec, PacketSettings
+from swimnomad.protocol.wire.serf_bodies import MemberState
+from swimnomad.protocol.wire.serf_messages import encode_serf
+from swimnomad.protocol.wire.tags import encode_tags
 
 ROUNDS: Final = 7
 MESSAGES: Final = 10_000

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable
 from concurrent.futures import ProcessPoolExecutor
 from typing import TypeVar
 
-from swimnomad.names import Value
+from swimnomad.base.names import Value
 
 Case = TypeVar("Case")
 Outcome = TypeVar("Outcome")

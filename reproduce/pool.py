@@ -7,19 +7,19 @@ from collections.abc import Callable, Mapping
 from typing import Any
 
 from reproduce.stalling import Stalling
-from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.events import MemberFailed
-from swimnomad.serf.node import SerfNode
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.events import MemberFailed
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.config import SwimConfig, profile_settings
+from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.effects import Effect, Event, SetTimer
+from swimnomad.protocol.swim.events import NodeLeft
+from swimnomad.protocol.swim.inputs import Timer
+from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.swim.timers import GossipTick, ProbeTick
 from swimnomad.sim.converged import boot_converged
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
-from swimnomad.swim.config import SwimConfig, profile_settings
-from swimnomad.swim.core import Core
-from swimnomad.swim.effects import Effect, Event, SetTimer
-from swimnomad.swim.events import NodeLeft
-from swimnomad.swim.inputs import Timer
-from swimnomad.swim.node import SwimNode
-from swimnomad.swim.timers import GossipTick, ProbeTick
 
 Settings = Mapping[str, object]
 

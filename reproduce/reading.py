@@ -23,8 +23,8 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from reproduce.numbers import median
-from swimnomad.wire.codec import encode
-from swimnomad.wire.messages import Ping, Suspect
+from swimnomad.protocol.wire.codec import encode
+from swimnomad.protocol.wire.messages import Ping, Suspect
 
 PORT = 7946
 FEW, MANY = 20, 200

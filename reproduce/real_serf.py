@@ -27,8 +27,8 @@ from pathlib import Path
 from subprocess import PIPE
 
 from reproduce.numbers import median, percentile
+from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.errors import UsageError
-from swimnomad.faults import Latency, LinkFault
 from swimnomad.live.hosts.isolation import check_possible, end_with_the_command, isolated
 from swimnomad.live.hosts.network import TOOLS, HostNetwork, address_of, inside
 

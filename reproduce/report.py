@@ -8,8 +8,8 @@ from reproduce.expectations import EXPECTATIONS
 from reproduce.reasons import REASONS, UNKNOWN
 from reproduce.rows import Measurement, Verdict, judge
 from reproduce.setups import SETUPS
+from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
-from swimnomad.names import Value
 
 HEAD = """\
 # Published numbers, run again

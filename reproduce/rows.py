@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from enum import Enum
 
-from swimnomad.names import Value
+from swimnomad.base.names import Value
 
 
 class Band(Value, frozen=True):

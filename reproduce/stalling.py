@@ -14,12 +14,12 @@ from __future__ import annotations
 from collections import deque
 from typing import Any
 
-from swimnomad.names import Value
-from swimnomad.swim.core import Core
-from swimnomad.swim.effects import CancelTimer, Effect, Emit, SetTimer
-from swimnomad.swim.inputs import Timer, TimerFired
-from swimnomad.swim.node import SwimNode
-from swimnomad.swim.timers import (
+from swimnomad.base.names import Value
+from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.effects import CancelTimer, Effect, Emit, SetTimer
+from swimnomad.protocol.swim.inputs import Timer, TimerFired
+from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.swim.timers import (
     GossipTick,
     ProbeDeadline,
     ProbeTick,

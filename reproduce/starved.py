@@ -27,7 +27,7 @@ from swimnomad.errors import UsageError
 from swimnomad.live.hosts.cpu_groups import group_folder, quota_of
 from swimnomad.live.hosts.isolation import check_possible, isolated
 from swimnomad.live.hosts.network import TOOLS
-from swimnomad.serf.events import MemberFailed
+from swimnomad.protocol.serf.events import MemberFailed
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
 

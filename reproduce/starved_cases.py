@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from reproduce.numbers import median
-from swimnomad.names import Value
+from swimnomad.base.names import Value
 
 SIZE = 100
 QUIET = 5.0

@@ -17,23 +17,23 @@ from pathlib import Path
 
 import msgspec
 
-from swimnomad.engines import Engine, open_engine
-from swimnomad.names import Value
-from swimnomad.scenario.cluster import Kinds
-from swimnomad.scenario.compare import aged, standing
-from swimnomad.scenario.loader import check_scenario
-from swimnomad.scenario.result import Result
+from swimnomad.base.names import Value
+from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.cluster import Kinds
 from swimnomad.scenario.steps.nodes import KillStep
-from swimnomad.sweep.runs import RunRequest, run_all
-from swimnomad.sweep.store import RunStore, default_folder
-from swimnomad.tune.advice import Option, advice_of
-from swimnomad.tune.causes import VerdictCause
-from swimnomad.tune.saving import demonstration
-from swimnomad.tune.search import Effort, SettingsSearch
-from swimnomad.tune.showing import settings_text
-from swimnomad.tune.trials import Evidence, Purpose, Trials, nearest_rank
-from swimnomad.tune.wishes import Wishes, read_wishes
+from swimnomad.tools.batch.compare import aged, standing
+from swimnomad.tools.engines import Engine, open_engine
+from swimnomad.tools.sweep.runs import RunRequest, run_all
+from swimnomad.tools.sweep.store import RunStore, default_folder
+from swimnomad.tools.tune.advice import Option, advice_of
+from swimnomad.tools.tune.causes import VerdictCause
+from swimnomad.tools.tune.saving import demonstration
+from swimnomad.tools.tune.search import Effort, SettingsSearch
+from swimnomad.tools.tune.showing import settings_text
+from swimnomad.tools.tune.trials import Evidence, Purpose, Trials, nearest_rank
+from swimnomad.tools.tune.wishes import Wishes, read_wishes
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "tuning.md"
 BEGIN, END = "<!-- tuned -->", "<!-- end -->"

@@ -20,10 +20,12 @@ from textwrap import fill
 import psutil
 
 from swimnomad import __version__
-from swimnomad.cli.compare import load, simulate
-from swimnomad.cli.run_summary import seed_line
+from swimnomad.cli.simulate.compare import load, simulate
+from swimnomad.cli.simulate.run_summary import seed_line
 from swimnomad.errors import SwimnomadError
-from swimnomad.scenario.compare import (
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.batch.compare import (
     SIM_RUNS,
     TRIAL_RUNS,
     YARDSTICK,
@@ -33,8 +35,6 @@ from swimnomad.scenario.compare import (
     show_cell,
     standing,
 )
-from swimnomad.scenario.result import Result
-from swimnomad.scenario.run import run_scenario
 
 ROOT = Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs" / "compared.md"
@@ -132,7 +132,7 @@ def head(backends: Sequence[str]) -> Iterator[str]:
         f"`sim` ran each file with {SIM_RUNS} seeds: the median, and in brackets the lowest and "
         "the highest value. Others ran it once. What lies outside of what the seeds span is "
         "**bold**, if by more than half a second, or a twentieth of the traffic; checks and false "
-        "positives get no allowance. Why these: `swimnomad/scenario/compare.py`.",
+        "positives get no allowance. Why these: `swimnomad/tools/batch/compare.py`.",
         WIDTH,
     )
 

@@ -19,15 +19,15 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
 COMPILED = {
-    "wire": "cache codec compound compression crc dialect keyring packets",
-    "swim": "addresses awareness broadcasts context datagrams gossip members membership node probe "
-    "pushpull relays selection shuffle suspicion ticker",
-    "serf": "context delegate filter intent_traffic intents lamport members membership node "
-    "positioning queues",
+    "protocol/wire": "cache codec compound compression crc dialect keyring packets",
+    "protocol/swim": "addresses awareness broadcasts context datagrams gossip members membership "
+    "node probe pushpull relays selection shuffle suspicion ticker",
+    "protocol/serf": "context delegate filter intent_traffic intents lamport members membership "
+    "node positioning queues",
     "sim": "host network traffic",
     "journal": "rendering writer",
 }
-"""Modules for mypyc, by room."""
+"""Modules for mypyc, by package."""
 
 
 class CompileError(Exception):
@@ -40,7 +40,7 @@ def compile_native(folder: Path) -> None:
     Raises:
         CompileError: If that is not possible here.
     """
-    sources = sorted(ROOT.glob("swimnomad/*/_*.c"))
+    sources = sorted(ROOT.glob("swimnomad/**/_*.c"))
     targets = [source.relative_to(ROOT).with_suffix(".abi3.so") for source in sources]
     for target in targets:  # all of them first: none that is outdated may stay
         (folder / target).parent.mkdir(parents=True, exist_ok=True)
@@ -59,13 +59,15 @@ def compile_copy(folder: Path) -> None:
     """
     leave_out = shutil.ignore_patterns("__pycache__", "*.so")
     shutil.copytree(ROOT / "swimnomad", folder / "swimnomad", ignore=leave_out)
-    # Where a checkout has them, see `scenario/shipped.py`.
+    # Where a checkout has them, see `scenario/files/shipped.py`.
     shutil.copytree(ROOT / "scenarios", folder / "scenarios")
     (folder / "docs").mkdir()
     shutil.copy(ROOT / "docs" / "scenario.schema.json", folder / "docs")
     compile_native(folder)
     files = [
-        f"swimnomad/{room}/{name}.py" for room, names in COMPILED.items() for name in names.split()
+        f"swimnomad/{package}/{name}.py"
+        for package, names in COMPILED.items()
+        for name in names.split()
     ]
     _run([sys.executable, "-m", "mypyc", "--ignore-missing-imports", *files], folder)
     for leftover in ("build", ".mypy_cache"):

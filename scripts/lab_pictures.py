@@ -13,9 +13,9 @@ from tempfile import TemporaryDirectory
 import trio  # noqa: TID251 - trio controls the browser
 from report_images import FLAGS, FOLDER
 
-from swimnomad.lab.lessons import LessonStep, find_lesson
-from tests.lab.page_support import LabTab, open_lab
-from tests.lab.student import fill_in_settings, reach
+from swimnomad.tools.lab.lessons import LessonStep, find_lesson
+from tests.tools.lab.page_support import LabTab, open_lab
+from tests.tools.lab.student import fill_in_settings, reach
 
 LIMIT = 180.0
 """Seconds for all images."""

@@ -6,8 +6,8 @@ import json
 import sys
 from pathlib import Path
 
-from swimnomad.http.openapi import describe_api
-from swimnomad.http.routes import ENDPOINTS
+from swimnomad.live.http.openapi import describe_api
+from swimnomad.live.http.routes import ENDPOINTS
 
 FILE = Path(__file__).resolve().parent.parent / "docs" / "openapi.json"
 

@@ -17,40 +17,40 @@ from typing import Any, NoReturn, TypeVar
 
 import trio
 
-from swimnomad.api.agents import AgentMonitor, DiskStats, MemoryStats
-from swimnomad.api.fields import codec_of
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.gossip_keys import decode_key
+from swimnomad.base.faults import FaultTable
+from swimnomad.base.incremental import Incremental
+from swimnomad.base.names import Address, Operation
 from swimnomad.errors import OperationError
-from swimnomad.faults import FaultTable
-from swimnomad.incremental import Incremental
-from swimnomad.names import Address, Operation
+from swimnomad.live.rpc.failures import RpcFailed, no_connection, relayed
+from swimnomad.live.rpc.methods import METHODS, AgentMethods
+from swimnomad.live.rpc.remote import PoolRemote
+from swimnomad.live.rpc.service import Peer
+from swimnomad.live.runtime.timeslices import offload, run_sliced
 from swimnomad.nomad.agent import Agent
-from swimnomad.nomad.client_node import ClientNode
-from swimnomad.nomad.consensus import RaftPeer, RaftStatus
-from swimnomad.nomad.core import NomadCore
+from swimnomad.nomad.api.agents import AgentMonitor, DiskStats, MemoryStats
+from swimnomad.nomad.api.fields import codec_of
+from swimnomad.nomad.client.node import ClientNode
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.gossip_keys import decode_key
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines, HeartbeatSettings
-from swimnomad.nomad.failures import no_leader
-from swimnomad.nomad.host import FileSystem, HostFacts
-from swimnomad.nomad.identifiers import uuid_of
-from swimnomad.nomad.leaving import LeaveStep
-from swimnomad.nomad.metrics import Readings
-from swimnomad.nomad.monitor import lost_line
-from swimnomad.nomad.pprof import Activity, CodeFrame, Samples
-from swimnomad.nomad.remote import Remote
-from swimnomad.nomad.replicated import Replicated
-from swimnomad.nomad.services import CpuTimes, HostReading
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.interfaces.failures import no_leader
+from swimnomad.nomad.interfaces.host import FileSystem, HostFacts
+from swimnomad.nomad.interfaces.identifiers import uuid_of
+from swimnomad.nomad.interfaces.raft_api import RaftPeer, RaftStatus
+from swimnomad.nomad.interfaces.remote import Remote
+from swimnomad.nomad.process.leaving import LeaveStep
+from swimnomad.nomad.process.services import CpuTimes, HostReading
+from swimnomad.nomad.requests.monitor import lost_line
+from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.rpc.failures import RpcFailed, no_connection, relayed
-from swimnomad.rpc.methods import METHODS, AgentMethods
-from swimnomad.rpc.remote import PoolRemote
-from swimnomad.rpc.service import Peer
-from swimnomad.serf.inputs import SerfInput
+from swimnomad.nomad.telemetry.metrics import Readings
+from swimnomad.nomad.telemetry.pprof import Activity, CodeFrame, Samples
+from swimnomad.protocol.serf.inputs import SerfInput
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.wire.keyring import Keyring
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import Event
-from swimnomad.timeslices import offload, run_sliced
-from swimnomad.wire.keyring import Keyring
 from tests.nomad.consensus_fakes import WatchedState
 
 EPOCH = 1_700_000_000.0

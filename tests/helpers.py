@@ -12,12 +12,12 @@ import random
 from collections.abc import Callable, Iterator
 from typing import Any, TypeVar
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.load import load_config
-from swimnomad.names import Address, Stream
-from swimnomad.swim.config import SwimConfig
-from swimnomad.swim.delegate import Delegate
-from swimnomad.swim.effects import (
+from swimnomad.base.names import Address, Stream
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.load import load_config
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.delegate import Delegate
+from swimnomad.protocol.swim.effects import (
     CancelTimer,
     CloseStream,
     Effect,
@@ -28,7 +28,7 @@ from swimnomad.swim.effects import (
     SetTimer,
     WriteStream,
 )
-from swimnomad.swim.inputs import (
+from swimnomad.protocol.swim.inputs import (
     DatagramReceived,
     Join,
     JoinTarget,
@@ -41,10 +41,10 @@ from swimnomad.swim.inputs import (
     Timer,
     TimerFired,
 )
-from swimnomad.swim.members import NodeEntry
-from swimnomad.swim.node import SwimNode
-from swimnomad.wire.keyring import Keyring
-from swimnomad.wire.messages import NodeState
+from swimnomad.protocol.swim.members import NodeEntry
+from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import NodeState
 
 PORT = 7946
 

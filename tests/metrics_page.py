@@ -8,7 +8,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from swimnomad.nomad.metrics import Gathered
+from swimnomad.nomad.telemetry.metrics import Gathered
 
 PAGE = Path(__file__).resolve().parents[1] / "docs" / "metrics.md"
 NODE_LABELS = {

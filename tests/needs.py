@@ -18,7 +18,7 @@ import pytest
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.isolation import check_possible
-from swimnomad.scenario.compose_engine import ContainerEngine
+from swimnomad.scenario.backends.compose.engine import ContainerEngine
 
 PROGRAMS = {
     "chromium": "the Debian package chromium",

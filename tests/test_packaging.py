@@ -17,8 +17,8 @@ from urllib.request import urlopen
 
 import pytest
 
+from swimnomad.scenario.files.shipped import scenario_names
 from swimnomad.scenario.run import run_file
-from swimnomad.scenario.shipped import scenario_names
 
 ROOT = Path(__file__).resolve().parent.parent
 PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check"]
@@ -129,7 +129,7 @@ def assert_same_journals(installed: Installed, *names: str) -> None:
 @pytest.mark.needs("compiler")
 def test_the_modules_in_c_are_built_where_that_is_possible(swimnomad: Installed) -> None:
     assert sorted(compiled_files(swimnomad)) == sorted(
-        one.stem for one in ROOT.glob("swimnomad/*/*.c")
+        one.stem for one in ROOT.glob("swimnomad/**/*.c")
     )
 
 

@@ -14,11 +14,11 @@ from reproduce.effort import Effort
 from reproduce.numbers import mean, median, percentile
 from reproduce.pool import BARE, Pool, settings_of
 from reproduce.rows import Measurement
-from swimnomad.faults import Latency
-from swimnomad.names import Value
+from swimnomad.base.faults import Latency
+from swimnomad.base.names import Value
+from swimnomad.protocol.swim.events import NodeSuspected, PingCompleted
 from swimnomad.sim.host import Host
 from swimnomad.sim.network import Link
-from swimnomad.swim.events import NodeSuspected, PingCompleted
 
 INSTANT = Link(Latency("constant", 0.0))
 PERIOD = 1.0

@@ -11,11 +11,11 @@ from reproduce.effort import Effort
 from reproduce.numbers import mean
 from reproduce.pool import BARE, Pool, settings_of
 from reproduce.rows import Measurement
-from swimnomad.faults import Latency
-from swimnomad.names import Value
+from swimnomad.base.faults import Latency
+from swimnomad.base.names import Value
+from swimnomad.protocol.swim.events import NodeUpdated
+from swimnomad.protocol.swim.inputs import UpdateMeta
 from swimnomad.sim.network import Link
-from swimnomad.swim.events import NodeUpdated
-from swimnomad.swim.inputs import UpdateMeta
 
 ROUND = 0.2
 """Seconds of a gossip round: the LAN profile's."""

@@ -11,11 +11,11 @@ import math
 from reproduce.effort import Effort
 from reproduce.pool import Pool, settings_of
 from reproduce.rows import Measurement
-from swimnomad.swim.broadcasts import retransmit_limit
-from swimnomad.swim.config import SwimConfig
-from swimnomad.swim.events import NodeLeft, NodeSuspected
-from swimnomad.swim.pushpull import push_pull_interval
-from swimnomad.swim.suspicion import suspicion_timeout_min
+from swimnomad.protocol.swim.broadcasts import retransmit_limit
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.events import NodeLeft, NodeSuspected
+from swimnomad.protocol.swim.pushpull import push_pull_interval
+from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 
 SUSPICIONS: dict[str, dict[int, tuple[float, float]]] = {
     "lan": {3: (4, 24), 30: (5.908, 35.4), 100: (8, 48), 1000: (12, 72), 10_000: (16, 96)},

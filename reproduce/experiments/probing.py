@@ -6,7 +6,7 @@ from reproduce.effort import Effort
 from reproduce.experiments.detection import INSTANT, PERIOD, Trials
 from reproduce.pool import BARE, Pool, settings_of
 from reproduce.rows import Measurement
-from swimnomad.swim.events import PingCompleted
+from swimnomad.protocol.swim.events import PingCompleted
 
 SIZES = (10, 50)
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from reproduce.effort import Effort
 from reproduce.pool import Pool, settings_of
 from reproduce.rows import Measurement
-from swimnomad.faults import LinkFault
-from swimnomad.names import Value
-from swimnomad.swim.events import NodeJoined, NodeLeft
+from swimnomad.base.faults import LinkFault
+from swimnomad.base.names import Value
+from swimnomad.protocol.swim.events import NodeJoined, NodeLeft
 
 SIZE = 1000
 PHASE = 20.0

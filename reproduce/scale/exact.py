@@ -6,12 +6,12 @@ from collections import Counter
 from itertools import permutations
 
 from reproduce.scale.trials import FAULTY, NEAR, Figures, Trial, figures_of
-from swimnomad.faults import LinkFault
+from swimnomad.base.faults import LinkFault
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.events import NodeLeft, NodeSuspected, SelfRefuted
 from swimnomad.sim.converged import swim_nodes
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import Event
-from swimnomad.swim.events import NodeLeft, NodeSuspected, SelfRefuted
 
 
 def run_exact(trial: Trial, seed: int) -> Figures:

@@ -7,12 +7,12 @@ from collections.abc import Iterator, Sequence
 from statistics import median
 from time import process_time  # noqa: TID251 - how long the model takes on this machine
 
-from swimnomad.scale.cluster import ModelCluster
-from swimnomad.scale.crash import crash_one
-from swimnomad.scenario.modelled.sizes import message_sizes
-from swimnomad.swim.broadcasts import retransmit_limit
-from swimnomad.swim.config import SwimConfig
-from swimnomad.swim.pushpull import push_pull_interval
+from swimnomad.protocol.swim.broadcasts import retransmit_limit
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.pushpull import push_pull_interval
+from swimnomad.scenario.backends.model.sizes import message_sizes
+from swimnomad.sim.model.cluster import ModelCluster
+from swimnomad.sim.model.crash import crash_one
 
 SIZES = ((10, 50), (100, 50), (1_000, 50), (5_000, 20), (10_000, 20), (66_000, 10), (10**6, 5))
 """Members and seeds."""

@@ -16,13 +16,13 @@ from reproduce.scale.trials import (
     Trial,
     figures_of,
 )
-from swimnomad.scale.arrays import select
-from swimnomad.scale.claims import ViewChanges
-from swimnomad.scale.cluster import ModelCluster
-from swimnomad.scale.network import ModelFault, Topology
-from swimnomad.scale.views import DEAD
-from swimnomad.scenario.modelled.network import model_link
-from swimnomad.swim.config import SwimConfig
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.scenario.backends.model.network import model_link
+from swimnomad.sim.model.arrays import select
+from swimnomad.sim.model.claims import ViewChanges
+from swimnomad.sim.model.cluster import ModelCluster
+from swimnomad.sim.model.network import ModelFault, Topology
+from swimnomad.sim.model.views import DEAD
 
 
 def run_modelled(trial: Trial, seed: int) -> Figures:

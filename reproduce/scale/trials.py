@@ -11,9 +11,9 @@ import random
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from swimnomad.faults import Latency
-from swimnomad.swim.config import SwimConfig, profile_settings
-from swimnomad.swim.suspicion import suspicion_timeout_min
+from swimnomad.base.faults import Latency
+from swimnomad.protocol.swim.config import SwimConfig, profile_settings
+from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 
 CRASHED, PAUSED, CUT_OFF = FAULTY = range(3)
 """The numbers of the members that are hit; all others are healthy."""

@@ -12,9 +12,9 @@ from collections.abc import Sequence
 
 import click
 
-from swimnomad.cli.failures import OPERATION_FAILED, describe, exit_status
+from swimnomad.base.texts import printable
+from swimnomad.cli.common.failures import OPERATION_FAILED, describe, exit_status
 from swimnomad.errors import DISK_FULL
-from swimnomad.texts import printable
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

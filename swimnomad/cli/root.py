@@ -14,22 +14,27 @@ if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
 SECTIONS: Mapping[str, Mapping[str, str]] = {
-    "Run agents": {
-        "agent": "Run one agent until it is told to stop.",
-        "cluster": "Start, show and stop a cluster of agents on this machine.",
-        "demo": "Watch five agents notice a crash, a leave and a return.",
-        "lab": "Inject faults in the browser and watch the cluster react.",
+    "simulate": {
         "run": "Run a scenario file and judge it by its checks.",
         "scenarios": "List, show and copy the scenarios that come along.",
-        "compare": "Run one scenario on several backends side by side.",
+        "lab": "Inject faults in the browser and watch the cluster react.",
         "sweep": "Run a scenario with many settings and see what each does.",
         "tune": "Find the best gossip settings for a network.",
-        "report": "Make a page that shows a run from its record.",
-        "replay": "Replay a node from a journal and compare what it does.",
+        "compare": "Run one scenario on several backends side by side.",
         "explore": "Search for a schedule of faults that breaks a promise.",
         "measure": "Describe a real network, for scenarios and for settings.",
+        "record": "Record what a running cluster goes through.",
+        "report": "Make a page that shows a run from its record.",
+        "replay": "Replay a node from a journal and compare what it does.",
+        "demo": "Watch five agents notice a crash, a leave and a return.",
     },
-    "Ask an agent": {
+    "agents": {
+        "agent": "Run one agent until it is told to stop.",
+        "cluster": "Start, show and stop a cluster of agents on this machine.",
+        "keygen": "Print a new gossip encryption key.",
+        "tls": "Make an authority and certificates for TLS.",
+    },
+    "operate": {
         "members": "List the members an agent knows.",
         "join": "Make an agent join others.",
         "force-leave": "Move a failed member to left.",
@@ -41,24 +46,22 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "info": "Show an agent's statistics.",
         "health": "Ask an agent whether it is healthy.",
         "monitor": "Show the log of an agent as it is written.",
-        "record": "Record what a running cluster goes through.",
         "servers": "Show or replace a client agent's list of servers.",
         "faults": "List, set and clear the link faults of an agent.",
-    },
-    "Ask a region": {
         "nodes": "List the client nodes of a region.",
         "node": "Show one client node; `node status` lists all.",
         "operator": "See to the servers of a region: Raft, autopilot and backups.",
         "acl": "Keep ACL policies and tokens.",
-    },
-    "Keys": {
-        "keygen": "Print a new gossip encryption key.",
         "keyring": "Change the gossip encryption keys of a running cluster.",
-        "tls": "Make an authority and certificates for TLS.",
     },
 }
-"""Heading -> command -> its one line. The command `force-leave` is in `force_leave.py`, as the
-click command `command`. The lines stand here so that `--help` imports none of the modules."""
+"""The commands of each subpackage, each with its summary. `force-leave` is the click command
+`command` in `operate/force_leave.py`. Summaries are kept here so that `--help` imports nothing."""
+HEADINGS = {
+    "simulate": "Simulate and analyze",
+    "agents": "Run agents",
+    "operate": "Operate a cluster",
+}
 
 CONTEXT = {"help_option_names": ["-h", "--help"], "max_content_width": 100}
 
@@ -76,7 +79,8 @@ class LazyGroup(click.Group):
         """Import the module of one command; None if there is no such command."""
         if name not in LINES:
             return None
-        module = importlib.import_module(f"swimnomad.cli.{name.replace('-', '_')}")
+        package = next(package for package, commands in SECTIONS.items() if name in commands)
+        module = importlib.import_module(f"swimnomad.cli.{package}.{name.replace('-', '_')}")
         command: click.Command = module.command
         return command
 
@@ -94,8 +98,8 @@ class LazyGroup(click.Group):
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the table of commands from the lines above."""
         width = max(map(len, LINES))
-        for heading, commands in SECTIONS.items():
-            with formatter.section(heading):
+        for package, commands in SECTIONS.items():
+            with formatter.section(HEADINGS[package]):
                 formatter.write_dl([(name.ljust(width), line) for name, line in commands.items()])
 
 

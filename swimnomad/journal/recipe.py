@@ -5,20 +5,20 @@ from __future__ import annotations
 import random
 from typing import Any, Literal
 
-from swimnomad.names import Value
-from swimnomad.nomad.core import NomadCore, ServersOnly
-from swimnomad.raft.config import RaftConfig
-from swimnomad.raft.log import LogEntry, MemoryLog
-from swimnomad.raft.messages import Mark
-from swimnomad.raft.node import RaftNode
-from swimnomad.raft.snapshot import Snapshot
-from swimnomad.raft.stored import Stored
-from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.node import SerfNode
-from swimnomad.swim.config import SwimConfig
-from swimnomad.swim.core import Core
-from swimnomad.swim.node import SwimNode
-from swimnomad.wire.keyring import Keyring
+from swimnomad.base.names import Value
+from swimnomad.nomad.gossip.core import NomadCore, ServersOnly
+from swimnomad.protocol.raft.config import RaftConfig
+from swimnomad.protocol.raft.log import LogEntry, MemoryLog
+from swimnomad.protocol.raft.messages import Mark
+from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.protocol.raft.stored import Stored
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.wire.keyring import Keyring
 
 NODE_ID_BITS = 128
 """Drawn by the simulated server before its core is made."""

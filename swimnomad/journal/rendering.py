@@ -13,10 +13,10 @@ from typing import Any, Final
 
 import msgspec
 
-from swimnomad.faults import Latency, LinkFault
-from swimnomad.names import MEMBERS_CACHED, Address, Stream
-from swimnomad.swim.effects import CancelTimer, SendDatagram, SetTimer
-from swimnomad.swim.inputs import DatagramReceived, TimerFired
+from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.names import MEMBERS_CACHED, Address, Stream
+from swimnomad.protocol.swim.effects import CancelTimer, SendDatagram, SetTimer
+from swimnomad.protocol.swim.inputs import DatagramReceived, TimerFired
 
 LINE_KEYS: Final = ("time", "node", "clock")
 """Keys of a line; a field of the same name has an underscore behind it there, as in `node_`."""

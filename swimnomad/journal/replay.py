@@ -17,16 +17,16 @@ from typing import Any
 
 import msgspec
 
+from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.journal.ending import JournalEnding
 from swimnomad.journal.recipe import RaftRecipe, Recipe, make_core, make_raft_node
 from swimnomad.journal.types import INPUTS, RAFT_INPUTS, read, read_struct
 from swimnomad.journal.versions import BEFORE_MARKS, is_before_marks, line_before_marks, writer_of
 from swimnomad.journal.writer import line_of_effect, line_of_raft_effect
-from swimnomad.names import Value
-from swimnomad.raft.node import RaftNode
-from swimnomad.swim.core import Core
-from swimnomad.swim.inputs import Converge, KnownNode, Roster
+from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
 
 LATEST = 1e10
 """Seconds: some 300 years."""

@@ -16,21 +16,21 @@ from typing import Any
 
 import msgspec
 
+from swimnomad.base.names import Address, Stream
 from swimnomad.errors import UsageError
-from swimnomad.names import Address, Stream
-from swimnomad.nomad import peers as _nomad_events
-from swimnomad.raft import events as _raft_events
-from swimnomad.raft import timers as _raft_timers
-from swimnomad.raft.effects import Effect as RaftEffect
-from swimnomad.raft.effects import Event as RaftEvent
-from swimnomad.raft.inputs import RaftInput
-from swimnomad.serf.events import MemberEvent
-from swimnomad.serf.inputs import SerfInput
-from swimnomad.serf.timers import SerfTimer
-from swimnomad.swim import events as _events
-from swimnomad.swim import timers as _timers
-from swimnomad.swim.effects import Effect, Event
-from swimnomad.swim.inputs import Converge, DeferrableTimer, SwimInput, Timer
+from swimnomad.nomad.gossip import peers as _nomad_events
+from swimnomad.protocol.raft import events as _raft_events
+from swimnomad.protocol.raft import timers as _raft_timers
+from swimnomad.protocol.raft.effects import Effect as RaftEffect
+from swimnomad.protocol.raft.effects import Event as RaftEvent
+from swimnomad.protocol.raft.inputs import RaftInput
+from swimnomad.protocol.serf.events import MemberEvent
+from swimnomad.protocol.serf.inputs import SerfInput
+from swimnomad.protocol.serf.timers import SerfTimer
+from swimnomad.protocol.swim import events as _events
+from swimnomad.protocol.swim import timers as _timers
+from swimnomad.protocol.swim.effects import Effect, Event
+from swimnomad.protocol.swim.inputs import Converge, DeferrableTimer, SwimInput, Timer
 
 Json = dict[str, Any]
 
@@ -50,13 +50,13 @@ RAFT_EFFECTS: Mapping[str, type[msgspec.Struct]] = {
     kind.__name__: kind for kind in typing.get_args(RaftEffect)
 }
 _BASES = (Event, Timer, DeferrableTimer, SerfTimer, MemberEvent, RaftEvent, _raft_timers.Timer)
-_RAFT = "swimnomad.raft."
+_RAFT = "swimnomad.protocol.raft."
 _CORE = (
-    "swimnomad.swim.",
-    "swimnomad.serf.",
-    "swimnomad.nomad.peers",
-    "swimnomad.config.tags",
-    "swimnomad.wire.serf_bodies",
+    "swimnomad.protocol.swim.",
+    "swimnomad.protocol.serf.",
+    "swimnomad.nomad.gossip.peers",
+    "swimnomad.nomad.config.tags",
+    "swimnomad.protocol.wire.serf_bodies",
     _RAFT,
 )
 

@@ -12,8 +12,8 @@ from typing import Any
 
 from swimnomad.errors import UsageError
 from swimnomad.journal.writer import FORMAT, line_of_raft_effect
-from swimnomad.raft.effects import Emit
-from swimnomad.raft.events import ElectionAborted, VoteFailed
+from swimnomad.protocol.raft.effects import Emit
+from swimnomad.protocol.raft.events import ElectionAborted, VoteFailed
 
 OLDEST_FORMAT = 2
 BEFORE_MARKS = "0.1.0 at commit 08ce260"

@@ -21,7 +21,7 @@ from pathlib import Path
 from swimnomad import __version__
 from swimnomad.errors import DISK_FULL
 from swimnomad.journal.rendering import render, rest_of_line
-from swimnomad.swim.inputs import Converge, Roster
+from swimnomad.protocol.swim.inputs import Converge, Roster
 
 FORMAT = 3
 """Raised when the lines change their meaning."""

@@ -13,40 +13,40 @@ from contextlib import AbstractAsyncContextManager, asynccontextmanager
 from functools import cached_property
 from typing import TypeVar
 
-from swimnomad.api.agents import AgentHost, AgentProfile, HostFound, Profile
-from swimnomad.api.events import EventStream, Streamed
-from swimnomad.api.fields import to_json
-from swimnomad.api.operations import Request, Targeted
-from swimnomad.api.status import MemberRecord, StatusLeader
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.self_config import describe_config
+from swimnomad.base.names import Address, Operation, Value
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.names import Address, Operation, Value
-from swimnomad.nomad.access import Access, ClientTokens, ServerTokens, Tokens
-from swimnomad.nomad.catch_up import CatchUp
-from swimnomad.nomad.client import KnownServers
-from swimnomad.nomad.client_node import ClientNode
-from swimnomad.nomad.client_requests import ClientRequests, OwnLink
-from swimnomad.nomad.core import NomadCore
-from swimnomad.nomad.failures import RequestFailed, role_missing
-from swimnomad.nomad.gossip_view import Json, describe_event, describe_gossip
-from swimnomad.nomad.joining import JoinReport, errors_text, find_targets, report
-from swimnomad.nomad.leaving import leave
+from swimnomad.nomad.api.agents import AgentHost, AgentProfile, HostFound, Profile
+from swimnomad.nomad.api.events import EventStream, Streamed
+from swimnomad.nomad.api.fields import to_json
+from swimnomad.nomad.api.operations import Request, Targeted
+from swimnomad.nomad.api.status import MemberRecord, StatusLeader
+from swimnomad.nomad.client.node import ClientNode
+from swimnomad.nomad.client.rpc import KnownServers
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.self_config import describe_config
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.gossip.gossip_view import Json, describe_event, describe_gossip
+from swimnomad.nomad.gossip.joining import JoinReport, errors_text, find_targets, report
+from swimnomad.nomad.gossip.pruning import wait_until_pruned
+from swimnomad.nomad.interfaces.failures import RequestFailed, role_missing
+from swimnomad.nomad.interfaces.node_links import NodeLink
+from swimnomad.nomad.interfaces.remote import Pieces
 from swimnomad.nomad.meter import Meter
-from swimnomad.nomad.monitor import OpenMonitors
-from swimnomad.nomad.node_links import NodeLink
-from swimnomad.nomad.profiles import take_profile
-from swimnomad.nomad.pruning import wait_until_pruned
-from swimnomad.nomad.readiness import voter_problem
-from swimnomad.nomad.region_leader import RegionLeader
-from swimnomad.nomad.remote import Pieces
-from swimnomad.nomad.replicated import Replicated
-from swimnomad.nomad.server import ServerRequests
-from swimnomad.nomad.services import FaultPort, Services, open_events
+from swimnomad.nomad.process.leaving import leave
+from swimnomad.nomad.process.services import FaultPort, Services, open_events
+from swimnomad.nomad.requests.client import ClientRequests, OwnLink
+from swimnomad.nomad.requests.monitor import OpenMonitors
+from swimnomad.nomad.requests.profiles import take_profile
+from swimnomad.nomad.requests.readiness import voter_problem
+from swimnomad.nomad.requests.server import ServerRequests
+from swimnomad.nomad.routing.access import Access, ClientTokens, ServerTokens, Tokens
+from swimnomad.nomad.routing.catch_up import CatchUp
+from swimnomad.nomad.routing.region_leader import RegionLeader
+from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.stats import describe_client, describe_stats
-from swimnomad.serf.coordinates import estimates
-from swimnomad.serf.events import KeysFinished, Outcome, QueryFinished
-from swimnomad.serf.inputs import (
+from swimnomad.protocol.serf.coordinates import estimates
+from swimnomad.protocol.serf.events import KeysFinished, Outcome, QueryFinished
+from swimnomad.protocol.serf.inputs import (
     AnswerQuery,
     ChangeKeys,
     ForceLeave,
@@ -55,9 +55,9 @@ from swimnomad.serf.inputs import (
     SendUserEvent,
     SerfInput,
 )
-from swimnomad.serf.lifecycle import Lifecycle
-from swimnomad.swim.events import JoinFinished
-from swimnomad.swim.inputs import Join, JoinTarget
+from swimnomad.protocol.serf.lifecycle import Lifecycle
+from swimnomad.protocol.swim.events import JoinFinished
+from swimnomad.protocol.swim.inputs import Join, JoinTarget
 
 Reply = TypeVar("Reply")
 

@@ -14,24 +14,29 @@ from collections import Counter
 from collections.abc import Callable, Mapping
 from typing import Any, Final
 
-from swimnomad.api.agents import HostStats
-from swimnomad.api.nodes import Node
-from swimnomad.api.operations import Request
-from swimnomad.config.agent import AgentConfig
-from swimnomad.durations import parse_duration
-from swimnomad.nomad.client_node import ClientNode
-from swimnomad.nomad.consensus import WriteCommitted
-from swimnomad.nomad.core import NomadCore
-from swimnomad.nomad.host_stats import HostMeter
-from swimnomad.nomad.metrics import Json, Metrics
-from swimnomad.nomad.replicated import Replicated
-from swimnomad.nomad.services import Services
-from swimnomad.raft.events import BecameLeader, ElectionStarted, LeaderChanged, LostLeadership
-from swimnomad.serf.events import MemberFailed, MemberJoined, MemberLeft, MemberUpdated
-from swimnomad.serf.node import SerfNode
-from swimnomad.swim.inputs import Timer
-from swimnomad.swim.timers import GossipTick
-from swimnomad.wire.messages import NodeState
+from swimnomad.base.durations import parse_duration
+from swimnomad.nomad.api.agents import HostStats
+from swimnomad.nomad.api.nodes import Node
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.client.node import ClientNode
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.interfaces.raft_api import WriteCommitted
+from swimnomad.nomad.process.host_stats import HostMeter
+from swimnomad.nomad.process.services import Services
+from swimnomad.nomad.routing.replicated import Replicated
+from swimnomad.nomad.telemetry.metrics import Json, Metrics
+from swimnomad.protocol.raft.events import (
+    BecameLeader,
+    ElectionStarted,
+    LeaderChanged,
+    LostLeadership,
+)
+from swimnomad.protocol.serf.events import MemberFailed, MemberJoined, MemberLeft, MemberUpdated
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.inputs import Timer
+from swimnomad.protocol.swim.timers import GossipTick
+from swimnomad.protocol.wire.messages import NodeState
 
 MEASURED: Final = {"Node": "client", "ACL": "acl"}
 """Requests whose time Nomad measures, by the first word of their names, and its word for them."""

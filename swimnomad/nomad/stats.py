@@ -11,12 +11,12 @@ import os
 import sys
 from collections.abc import Sequence
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.durations import duration_text
-from swimnomad.names import Address
-from swimnomad.nomad.client_node import ClientNode
-from swimnomad.nomad.consensus import contact_text
-from swimnomad.nomad.core import NomadCore
+from swimnomad.base.durations import duration_text
+from swimnomad.base.names import Address
+from swimnomad.nomad.client.node import ClientNode
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.interfaces.raft_api import contact_text
 from swimnomad.nomad.server_core.view import ConsensusView
 
 Stats = dict[str, dict[str, str]]

@@ -7,17 +7,17 @@ from collections.abc import Callable, Sequence
 
 import msgspec
 
-from swimnomad.scenario.agenda import Action, Agenda
-from swimnomad.scenario.backend import Backend
-from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.fault_log import NETWORK_STALL, Fault
-from swimnomad.scenario.model import CheckKind, Expectation, Scenario, TimedStep
-from swimnomad.scenario.pending import Pending
-from swimnomad.scenario.result import CheckResult
-from swimnomad.scenario.scene import Scene
+from swimnomad.scenario.runtime.agenda import Action, Agenda
+from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.check_context import Scene
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.fault_log import NETWORK_STALL, Fault
+from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Scenario, TimedStep
+from swimnomad.scenario.runtime.pending import Pending
+from swimnomad.scenario.runtime.result import CheckResult
+from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import LoopStep
-from swimnomad.scenario.units import show_seconds
 
 COSTLY_POLL = 1.0
 """Seconds between two evaluations of a check that asks every node."""

@@ -12,18 +12,18 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from swimnomad.errors import OperationError, error_text
-from swimnomad.scenario.backend import run_to_end
-from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.loader import load_scenario
-from swimnomad.scenario.model import Scenario
-from swimnomad.scenario.quantities import LARGE
-from swimnomad.scenario.result import Result
+from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.runner import Runner
-from swimnomad.scenario.watching import NOBODY, OnProgress, RunObserver, say_nothing
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.observer import NOBODY, OnProgress, RunObserver, say_nothing
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.sim.collector import collected_rarely
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.sim_backend import Observe
+    from swimnomad.scenario.backends.sim.backend import Observe
 
 
 def run_file(
@@ -110,7 +110,7 @@ def _run_simulated(
     has_journal: bool,
     on_unwritten: Callable[[str], None] | None,
 ) -> Result:
-    from swimnomad.scenario.sim_backend import SimBackend
+    from swimnomad.scenario.backends.sim.backend import SimBackend
 
     def message(error: OSError) -> str:
         return f"the journal {journal_path} cannot be written: {error_text(error)}"
@@ -140,7 +140,7 @@ def _run_simulated(
 
 
 def _run_modelled(scenario: Scenario, seed: int) -> Result:
-    from swimnomad.scenario.modelled.runner import ModelRunner
+    from swimnomad.scenario.backends.model.runner import ModelRunner
 
     result = run_to_end(ModelRunner(scenario, seed, excuse_grace(scenario)).run())
     if result.nodes > LARGE:
@@ -154,14 +154,14 @@ RealRun = Callable[[Scenario, Facts, int, Path | None], Result]
 def _runner_on(on: str, base: str | None) -> RealRun:
     """What runs a scenario on real agents; imported here, since no run needs them all."""
     if on == "hosts":
-        from swimnomad.scenario.hosts_backend import run_hosts
+        from swimnomad.scenario.backends.hosts.backend import run_hosts
 
         return run_hosts
     if on == "compose":
-        from swimnomad.scenario.compose_backend import run_compose
+        from swimnomad.scenario.backends.compose.backend import run_compose
 
         return run_compose
-    from swimnomad.scenario.live_backend import run_live
+    from swimnomad.scenario.backends.agents.processes import run_live
 
     return partial(run_live, base=base)
 
@@ -178,7 +178,7 @@ def check_machine(on: str) -> None:
 
         isolation.check_possible(TOOLS)
     elif on == "compose":
-        from swimnomad.scenario.compose_engine import ContainerEngine
+        from swimnomad.scenario.backends.compose.engine import ContainerEngine
 
         ContainerEngine.find()
 

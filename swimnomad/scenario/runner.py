@@ -17,23 +17,23 @@ from typing import NoReturn
 import msgspec
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.scenario.agenda import Agenda
-from swimnomad.scenario.backend import Backend
 from swimnomad.scenario.checker import COSTLY_POLL, EPSILON, Checker
-from swimnomad.scenario.executed import ExecutedStep
-from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.fault_log import NETWORK_LOSS, Fault
-from swimnomad.scenario.model import Condition, Scenario, TimedStep
-from swimnomad.scenario.result import CheckResult, Result, detection_of
-from swimnomad.scenario.stalls import StallSource
-from swimnomad.scenario.step_context import StepContext
+from swimnomad.scenario.results.executed import ExecutedStep
+from swimnomad.scenario.results.summary import Summary
+from swimnomad.scenario.runtime.agenda import Agenda
+from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
+from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.runtime.observer import NOBODY
+from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
+from swimnomad.scenario.runtime.stalls import StallSource
+from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.runtime.traffic import TrafficMeter
+from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
 from swimnomad.scenario.steps.nodes import ChurnStep
-from swimnomad.scenario.summary import Summary
-from swimnomad.scenario.traffic import TrafficMeter
-from swimnomad.scenario.units import show_seconds
-from swimnomad.scenario.watching import NOBODY
 
 POLL = 0.1
 

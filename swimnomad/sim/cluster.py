@@ -9,29 +9,29 @@ from typing import Protocol
 
 import msgspec
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import GossipConfig, ServerConfig
+from swimnomad.base.names import Operation, Value
 from swimnomad.errors import UsageError
 from swimnomad.journal.recipe import NODE_ID_BITS
-from swimnomad.names import Operation, Value
-from swimnomad.nomad.core import NomadCore
-from swimnomad.serf.events import Member
-from swimnomad.serf.inputs import ForceLeave
-from swimnomad.serf.node import SerfNode
-from swimnomad.serf.snapshot import PoolSnapshot
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.protocol.serf.events import Member
+from swimnomad.protocol.serf.inputs import ForceLeave
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.serf.snapshot import PoolSnapshot
+from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.events import JoinFinished
+from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
-from swimnomad.sim.leaving import leave_raft_and_gossip
-from swimnomad.sim.raft_disk import Disk
-from swimnomad.sim.raft_server import SimServer
-from swimnomad.sim.raft_settings import RaftSettings
-from swimnomad.sim.servers import Servers
+from swimnomad.sim.servers.disk import Disk
+from swimnomad.sim.servers.leaving import leave_raft_and_gossip
+from swimnomad.sim.servers.region import Servers
+from swimnomad.sim.servers.server import SimServer
+from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
-from swimnomad.swim.core import Core
-from swimnomad.swim.effects import Event
-from swimnomad.swim.events import JoinFinished
-from swimnomad.swim.inputs import Join, JoinTarget, Leave
 
 BOOT_SPACING = 0.01
 """Seconds between the boots of two nodes, so that they are not in step."""

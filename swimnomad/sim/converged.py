@@ -12,13 +12,13 @@ from collections.abc import Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import Any
 
+from swimnomad.protocol.swim.config import SwimConfig, profile_settings
+from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
+from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
-from swimnomad.swim.config import SwimConfig, profile_settings
-from swimnomad.swim.core import Core
-from swimnomad.swim.inputs import Converge, KnownNode, Roster
-from swimnomad.swim.node import SwimNode
 
 
 def roster_of(hosts: Iterable[Host]) -> Roster:

@@ -5,9 +5,9 @@ from __future__ import annotations
 from typing import Any
 
 from swimnomad.errors import UsageError
-from swimnomad.nomad.core import NomadCore
-from swimnomad.swim.core import Core
-from swimnomad.swim.node import SwimNode
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.node import SwimNode
 
 
 def find_gossip_node(core: Core | None) -> SwimNode | None:

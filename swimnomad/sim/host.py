@@ -13,21 +13,13 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any, ClassVar, Protocol
 
+from swimnomad.base.faults import FaultTable, Latency
+from swimnomad.base.names import Address, Stream, Value
 from swimnomad.errors import UsageError
-from swimnomad.faults import FaultTable, Latency
 from swimnomad.journal.recipe import recipe_of
 from swimnomad.journal.writer import Journal
-from swimnomad.names import Address, Stream, Value
-from swimnomad.sim.clock import Clock
-from swimnomad.sim.cores import find_gossip_node
-from swimnomad.sim.cpu_limit import LimitedProcess
-from swimnomad.sim.network import Network
-from swimnomad.sim.schedule import Schedule
-from swimnomad.sim.starvation import Action, LateReader
-from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
-from swimnomad.sim.traffic import Traffic
-from swimnomad.swim.core import Core
-from swimnomad.swim.effects import (
+from swimnomad.protocol.swim.core import Core
+from swimnomad.protocol.swim.effects import (
     CancelTimer,
     CloseStream,
     Effect,
@@ -38,7 +30,7 @@ from swimnomad.swim.effects import (
     SetTimer,
     WriteStream,
 )
-from swimnomad.swim.inputs import (
+from swimnomad.protocol.swim.inputs import (
     DatagramReceived,
     LetTicksRest,
     Shutdown,
@@ -46,6 +38,14 @@ from swimnomad.swim.inputs import (
     StreamOpened,
     TimerFired,
 )
+from swimnomad.sim.clock import Clock
+from swimnomad.sim.cores import find_gossip_node
+from swimnomad.sim.cpu_limit import LimitedProcess
+from swimnomad.sim.network import Network
+from swimnomad.sim.schedule import Schedule
+from swimnomad.sim.starvation import Action, LateReader
+from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
+from swimnomad.sim.traffic import Traffic
 
 RECEIVE_BUFFER_BYTES = 425_984
 """What Linux grants a UDP socket that asks for more than its default limit of 208 KiB."""

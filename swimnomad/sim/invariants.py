@@ -53,18 +53,14 @@ import random
 from collections.abc import Callable, Iterable, Iterator
 from typing import NamedTuple
 
+from swimnomad.base.names import Address, Value, host_of_ip
 from swimnomad.errors import UsageError
-from swimnomad.names import Address, Value, host_of_ip
-from swimnomad.serf.events import Status
-from swimnomad.serf.inputs import SerfInput
-from swimnomad.serf.lifecycle import Lifecycle
-from swimnomad.serf.node import SerfNode
-from swimnomad.sim.cluster import CoreFactory, GossipCore, NodeSpec
-from swimnomad.sim.host import Host
-from swimnomad.sim.raft_invariants import RAFT_INVARIANTS
-from swimnomad.sim.world import World
-from swimnomad.swim.effects import Effect
-from swimnomad.swim.inputs import (
+from swimnomad.protocol.serf.events import Status
+from swimnomad.protocol.serf.inputs import SerfInput
+from swimnomad.protocol.serf.lifecycle import Lifecycle
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.effects import Effect
+from swimnomad.protocol.swim.inputs import (
     DatagramReceived,
     StreamEnded,
     StreamFailed,
@@ -72,8 +68,12 @@ from swimnomad.swim.inputs import (
     StreamReceived,
     TimerFired,
 )
-from swimnomad.swim.members import NodeEntry
-from swimnomad.wire.messages import NodeState
+from swimnomad.protocol.swim.members import NodeEntry
+from swimnomad.protocol.wire.messages import NodeState
+from swimnomad.sim.cluster import CoreFactory, GossipCore, NodeSpec
+from swimnomad.sim.host import Host
+from swimnomad.sim.servers.invariants import RAFT_INVARIANTS
+from swimnomad.sim.world import World
 
 LOOK_INTERVAL = 0.1
 """Seconds between two looks at the hosts. No death follows from a fault that is shorter:

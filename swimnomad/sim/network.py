@@ -11,8 +11,7 @@ import random
 from collections.abc import Callable
 from typing import Protocol
 
-from swimnomad.errors import UsageError
-from swimnomad.faults import (
+from swimnomad.base.faults import (
     Bandwidth,
     Burst,
     FaultTable,
@@ -22,8 +21,9 @@ from swimnomad.faults import (
     check_mtu,
     exceeds_mtu,
 )
+from swimnomad.base.names import Address, Value
+from swimnomad.errors import UsageError
 from swimnomad.journal.writer import Journal
-from swimnomad.names import Address, Value
 from swimnomad.sim.packet_log import PacketLog
 from swimnomad.sim.schedule import Schedule
 

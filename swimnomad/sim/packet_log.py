@@ -10,8 +10,8 @@ from bisect import bisect_left, bisect_right
 from operator import itemgetter
 from typing import Final, Literal
 
-from swimnomad.names import Address
-from swimnomad.native import find_native
+from swimnomad.base.names import Address
+from swimnomad.base.native import find_native
 
 Way = Literal["datagram", "request", "answer"]
 """How it travelled: by itself, or on a connection, from who opened it or back."""

@@ -9,8 +9,8 @@ from collections.abc import Callable, Hashable
 from heapq import heappop, heappush
 from typing import Any, Final
 
-from swimnomad.native import find_native
-from swimnomad.swim.effects import SetTimer
+from swimnomad.base.native import find_native
+from swimnomad.protocol.swim.effects import SetTimer
 
 
 class Timers:

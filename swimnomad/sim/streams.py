@@ -16,11 +16,11 @@ from collections import deque
 from enum import Enum
 from typing import ClassVar, Protocol
 
-from swimnomad.faults import RETRANSMISSION_TIMEOUT
-from swimnomad.names import Address, Stream
+from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
+from swimnomad.base.names import Address, Stream
+from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 from swimnomad.sim.network import Endpoint, Network
 from swimnomad.sim.packet_log import Way
-from swimnomad.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 
 DIAL_TIMEOUT = 1.0
 """Seconds until an unanswered SYN is sent again, doubled each time (Linux)."""

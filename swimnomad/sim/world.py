@@ -5,10 +5,10 @@ from __future__ import annotations
 import random
 from collections.abc import Callable, Sequence
 
+from swimnomad.base.faults import LinkFault, Transport, partition_faults
+from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
-from swimnomad.faults import LinkFault, Transport, partition_faults
 from swimnomad.journal.writer import Journal
-from swimnomad.names import Address
 from swimnomad.sim.collector import collected_rarely
 from swimnomad.sim.host import Host, Observer, core_seed
 from swimnomad.sim.network import Link, Network

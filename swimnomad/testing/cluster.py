@@ -12,17 +12,17 @@ from tempfile import TemporaryDirectory
 import msgspec
 import trio
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import AclConfig, ClientConfig, GossipConfig, Ports, ServerConfig
+from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.faults import LinkFault
-from swimnomad.live.agent import LiveAgent, open_agent
-from swimnomad.live.agent_addresses import plan_places
-from swimnomad.live.log import AgentLog, Level
-from swimnomad.live.nurseries import plain_nursery
+from swimnomad.live.agent.agent import LiveAgent, open_agent
+from swimnomad.live.cluster.agent_addresses import plan_places
+from swimnomad.live.logs.log import AgentLog, Level
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, GossipConfig, Ports, ServerConfig
 from swimnomad.nomad.state.records import READY
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.serf.events import Status
+from swimnomad.protocol.serf.events import Status
 from swimnomad.testing.tokens import check_policies, load_policies
 
 NODES_MAX = 250

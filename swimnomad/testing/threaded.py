@@ -11,9 +11,9 @@ from typing import Any, TypeVar
 
 import trio
 
-from swimnomad.config.agent import AgentConfig
+from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.names import Address
+from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.testing.cluster import READY_TIME, InProcessCluster, local_cluster
 
 T = TypeVar("T")

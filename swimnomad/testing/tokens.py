@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from swimnomad.api.acl import ACLBootstrap, ACLUpsertPolicies, ACLUpsertTokens, Policy, Token
 from swimnomad.errors import UsageError
+from swimnomad.nomad.acl.policies import rules_flaw
 from swimnomad.nomad.agent import Agent
-from swimnomad.nomad.policies import rules_flaw
+from swimnomad.nomad.api.acl import ACLBootstrap, ACLUpsertPolicies, ACLUpsertTokens, Policy, Token
 from swimnomad.nomad.state.limits import policy_flaw
 from swimnomad.nomad.state.records import CLIENT
 

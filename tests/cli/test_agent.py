@@ -8,12 +8,12 @@ from typing import Any
 import click
 import pytest
 
-from swimnomad.cli.agent import KEYS, command, flag_settings
+from swimnomad.cli.agents.agent import KEYS, command, flag_settings
 from swimnomad.cli.root import root
-from swimnomad.config.agent import LOG_LEVELS, AgentConfig
-from swimnomad.config.load import load_config
-from swimnomad.config.self_config import describe_config
-from swimnomad.swim.config import PROFILES
+from swimnomad.nomad.config.agent import LOG_LEVELS, AgentConfig
+from swimnomad.nomad.config.load import load_config
+from swimnomad.nomad.config.self_config import describe_config
+from swimnomad.protocol.swim.config import PROFILES
 from tests.cli.cli_support import CommandLine
 
 KEY = "AAAAAAAAAAAAAAAAAAAAAA=="

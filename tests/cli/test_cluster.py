@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.cli.cluster import NODES_MAX
-from swimnomad.live import cluster_spec as cluster
-from swimnomad.swim.config import PROFILES
+from swimnomad.cli.agents.cluster import NODES_MAX
+from swimnomad.live.cluster import spec as cluster
+from swimnomad.protocol.swim.config import PROFILES
 from tests.cli.cli_support import CommandLine
 
 

@@ -12,7 +12,7 @@ from typing import Any
 import psutil
 import pytest
 
-from swimnomad.live.processes import mark_of
+from swimnomad.live.runtime.processes import mark_of
 from tests.cli.cli_support import CommandLine, Outcome
 from tests.cli.test_end_to_end import PROGRAM, STOP_SECONDS, Machine, lines_until
 

@@ -8,10 +8,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from swimnomad.cli.output import echo_table
-from swimnomad.scenario.model import Scenario
-from swimnomad.scenario.result import Result
+from swimnomad.cli.common.output import echo_table
 from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.result import Result
 from tests.cli.cli_support import CommandLine
 
 KILLS = """\

@@ -9,16 +9,16 @@ from pathlib import Path
 import pytest
 import trio
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import GossipConfig, Ports, ServerConfig
-from swimnomad.faults import (
+from swimnomad.base.faults import (
     Bandwidth,
     Burst,
     Latency,
     LinkFault,
     fault_to_json,
 )
-from swimnomad.live.agent import open_agent
+from swimnomad.live.agent.agent import open_agent
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import GossipConfig, Ports, ServerConfig
 from tests.cli.cli_support import (
     CommandLine,
     Outcome,

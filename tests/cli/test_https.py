@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.tls.authority import CertificateRole
-from swimnomad.tls.contexts import AgentTls
+from swimnomad.live.tls.authority import CertificateRole
+from swimnomad.live.tls.contexts import AgentTls
 from tests.cli.cli_support import CommandLine, fake_agent, recorded
-from tests.tls.pki import EXPIRED, Pki
+from tests.live.tls.pki import EXPIRED, Pki
 
 REPLIES = {
     "GET /v1/agent/members": recorded("members"),

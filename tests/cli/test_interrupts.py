@@ -6,7 +6,7 @@ import signal
 
 import pytest
 
-from swimnomad.cli.interrupts import endings_as_interrupts
+from swimnomad.cli.common.interrupts import endings_as_interrupts
 
 
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM, signal.SIGHUP])

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.scenario.network_file import read_network
+from swimnomad.scenario.files.network_file import read_network
 from tests.cli.cli_support import CommandLine
-from tests.measure.test_captures import SEGMENTS
-from tests.measure.test_pings import BUSYBOX, IPUTILS
+from tests.tools.measure.test_captures import SEGMENTS
+from tests.tools.measure.test_pings import BUSYBOX, IPUTILS
 
 
 @pytest.fixture

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.sweep.grid import parse_setting
+from swimnomad.tools.sweep.grid import parse_setting
 from tests.cli.cli_support import CommandLine
 from tests.cli.test_run_on_agents import read_all
 

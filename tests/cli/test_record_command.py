@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.cli.output import echo_line
-from swimnomad.report.reader import read_record
-from swimnomad.report.record import HealthLine, LeadsLine, MeetsLine, RefutesLine, SeesLine
+from swimnomad.cli.common.output import echo_line
+from swimnomad.tools.report.reader import read_record
+from swimnomad.tools.report.record import HealthLine, LeadsLine, MeetsLine, RefutesLine, SeesLine
 from tests.cli.cli_support import CommandLine, Reply, fake_agent, reply
 
 TAGS = {"role": "nomad", "region": "global", "port": "4647"}
@@ -56,7 +56,7 @@ def _stops_when_followed(monkeypatch: pytest.MonkeyPatch) -> None:
         if text.endswith("is followed"):
             signal.raise_signal(signal.SIGINT)
 
-    monkeypatch.setattr("swimnomad.cli.output.echo_line", echo_and_interrupt)
+    monkeypatch.setattr("swimnomad.cli.common.output.echo_line", echo_and_interrupt)
 
 
 @pytest.fixture

@@ -15,7 +15,7 @@ import psutil
 import pytest
 
 from swimnomad.errors import OperationError
-from swimnomad.scenario.sim_backend import SimBackend
+from swimnomad.scenario.backends.sim.backend import SimBackend
 from tests.cli.cli_support import CommandLine
 
 FIELDS = [

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.report.reader import read_record
-from swimnomad.report.record import ErrorLine, LifeLine, MeetsLine, SentLine
+from swimnomad.tools.report.reader import read_record
+from swimnomad.tools.report.record import ErrorLine, LifeLine, MeetsLine, SentLine
 from tests.cli.cli_support import CommandLine
 from tests.cli.test_end_to_end import Machine
 

@@ -13,9 +13,9 @@ import pytest
 from click.shell_completion import ShellComplete
 
 from swimnomad.cli.root import LINES, root
-from swimnomad.scenario import shipped as shipped_module
-from swimnomad.scenario.loader import load_scenario
-from swimnomad.scenario.shipped import library_folder, scenario_names, schema_path
+from swimnomad.scenario.files import shipped as shipped_module
+from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.files.shipped import library_folder, scenario_names, schema_path
 from tests.cli.cli_support import CommandLine
 
 HOLDS = """\

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.names import Address
-from swimnomad.nomad.archive import digest_of, pack
-from swimnomad.nomad.consensus import RaftPeer, SavedSnapshot
+from swimnomad.base.names import Address
+from swimnomad.nomad.interfaces.raft_api import RaftPeer, SavedSnapshot
+from swimnomad.nomad.state.archive import digest_of, pack
 from swimnomad.nomad.state.commands import RegisterNode
 from swimnomad.nomad.state.store import StateStore
 from tests.cli.cli_support import CommandLine, Reply, fake_agent

@@ -11,11 +11,11 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from swimnomad.cli.teller import Teller
-from swimnomad.scenario.loader import load_scenario
-from swimnomad.scenario.result import CheckResult
+from swimnomad.cli.simulate.narrator import Teller
+from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.shipped import library_folder
+from swimnomad.scenario.runtime.result import CheckResult
 from tests.cli.cli_support import CommandLine
 
 DEMO = load_scenario(library_folder() / "demo.yaml")

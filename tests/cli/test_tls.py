@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 from cryptography import x509
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import TlsConfig
-from swimnomad.tls.contexts import AgentTls
+from swimnomad.live.tls.contexts import AgentTls
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import TlsConfig
 from tests.cli.cli_support import CommandLine
 
 
@@ -100,7 +100,7 @@ def test_a_place_that_cannot_be_written_to_is_named(swimnomad: CommandLine, tmp_
 def test_a_certificate_without_its_key_is_not_left_behind(
     swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    from swimnomad.cli import tls
+    from swimnomad.cli.agents import tls
 
     def write(path: Path, data: bytes, mode: int, *, force: bool) -> None:
         if not path.name.endswith("-key.pem"):

@@ -2,15 +2,15 @@
 
 from __future__ import annotations
 
-import importlib
 import resource
 import subprocess
 import sys
 
+import click
 import pytest
 
 from swimnomad import __version__
-from swimnomad.cli.root import LINES
+from swimnomad.cli.root import LINES, root
 from tests.cli.cli_support import CommandLine
 
 HEAVY = ("rich", "httpx", "trio", "msgspec", "yaml", "hypercorn", "starlette", "cryptography")
@@ -44,8 +44,7 @@ def test_help_of_each_command_begins_with_its_line_in_the_table(
 
 @pytest.mark.parametrize("name", LINES)
 def test_a_command_is_named_as_in_the_table(name: str) -> None:
-    module = importlib.import_module(f"swimnomad.cli.{name.replace('-', '_')}")
-    assert module.command.name == name
+    assert root.get_command(click.Context(root), name).name == name
 
 
 @pytest.mark.parametrize("flag", ["--version", "-version"])

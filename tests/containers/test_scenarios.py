@@ -12,11 +12,11 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.report.reader import read_record
-from swimnomad.report.record import LifeLine, MessageLine, SeesLine, SuspicionLine
-from swimnomad.scenario.compose_leftovers import OWNER_LABEL
-from swimnomad.scenario.loader import load_text
+from swimnomad.scenario.backends.compose.leftovers import OWNER_LABEL
+from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
+from swimnomad.tools.report.reader import read_record
+from swimnomad.tools.report.record import LifeLine, MessageLine, SeesLine, SuspicionLine
 from tests.containers.containers_support import ROOT, docker, wait_for
 
 pytestmark = [pytest.mark.containers, pytest.mark.needs("engine")]

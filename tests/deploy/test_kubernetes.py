@@ -10,7 +10,7 @@ import kubernetes_validate
 import pytest
 import yaml
 
-from swimnomad.config.load import load_config
+from swimnomad.nomad.config.load import load_config
 
 MANIFESTS = Path(__file__).resolve().parents[2] / "deploy" / "kubernetes"
 VERSIONS = ("1.25", "1.34")

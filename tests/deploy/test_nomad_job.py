@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from swimnomad.config.load import load_config
+from swimnomad.nomad.config.load import load_config
 
 pytestmark = pytest.mark.needs("go")
 

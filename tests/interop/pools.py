@@ -22,11 +22,16 @@ from typing import Protocol
 import msgspec
 import trio
 
-from swimnomad.live.endpoint import GossipEndpoint
-from swimnomad.names import Address, Operation
-from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.events import KeysFinished, QueryFinished, QueryReceived, UserEventReceived
-from swimnomad.serf.inputs import (
+from swimnomad.base.names import Address, Operation
+from swimnomad.live.gossip.endpoint import GossipEndpoint
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.events import (
+    KeysFinished,
+    QueryFinished,
+    QueryReceived,
+    UserEventReceived,
+)
+from swimnomad.protocol.serf.inputs import (
     AnswerQuery,
     ChangeKeys,
     ForceLeave,
@@ -37,11 +42,11 @@ from swimnomad.serf.inputs import (
     SerfInput,
     SetTags,
 )
-from swimnomad.serf.node import SerfNode
-from swimnomad.swim.config import SwimConfig, profile_settings
-from swimnomad.swim.effects import Event
-from swimnomad.swim.inputs import Join, JoinTarget, Leave, Start
-from swimnomad.wire.keyring import Keyring
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.config import SwimConfig, profile_settings
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave, Start
+from swimnomad.protocol.wire.keyring import Keyring
 from tests.live.live_support import open_endpoint
 
 GOSSIP_PORT = 7946

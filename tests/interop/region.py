@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 import trio
 
-from swimnomad.config.blocks import ClientConfig, ServerConfig
-from swimnomad.live.agent import LiveAgent, open_agent
-from swimnomad.names import Address
+from swimnomad.base.names import Address
+from swimnomad.live.agent.agent import LiveAgent, open_agent
+from swimnomad.nomad.config.blocks import ClientConfig, ServerConfig
 from tests.live.live_support import until
 from tests.live.rpc_clusters import server_config
 

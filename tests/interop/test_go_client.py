@@ -7,8 +7,8 @@ import base64
 import pytest
 import trio
 
-from swimnomad.live.log import Level
-from swimnomad.nomad.archive import unpack
+from swimnomad.live.logs.log import Level
+from swimnomad.nomad.state.archive import unpack
 from swimnomad.nomad.state.snapshot import read_image
 from tests.interop.conftest import Ask
 from tests.interop.region import Place, region

@@ -9,8 +9,8 @@ import pytest
 import trio
 from hypothesis import HealthCheck, Phase, given, settings
 
-from swimnomad.http.openapi import DETAILS, describe_api
-from swimnomad.http.routes import ENDPOINTS
+from swimnomad.live.http.openapi import DETAILS, describe_api
+from swimnomad.live.http.routes import ENDPOINTS
 from tests.interop.region import region
 
 pytestmark = pytest.mark.live

@@ -9,12 +9,12 @@ import msgspec
 import pytest
 import trio
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import AclConfig, ClientConfig, ServerConfig
-from swimnomad.live.agent import open_agent
+from swimnomad.live.agent.agent import open_agent
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import AclConfig, ClientConfig, ServerConfig
 from swimnomad.testing import local_cluster
 from tests.interop.browser import open_tab
-from tests.ipc.ipc_client import config
+from tests.live.ipc.ipc_client import config
 from tests.live.rpc_clusters import server_config
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]

@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 import trio
 
-from swimnomad.config.blocks import AclConfig, GossipConfig, ServerConfig
-from swimnomad.live.agent import open_agent
+from swimnomad.live.agent.agent import open_agent
+from swimnomad.nomad.config.blocks import AclConfig, GossipConfig, ServerConfig
 from swimnomad.testing import local_cluster
 from tests.interop.browser import Tab, open_tab
 from tests.interop.test_page import BOOTSTRAP

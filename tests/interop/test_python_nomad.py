@@ -11,7 +11,7 @@ import pytest
 import requests
 import trio
 
-from swimnomad.config.blocks import AclConfig
+from swimnomad.nomad.config.blocks import AclConfig
 from tests.interop.region import Place, region
 
 pytestmark = pytest.mark.live

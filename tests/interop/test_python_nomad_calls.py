@@ -11,10 +11,10 @@ import pytest
 import requests
 import wsproto
 
-from swimnomad.nomad.failures import NO_JOBS, UnsupportedFeature
+from swimnomad.nomad.interfaces.failures import NO_JOBS, UnsupportedFeature
 from swimnomad.testing import running_cluster
-from tests.http.job_support import job
 from tests.interop.test_python_nomad import Refused, library
+from tests.live.http.job_support import job
 from tests.nomad.state.state_support import uuid
 
 pytestmark = pytest.mark.live

@@ -14,8 +14,8 @@ from pathlib import Path
 import pytest
 import trio
 
-from swimnomad.serf.lifecycle import Lifecycle
-from swimnomad.serf.snapshot import PoolSnapshot
+from swimnomad.protocol.serf.lifecycle import Lifecycle
+from swimnomad.protocol.serf.snapshot import PoolSnapshot
 from tests.interop.pools import (
     PATIENCE,
     MixedPool,

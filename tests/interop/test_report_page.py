@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 import trio
 
-from swimnomad.report.page import write_page
-from swimnomad.report.reader import read_record
-from swimnomad.report.recorder import Recorder
-from swimnomad.scenario.loader import load_scenario
+from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.steps import STEPS
+from swimnomad.tools.report.page import write_page
+from swimnomad.tools.report.reader import read_record
+from swimnomad.tools.report.recorder import Recorder
 from tests.interop.browser import Tab, open_tab
-from tests.report.records import write_crowd, write_followed, write_frozen_leader
+from tests.tools.report.records import write_crowd, write_followed, write_frozen_leader
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("chromium")]
 

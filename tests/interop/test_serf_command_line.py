@@ -13,12 +13,12 @@ from typing import Any
 import pytest
 import trio
 
-from swimnomad.config.blocks import ServerConfig
-from swimnomad.config.gossip_keys import encode_key
-from swimnomad.live.agent import LiveAgent
-from swimnomad.live.cluster_spec import ClusterSpec
+from swimnomad.live.agent.agent import LiveAgent
+from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.nomad.config.blocks import ServerConfig
+from swimnomad.nomad.config.gossip_keys import encode_key
 from tests.interop.pools import until
-from tests.ipc.ipc_client import ipc_port, pair
+from tests.live.ipc.ipc_client import ipc_port, pair
 from tests.live.live_support import fresh_hosts, local_processes
 
 pytestmark = [pytest.mark.live, pytest.mark.needs("serf")]

@@ -14,13 +14,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swimnomad import __version__
-from swimnomad.faults import Latency, LinkFault
+from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.names import Address, Stream, Value
 from swimnomad.journal.rendering import render
 from swimnomad.journal.writer import Journal
-from swimnomad.names import Address, Stream, Value
+from swimnomad.protocol.swim.effects import Emit, SetTimer
+from swimnomad.protocol.swim.inputs import Start, TimerFired
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import Emit, SetTimer
-from swimnomad.swim.inputs import Start, TimerFired
 from tests.sim.sim_toys import Alarm, Gossiper, Noted
 
 

@@ -15,15 +15,15 @@ from swimnomad.journal.replay import replay
 from swimnomad.journal.schema import journal_schema, schema_text
 from swimnomad.journal.types import INPUTS, read
 from swimnomad.journal.writer import Journal
-from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.node import SerfNode
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.events import JoinFinished
+from swimnomad.protocol.swim.inputs import Timer
 from swimnomad.sim.cluster import SimCluster, nomad_core
 from swimnomad.sim.converged import boot_converged, swim_nodes
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.world import World
-from swimnomad.swim.config import SwimConfig
-from swimnomad.swim.events import JoinFinished
-from swimnomad.swim.inputs import Timer
 from tests.sim.sim_toys import two_hosts
 from tests.sim.test_sim_converged import eventful_life
 

@@ -20,10 +20,10 @@ from urllib.parse import quote
 
 import trio
 
-from swimnomad.nomad.archive import pack
-from swimnomad.nomad.consensus import SavedSnapshot
+from swimnomad.nomad.interfaces.raft_api import SavedSnapshot
+from swimnomad.nomad.state.archive import pack
 from swimnomad.nomad.state.snapshot import write_image
-from tests.http.job_support import job
+from tests.live.http.job_support import job
 from tests.live.server_processes import AgentProcess, Region, region_of
 from tests.nomad.large_state import large_image
 from tests.nomad.state.state_support import uuid

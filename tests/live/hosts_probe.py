@@ -16,7 +16,7 @@ from pathlib import Path
 
 import psutil
 
-from swimnomad.faults import Latency, LinkFault
+from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.live.hosts.isolation import end_with_the_command, isolated
 from swimnomad.live.hosts.network import HostNetwork, address_of, inside
 

@@ -32,7 +32,7 @@ import httpx
 import trio
 
 from swimnomad.journal.replay import replay
-from swimnomad.serf.snapshot import PoolSnapshot
+from swimnomad.protocol.serf.snapshot import PoolSnapshot
 from tests.live.server_processes import AgentProcess, Region, compile_agent, until
 
 LEAVE_TIME = 1.5

@@ -11,15 +11,15 @@ from typing import Any
 
 import trio
 
-from swimnomad.live.bind import bind_pair
-from swimnomad.live.cluster import LocalCluster
-from swimnomad.live.cluster_spec import ClusterSpec
-from swimnomad.live.endpoint import LOOPBACK, Core, EndpointLimits, GossipEndpoint, Witness
-from swimnomad.live.nurseries import plain_nursery
-from swimnomad.live.shim import FaultShim
-from swimnomad.names import Address, Operation, Stream, Value
-from swimnomad.swim.effects import Effect, Event
-from swimnomad.swim.inputs import Timer
+from swimnomad.base.names import Address, Operation, Stream, Value
+from swimnomad.live.cluster.local import LocalCluster
+from swimnomad.live.cluster.spec import ClusterSpec
+from swimnomad.live.gossip.bind import bind_pair
+from swimnomad.live.gossip.endpoint import LOOPBACK, Core, EndpointLimits, GossipEndpoint, Witness
+from swimnomad.live.gossip.shim import FaultShim
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.protocol.swim.effects import Effect, Event
+from swimnomad.protocol.swim.inputs import Timer
 
 _numbers = itertools.count(1)
 

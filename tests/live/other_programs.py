@@ -9,15 +9,15 @@ from contextlib import asynccontextmanager
 import msgspec
 import trio
 
-from swimnomad.api.fields import codec_of
-from swimnomad.live.bind import bind_pair
-from swimnomad.live.endpoint import GossipEndpoint
-from swimnomad.names import Address
-from swimnomad.nomad.core import NomadCore
-from swimnomad.rpc.failures import unknown_method
-from swimnomad.rpc.listener import serve_rpc
-from swimnomad.rpc.service import Peer, StreamingHandler
-from swimnomad.swim.inputs import Start
+from swimnomad.base.names import Address
+from swimnomad.live.gossip.bind import bind_pair
+from swimnomad.live.gossip.endpoint import GossipEndpoint
+from swimnomad.live.rpc.failures import unknown_method
+from swimnomad.live.rpc.listener import serve_rpc
+from swimnomad.live.rpc.service import Peer, StreamingHandler
+from swimnomad.nomad.api.fields import codec_of
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.protocol.swim.inputs import Start
 from tests.live.live_support import fresh_address
 from tests.live.rpc_clusters import server_config
 

@@ -23,18 +23,18 @@ import tempfile
 import time
 from pathlib import Path
 
-from swimnomad.live.raft_database import FILE, MARK
-from swimnomad.live.raft_store import DiskStore
-from swimnomad.raft.effects import (
+from swimnomad.live.storage.raft_directory import DiskStore
+from swimnomad.live.storage.sqlite_log import FILE, MARK
+from swimnomad.protocol.raft.effects import (
     Change,
     PersistCompaction,
     PersistEntries,
     PersistTerm,
     PersistTruncation,
 )
-from swimnomad.raft.log import LogEntry
-from swimnomad.raft.servers import Configuration, Server
-from swimnomad.raft.snapshot import Snapshot
+from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.servers import Configuration, Server
+from swimnomad.protocol.raft.snapshot import Snapshot
 
 SERVERS = Configuration((Server("127.0.0.1:4647", "127.0.0.1:4647"),))
 WRITES_MAX = 60

@@ -10,15 +10,15 @@ from typing import Any
 import trio
 from trio.testing import memory_stream_pair
 
+from swimnomad.base.names import Address
 from swimnomad.errors import SwimnomadError
-from swimnomad.live.consensus import LiveConsensus
-from swimnomad.live.inbox import Inbox
-from swimnomad.live.log import Level
-from swimnomad.live.raft_store import MemoryStore, RaftStore
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import RaftPeer
-from swimnomad.raft.config import RaftConfig
-from swimnomad.rpc.raft_transport import RaftTransport
+from swimnomad.live.agent.raft_wiring import LiveConsensus
+from swimnomad.live.logs.log import Level
+from swimnomad.live.rpc.raft.transport import RaftTransport
+from swimnomad.live.runtime.inbox import Inbox
+from swimnomad.live.storage.raft_directory import MemoryStore, RaftStore
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.raft.config import RaftConfig
 
 PATIENCE = 30.0
 

@@ -8,12 +8,12 @@ from typing import Any
 
 import trio
 
-from swimnomad.live.raft_store import Draft, MemoryStore
-from swimnomad.raft.effects import Change
-from swimnomad.raft.events import StateReplaced
-from swimnomad.raft.inputs import Ticket
-from swimnomad.raft.log import EntryKind, LogEntry
-from swimnomad.raft.snapshot import Snapshot
+from swimnomad.live.storage.raft_directory import Draft, MemoryStore
+from swimnomad.protocol.raft.effects import Change
+from swimnomad.protocol.raft.events import StateReplaced
+from swimnomad.protocol.raft.inputs import Ticket
+from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.snapshot import Snapshot
 from tests.live.raft_clusters import PATIENCE
 
 

@@ -19,7 +19,7 @@ from contextlib import asynccontextmanager, contextmanager
 import httpx
 import trio
 
-from swimnomad.scenario.histories import (
+from swimnomad.scenario.runtime.linearizability import (
     AccessOutcome,
     Action,
     KeyAccess,

@@ -29,17 +29,17 @@ from typing import Any
 
 import trio
 
+from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
-from swimnomad.live.consensus import LiveConsensus
-from swimnomad.live.inbox import Inbox
-from swimnomad.live.raft_database import FILE, MARK
-from swimnomad.live.raft_store import DiskStore
-from swimnomad.names import Address
-from swimnomad.nomad import machine
-from swimnomad.nomad.consensus import LeadershipReady, RaftPeer
-from swimnomad.raft.config import RaftConfig
-from swimnomad.raft.effects import Change
-from swimnomad.rpc.raft_transport import RaftTransport
+from swimnomad.live.agent.raft_wiring import LiveConsensus
+from swimnomad.live.rpc.raft.transport import RaftTransport
+from swimnomad.live.runtime.inbox import Inbox
+from swimnomad.live.storage.raft_directory import DiskStore
+from swimnomad.live.storage.sqlite_log import FILE, MARK
+from swimnomad.nomad.interfaces.raft_api import LeadershipReady, RaftPeer
+from swimnomad.nomad.state import machine
+from swimnomad.protocol.raft.config import RaftConfig
+from swimnomad.protocol.raft.effects import Change
 from tests.live.power_cut import tear
 from tests.live.raft_clusters import Machine, replace
 

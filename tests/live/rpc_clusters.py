@@ -9,10 +9,10 @@ from contextlib import AsyncExitStack, asynccontextmanager
 import httpx
 import msgspec
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import ClientConfig, GossipConfig, Ports, ServerConfig, TlsConfig
-from swimnomad.live.agent import LiveAgent, open_agent
-from swimnomad.live.log import AgentLog, Level, LogLine, text_form
+from swimnomad.live.agent.agent import LiveAgent, open_agent
+from swimnomad.live.logs.log import AgentLog, Level, LogLine, text_form
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import ClientConfig, GossipConfig, Ports, ServerConfig, TlsConfig
 from tests.live.live_support import fresh_host, until
 
 

@@ -61,7 +61,7 @@ def _environment() -> dict[str, str]:
 
 def compile_agent() -> None:
     """Keep the bytecode of all that an agent imports; for who measures how long a start takes."""
-    command = [sys.executable, "-c", "import swimnomad.live.program"]
+    command = [sys.executable, "-c", "import swimnomad.live.agent.program"]
     subprocess.run(command, env=_environment(), check=True)
 
 

@@ -9,13 +9,13 @@ from typing import Any
 
 import trio
 
+from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import NotWritten, RaftPeer, RaftStatus, SavedSnapshot
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines, HeartbeatSettings
-from swimnomad.nomad.failures import no_leader
-from swimnomad.nomad.identifiers import uuid_of
-from swimnomad.nomad.replicated import Replicated
+from swimnomad.nomad.interfaces.failures import no_leader
+from swimnomad.nomad.interfaces.identifiers import uuid_of
+from swimnomad.nomad.interfaces.raft_api import NotWritten, RaftPeer, RaftStatus, SavedSnapshot
+from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.state.commands import Command, encode_command
 from swimnomad.nomad.state.outcomes import Outcome
 from swimnomad.nomad.state.snapshot import DamagedSnapshot, replacement

@@ -4,12 +4,12 @@ import random
 
 from msgspec.structs import replace
 
-from swimnomad.api.job_records import Allocation, Deployment, Evaluation, NomadJob
-from swimnomad.nomad.identifiers import uuid_of
+from swimnomad.nomad.api.job_records import Allocation, Deployment, Evaluation, NomadJob
+from swimnomad.nomad.interfaces.identifiers import uuid_of
 from swimnomad.nomad.state.snapshot import Image, LaterTables
 from swimnomad.nomad.state.tables import Table
 from swimnomad.nomad.state.work import WorkRecords
-from tests.http.job_support import JobSite, job
+from tests.live.http.job_support import JobSite, job
 from tests.nomad.state.state_support import node, policy, token
 
 NODES_IN_USE = 10

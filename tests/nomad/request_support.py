@@ -8,15 +8,15 @@ from typing import Any
 import msgspec
 import pytest
 
-from swimnomad.api.operations import Request
-from swimnomad.config.blocks import AclConfig, Hosts
+from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import RaftStatus
-from swimnomad.nomad.replicated import Replicated
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.config.blocks import AclConfig, Hosts
+from swimnomad.nomad.interfaces.raft_api import RaftStatus
+from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.state.store import StateStore
 from tests.agent_world import AgentWorld, SimAgent
-from tests.http.http_support import server
+from tests.live.http.http_support import server
 from tests.nomad.consensus_fakes import LoneRaft, WatchedState, replicated
 
 ADDRESSES = tuple(Address(f"127.0.61.{number}", 4647) for number in (1, 2, 3))

@@ -8,7 +8,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from swimnomad.api.acl import (
+from swimnomad.errors import OperationError
+from swimnomad.live.runtime.timeslices import offload
+from swimnomad.nomad.acl.policies import levels_of
+from swimnomad.nomad.acl.rights import EVERYTHING, Rights, combine
+from swimnomad.nomad.api.acl import (
     ACLGetPolicies,
     ACLResolveToken,
     PoliciesFound,
@@ -16,15 +20,11 @@ from swimnomad.api.acl import (
     Token,
     TokenFound,
 )
-from swimnomad.api.operations import OPERATIONS, Right
-from swimnomad.api.status import StatusMembers
-from swimnomad.config.blocks import AclConfig
-from swimnomad.errors import OperationError
-from swimnomad.nomad.access import REMEMBERED_MAX, Access, ClientTokens
-from swimnomad.nomad.failures import RequestFailed
-from swimnomad.nomad.policies import levels_of
-from swimnomad.nomad.rights import EVERYTHING, Rights, combine
-from swimnomad.timeslices import offload
+from swimnomad.nomad.api.operations import OPERATIONS, Right
+from swimnomad.nomad.api.status import StatusMembers
+from swimnomad.nomad.config.blocks import AclConfig
+from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.routing.access import REMEMBERED_MAX, Access, ClientTokens
 from tests.nomad.state.state_support import uuid
 
 READ = 'agent { policy = "read" }'

@@ -5,7 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swimnomad.api.acl import (
+from swimnomad.nomad.acl.policies import rules_flaw
+from swimnomad.nomad.api.acl import (
     ACLBootstrap,
     ACLDeletePolicies,
     ACLDeleteTokens,
@@ -21,8 +22,7 @@ from swimnomad.api.acl import (
     Policy,
     Token,
 )
-from swimnomad.api.operations import Request
-from swimnomad.nomad.policies import rules_flaw
+from swimnomad.nomad.api.operations import Request
 from tests.agent_world import EPOCH
 from tests.nomad.request_support import Region, region
 from tests.nomad.state.state_support import policy, uuid

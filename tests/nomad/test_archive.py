@@ -13,10 +13,10 @@ from contextlib import suppress
 
 import pytest
 
-from swimnomad.names import Address
-from swimnomad.nomad import archive
-from swimnomad.nomad.archive import BadArchive, digest_of, pack, unpack
-from swimnomad.nomad.consensus import RaftPeer, SavedSnapshot
+from swimnomad.base.names import Address
+from swimnomad.nomad.interfaces.raft_api import RaftPeer, SavedSnapshot
+from swimnomad.nomad.state import archive
+from swimnomad.nomad.state.archive import BadArchive, digest_of, pack, unpack
 from swimnomad.nomad.state.store import StateStore
 
 PEERS = (

@@ -8,7 +8,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from swimnomad.api.acl import (
+from swimnomad.errors import OperationError
+from swimnomad.nomad.api.acl import (
     ACLBootstrap,
     ACLDeletePolicies,
     ACLDeleteTokens,
@@ -16,15 +17,14 @@ from swimnomad.api.acl import (
     ACLUpsertTokens,
     Token,
 )
-from swimnomad.api.operations import Request
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import AclConfig
-from swimnomad.errors import OperationError
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import AclConfig
 from swimnomad.nomad.state.commands import UpsertTokens
 from swimnomad.nomad.state.records import MANAGEMENT
 from swimnomad.nomad.state.store import StateStore
 from tests.agent_world import AgentWorld, SimAgent
-from tests.http.http_support import server
+from tests.live.http.http_support import server
 from tests.nomad.consensus_fakes import LoneRaft, WatchedState, apply, replicated
 from tests.nomad.state.state_support import policy, token
 

@@ -7,19 +7,19 @@ from typing import Any
 import msgspec
 import pytest
 
-from swimnomad.api.acl import ACLGetToken, Policy, Token
-from swimnomad.api.agents import AgentHost, AgentMonitor, ClientStatsStats
-from swimnomad.api.nodes import NodeGetNode, NodeList
-from swimnomad.api.status import StatusMembers
-from swimnomad.config.blocks import AclConfig
 from swimnomad.errors import OperationError
-from swimnomad.nomad.consensus import RaftStatus
-from swimnomad.nomad.region_leader import HOLD_TIME
-from swimnomad.nomad.remote import RemoteStreamFailed
+from swimnomad.nomad.api.acl import ACLGetToken, Policy, Token
+from swimnomad.nomad.api.agents import AgentHost, AgentMonitor, ClientStatsStats
+from swimnomad.nomad.api.nodes import NodeGetNode, NodeList
+from swimnomad.nomad.api.status import StatusMembers
+from swimnomad.nomad.config.blocks import AclConfig
+from swimnomad.nomad.interfaces.raft_api import RaftStatus
+from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
+from swimnomad.nomad.routing.region_leader import HOLD_TIME
 from swimnomad.nomad.state.commands import RegisterNode, UpsertPolicies, UpsertTokens
 from swimnomad.nomad.state.store import StateStore
 from tests.agent_world import AgentWorld
-from tests.http.http_support import server
+from tests.live.http.http_support import server
 from tests.nomad.consensus_fakes import LoneRaft, WatchedState, apply, replicated
 from tests.nomad.request_support import ADDRESSES, Region
 from tests.nomad.state.state_support import node, uuid

@@ -9,20 +9,20 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from swimnomad.api.agents import AgentHost, AgentMonitor, AgentProfile
-from swimnomad.api.status import StatusPing
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import ClientConfig
+from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
-from swimnomad.http.app import create_app
-from swimnomad.names import Address
+from swimnomad.live.http.app import create_app
 from swimnomad.nomad.agent import Agent
-from swimnomad.nomad.client_node import ClientNode
-from swimnomad.nomad.remote import RemoteStreamFailed
+from swimnomad.nomad.api.agents import AgentHost, AgentMonitor, AgentProfile
+from swimnomad.nomad.api.status import StatusPing
+from swimnomad.nomad.client.node import ClientNode
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import ClientConfig
+from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
 from swimnomad.nomad.state.commands import RegisterNode
 from tests.agent_world import NAMES, AgentWorld
-from tests.http.asgi_client import call
-from tests.http.http_support import server
+from tests.live.http.asgi_client import call
+from tests.live.http.http_support import server
 from tests.nomad.consensus_fakes import apply
 from tests.nomad.request_support import region
 from tests.nomad.state.state_support import node, uuid

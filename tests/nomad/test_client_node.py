@@ -10,7 +10,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swimnomad.api.nodes import (
+from swimnomad.base.names import Address
+from swimnomad.nomad.api.nodes import (
     ClientAllocs,
     NodeGetClientAllocs,
     NodeRegister,
@@ -18,8 +19,7 @@ from swimnomad.api.nodes import (
     NodeUpdateStatus,
     ServerInfo,
 )
-from swimnomad.names import Address
-from swimnomad.nomad.client_node import (
+from swimnomad.nomad.client.node import (
     BEAT_RETRY_MAX,
     NO_SERVERS,
     Beaten,

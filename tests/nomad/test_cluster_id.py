@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from swimnomad.nomad.cluster_id import cluster_id_of
+from swimnomad.nomad.state.cluster_id import cluster_id_of
 from swimnomad.nomad.state.commands import SetClusterId, encode_command
 from swimnomad.nomad.state.records import ClusterId
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.raft.log import EntryKind, LogEntry, MemoryLog
+from swimnomad.protocol.raft.log import EntryKind, LogEntry, MemoryLog
 from tests.nomad.consensus_fakes import apply
 from tests.nomad.state.state_support import uuid
 

@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from swimnomad.api.nodes import NodeRegister
 from swimnomad.errors import OperationError
-from swimnomad.nomad.copied_nodes import PAIRS_MAX, REPEAT_INTERVAL, CopiedNodes
+from swimnomad.nomad.api.nodes import NodeRegister
+from swimnomad.nomad.requests.copied_nodes import PAIRS_MAX, REPEAT_INTERVAL, CopiedNodes
 from tests.nomad.request_support import region
 from tests.nomad.state.state_support import node, uuid
 

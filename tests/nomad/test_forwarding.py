@@ -5,9 +5,11 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swimnomad.api.agents import AgentHost, AgentMonitor, AgentProfile
-from swimnomad.api.operations import Request
-from swimnomad.api.status import (
+from swimnomad.base.names import Address
+from swimnomad.errors import OperationError
+from swimnomad.nomad.api.agents import AgentHost, AgentMonitor, AgentProfile
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.api.status import (
     StatusHasNodeConn,
     StatusLeader,
     StatusPeers,
@@ -15,13 +17,11 @@ from swimnomad.api.status import (
     StatusRaftStats,
     StatusVersion,
 )
-from swimnomad.config.agent import AgentConfig
-from swimnomad.errors import OperationError
-from swimnomad.names import Address
-from swimnomad.nomad.region_leader import HOLD_TIME, PAUSE_MAX
-from swimnomad.nomad.remote import RemoteStreamFailed
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
+from swimnomad.nomad.routing.region_leader import HOLD_TIME, PAUSE_MAX
 from tests.agent_world import COMMAND_LINE, AgentWorld, FakeRaft, SimAgent
-from tests.http.http_support import client, server
+from tests.live.http.http_support import client, server
 
 S1, S2, S3 = (Address(f"127.0.61.{number}", 4647) for number in (1, 2, 3))
 NOBODY = "00000000-1111-2222-3333-444444444444"

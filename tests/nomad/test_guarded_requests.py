@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.api.agents import AgentHost, AgentMonitor
-from swimnomad.nomad.remote import RemoteStreamFailed
+from swimnomad.nomad.api.agents import AgentHost, AgentMonitor
+from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
 from tests.nomad.request_support import Region, region
 from tests.vectors.recorded_tokens import SECRETS, hand_out_tokens
 

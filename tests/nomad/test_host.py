@@ -5,8 +5,8 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swimnomad.api.agents import DiskUse
-from swimnomad.nomad.host import FileSystem, describe_host, describe_interface
+from swimnomad.nomad.api.agents import DiskUse
+from swimnomad.nomad.interfaces.host import FileSystem, describe_host, describe_interface
 from tests.agent_world import FACTS
 
 

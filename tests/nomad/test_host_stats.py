@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import msgspec
 
-from swimnomad.api.agents import CpuStats, DiskStats, MemoryStats
-from swimnomad.nomad.host_stats import SPAN_MAX, SPAN_MIN, HostMeter, compare
-from swimnomad.nomad.services import CpuTimes, HostReading
+from swimnomad.nomad.api.agents import CpuStats, DiskStats, MemoryStats
+from swimnomad.nomad.process.host_stats import SPAN_MAX, SPAN_MIN, HostMeter, compare
+from swimnomad.nomad.process.services import CpuTimes, HostReading
 from tests.agent_world import AgentWorld
-from tests.http.http_support import server
+from tests.live.http.http_support import server
 
 
 def reading(*cpus: CpuTimes, mhz: int = 1000) -> HostReading:

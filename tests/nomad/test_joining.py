@@ -7,8 +7,8 @@ import trio
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swimnomad.names import Address
-from swimnomad.nomad.joining import (
+from swimnomad.base.names import Address
+from swimnomad.nomad.gossip.joining import (
     BadAddress,
     JoinReport,
     WrittenAddress,
@@ -17,8 +17,8 @@ from swimnomad.nomad.joining import (
     report,
     split_address,
 )
-from swimnomad.swim.events import JoinFinished
-from swimnomad.swim.inputs import JoinTarget
+from swimnomad.protocol.swim.events import JoinFinished
+from swimnomad.protocol.swim.inputs import JoinTarget
 
 
 @pytest.mark.parametrize(

@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
+from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
-from swimnomad.live.program import LEAVE_BUDGET
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import NotWritten, RaftPeer
-from swimnomad.nomad.leaving import LOOK_INTERVAL, REMOVAL_TIME, LeaveStep, leave
+from swimnomad.live.agent.program import LEAVE_BUDGET
+from swimnomad.nomad.interfaces.raft_api import NotWritten, RaftPeer
+from swimnomad.nomad.process.leaving import LOOK_INTERVAL, REMOVAL_TIME, LeaveStep, leave
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.swim.events import LeaveFinished
+from swimnomad.protocol.swim.events import LeaveFinished
 from tests.nomad.consensus_fakes import LoneRaft
 
 OWN, OTHER, THIRD = (Address(f"127.0.0.{number}", 4647) for number in (1, 2, 3))

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.api.acl import ACLUpsertTokens
-from swimnomad.api.nodes import NodeGetClientAllocs
-from swimnomad.api.status import StatusLeader
+from swimnomad.nomad.api.acl import ACLUpsertTokens
+from swimnomad.nomad.api.nodes import NodeGetClientAllocs
+from swimnomad.nomad.api.status import StatusLeader
 from swimnomad.nomad.meter import name_of
-from swimnomad.nomad.metrics import Metrics
+from swimnomad.nomad.telemetry.metrics import Metrics
 
 BEGIN = 1_700_000_000.0
 

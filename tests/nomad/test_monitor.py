@@ -8,7 +8,13 @@ import json
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swimnomad.nomad.monitor import FRAME_BYTES_MAX, LINES_MAX, Framer, known_level, log_pieces
+from swimnomad.nomad.requests.monitor import (
+    FRAME_BYTES_MAX,
+    LINES_MAX,
+    Framer,
+    known_level,
+    log_pieces,
+)
 from swimnomad.sim.world import World
 from tests.agent_world import SimLog
 

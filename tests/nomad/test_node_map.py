@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import msgspec
 
-from swimnomad.api.fields import codec_of
-from swimnomad.api.nodes import NodeRegister
-from swimnomad.api.operators import AutopilotConfig
-from swimnomad.config.agent import AgentConfig
-from swimnomad.names import Address
+from swimnomad.base.names import Address
+from swimnomad.nomad.api.fields import codec_of
+from swimnomad.nomad.api.nodes import NodeRegister
+from swimnomad.nomad.api.operators import AutopilotConfig
+from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
+from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
 from swimnomad.nomad.duties.settings import autopilot_config, heartbeat_settings
-from swimnomad.nomad.node_map import NodeFacts, NodeIdentity, make_node
 from swimnomad.nomad.state.limits import node_flaw
 from swimnomad.nomad.state.records import is_plain
 from tests.nomad.state.state_support import uuid

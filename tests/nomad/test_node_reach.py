@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.api.agents import (
+from swimnomad.nomad.api.agents import (
     AgentHost,
     AgentMonitor,
     AgentProfile,
@@ -14,7 +14,7 @@ from swimnomad.api.agents import (
     HostStats,
     MemoryStats,
 )
-from swimnomad.nomad.remote import RemoteStreamFailed
+from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
 from tests.nomad.request_support import Region, region
 from tests.nomad.state.state_support import uuid
 from tests.nomad.test_node_requests import Link, beat, register

@@ -10,8 +10,9 @@ from typing import Any
 import msgspec
 import pytest
 
-from swimnomad.api.agents import AgentMonitor, Profile
-from swimnomad.api.nodes import (
+from swimnomad.errors import OperationError
+from swimnomad.nomad.api.agents import AgentMonitor, Profile
+from swimnomad.nomad.api.nodes import (
     Node,
     NodeDeregister,
     NodeGetClientAllocs,
@@ -20,17 +21,16 @@ from swimnomad.api.nodes import (
     NodeRegister,
     NodeUpdateStatus,
 )
-from swimnomad.api.operations import NEVER, Done, Request
-from swimnomad.api.operators import SystemGarbageCollect
-from swimnomad.api.status import StatusHasNodeConn
-from swimnomad.config.blocks import Hosts
-from swimnomad.errors import OperationError
-from swimnomad.nomad.consensus import NotWritten
-from swimnomad.nomad.remote import Pieces
-from swimnomad.nomad.replicated import BLOCK_MAX
+from swimnomad.nomad.api.operations import NEVER, Done, Request
+from swimnomad.nomad.api.operators import SystemGarbageCollect
+from swimnomad.nomad.api.status import StatusHasNodeConn
+from swimnomad.nomad.config.blocks import Hosts
+from swimnomad.nomad.interfaces.raft_api import NotWritten
+from swimnomad.nomad.interfaces.remote import Pieces
+from swimnomad.nomad.routing.replicated import BLOCK_MAX
 from swimnomad.nomad.state.commands import RegisterNode
 from tests.agent_world import EPOCH, AgentWorld
-from tests.http.http_support import server
+from tests.live.http.http_support import server
 from tests.nomad.consensus_fakes import apply
 from tests.nomad.request_support import Region, region
 from tests.nomad.state.state_support import node, uuid

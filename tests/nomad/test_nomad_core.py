@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import msgspec
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import GossipConfig, ServerConfig
-from swimnomad.names import Address
-from swimnomad.nomad.peers import NonServerSeen, ServerAdded, ServerRemoved
-from swimnomad.serf.events import MemberFailed, MemberJoined
-from swimnomad.serf.inputs import SetTags
-from swimnomad.swim.effects import Event
+from swimnomad.base.names import Address
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig
+from swimnomad.nomad.gossip.peers import NonServerSeen, ServerAdded, ServerRemoved
+from swimnomad.protocol.serf.events import MemberFailed, MemberJoined
+from swimnomad.protocol.serf.inputs import SetTags
+from swimnomad.protocol.swim.effects import Event
 from tests.agent_world import AgentWorld
 
 

@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import msgspec
 
-from swimnomad.api.agents import AgentMonitor
-from swimnomad.api.events import EventStream
-from swimnomad.api.operations import OPERATIONS, Done
-from swimnomad.api.operators import (
+from swimnomad.base.names import Address
+from swimnomad.errors import OperationError
+from swimnomad.nomad.api.agents import AgentMonitor
+from swimnomad.nomad.api.events import EventStream
+from swimnomad.nomad.api.operations import OPERATIONS, Done
+from swimnomad.nomad.api.operators import (
     AutopilotConfig,
     OperatorAutopilotGetConfiguration,
     OperatorAutopilotSetConfiguration,
@@ -18,13 +20,11 @@ from swimnomad.api.operators import (
     OperatorTransferLeadershipToPeer,
     RegionHealth,
 )
-from swimnomad.api.status import StatusLeader, StatusPeers, StatusRaftStats
-from swimnomad.errors import OperationError
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import RaftPeer, RaftStatus, raft_stats_of
+from swimnomad.nomad.api.status import StatusLeader, StatusPeers, StatusRaftStats
+from swimnomad.nomad.interfaces.raft_api import RaftPeer, RaftStatus, raft_stats_of
 from swimnomad.nomad.state.commands import SetAutopilot
 from tests.agent_world import AgentWorld
-from tests.http.http_support import server
+from tests.live.http.http_support import server
 from tests.nomad.consensus_fakes import LoneRaft, apply
 from tests.nomad.request_support import ADDRESSES, Region, region
 

@@ -9,11 +9,11 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swimnomad.config.tags import parse_server
-from swimnomad.names import Address
-from swimnomad.nomad.core import ServersOnly
-from swimnomad.nomad.peers import NonServerSeen, ServerAdded, ServerRemoved, ServerTables
-from swimnomad.serf.events import (
+from swimnomad.base.names import Address
+from swimnomad.nomad.config.tags import parse_server
+from swimnomad.nomad.gossip.core import ServersOnly
+from swimnomad.nomad.gossip.peers import NonServerSeen, ServerAdded, ServerRemoved, ServerTables
+from swimnomad.protocol.serf.events import (
     Member,
     MemberFailed,
     MemberJoined,

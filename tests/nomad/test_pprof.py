@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.nomad.pprof import CodeFrame, Samples, encode_samples, samples_text
+from swimnomad.nomad.telemetry.pprof import CodeFrame, Samples, encode_samples, samples_text
 from tests.go_tool import pprof_top
 
 MAIN = CodeFrame("app.main", "app.py", 40, 30)

@@ -2,8 +2,8 @@
 
 import pytest
 
-from swimnomad.serf.events import Status
-from tests.http.http_support import server, several
+from swimnomad.protocol.serf.events import Status
+from tests.live.http.http_support import server, several
 
 
 @pytest.mark.parametrize("is_dead", [True, False])

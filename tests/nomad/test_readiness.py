@@ -6,10 +6,10 @@ import httpx
 import msgspec
 import pytest
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import RaftPeer, RaftStatus
-from swimnomad.nomad.readiness import voter_problem
+from swimnomad.base.names import Address
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.interfaces.raft_api import RaftPeer, RaftStatus
+from swimnomad.nomad.requests.readiness import voter_problem
 from swimnomad.nomad.state.store import StateStore
 from swimnomad.testing import running_cluster
 from tests.nomad.consensus_fakes import LoneRaft

@@ -6,15 +6,15 @@ import random
 
 import pytest
 
-from swimnomad.api.operations import Request
-from swimnomad.api.status import StatusLeader, StatusPing
+from swimnomad.base.names import Address
 from swimnomad.errors import OperationError
-from swimnomad.names import Address
-from swimnomad.nomad.client import REBALANCE_MAX, REBALANCE_MIN, KnownServers
-from swimnomad.nomad.failures import RequestFailed
-from swimnomad.nomad.joining import BadAddress
-from swimnomad.nomad.server_list import SERVERS_MAX, ServerList, split_server
-from swimnomad.rpc.failures import CONNECTION_LOST, RpcFailed, no_connection
+from swimnomad.live.rpc.failures import CONNECTION_LOST, RpcFailed, no_connection
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.api.status import StatusLeader, StatusPing
+from swimnomad.nomad.client.rpc import REBALANCE_MAX, REBALANCE_MIN, KnownServers
+from swimnomad.nomad.client.server_list import SERVERS_MAX, ServerList, split_server
+from swimnomad.nomad.gossip.joining import BadAddress
+from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.sim.world import World
 from tests.agent_world import SimServices
 

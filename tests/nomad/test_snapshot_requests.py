@@ -5,9 +5,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swimnomad.api.operators import OperatorSnapshotRestore, OperatorSnapshotSave
-from swimnomad.nomad.archive import digest_of, pack, unpack
-from swimnomad.nomad.consensus import SavedSnapshot
+from swimnomad.nomad.api.operators import OperatorSnapshotRestore, OperatorSnapshotSave
+from swimnomad.nomad.interfaces.raft_api import SavedSnapshot
+from swimnomad.nomad.state.archive import digest_of, pack, unpack
 from swimnomad.nomad.state.commands import DeregisterNodes, RegisterNode
 from swimnomad.nomad.state.snapshot import read_image
 from tests.nomad.consensus_fakes import apply

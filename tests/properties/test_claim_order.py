@@ -15,14 +15,14 @@ from typing import NamedTuple
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.events import Status
-from swimnomad.serf.lamport import LamportClock
-from swimnomad.serf.membership import SerfMembership
-from swimnomad.swim.config import SwimConfig
-from swimnomad.swim.events import NodeView
-from swimnomad.wire.messages import Dead, NodeState, Suspect
-from tests.swim.swim_support import Rig, alive, record
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.events import Status
+from swimnomad.protocol.serf.lamport import LamportClock
+from swimnomad.protocol.serf.membership import SerfMembership
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.events import NodeView
+from swimnomad.protocol.wire.messages import Dead, NodeState, Suspect
+from tests.protocol.swim.swim_support import Rig, alive, record
 
 NAMES = ("b", "c")
 INCARNATIONS_MAX = 4

@@ -12,12 +12,12 @@ import yaml
 from hypothesis import given, note, settings
 from hypothesis import strategies as st
 
-from swimnomad.scenario.backend import run_to_end
-from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.loader import load_text
+from swimnomad.protocol.serf.events import Status
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.runner import Runner
-from swimnomad.scenario.sim_backend import SimBackend
-from swimnomad.serf.events import Status
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.facts import Facts
 from tests.properties.random_scenarios import DELAY_MAX, scenarios
 
 DEEP_NODES_MAX = 30

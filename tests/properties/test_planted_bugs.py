@@ -9,11 +9,11 @@ import pytest
 from hypothesis import Phase, given, seed, settings
 from msgspec.structs import replace
 
-from swimnomad.serf.joins import SerfJoins
-from swimnomad.serf.membership import SerfMembership
-from swimnomad.swim.membership import Membership
-from swimnomad.swim.pushpull import Exchanger
-from swimnomad.wire.messages import NodeState
+from swimnomad.protocol.serf.joins import SerfJoins
+from swimnomad.protocol.serf.membership import SerfMembership
+from swimnomad.protocol.swim.membership import Membership
+from swimnomad.protocol.swim.pushpull import Exchanger
+from swimnomad.protocol.wire.messages import NodeState
 from tests.properties.random_scenarios import scenarios
 from tests.properties.test_convergence import DEEP_NODES_MAX, check_convergence, seeds
 

@@ -6,9 +6,9 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, precondition, rule
 
-from swimnomad.raft.servers import Suffrage
-from tests.raft.raft_schedules import CONVERGENCE_SECONDS, SETTINGS
-from tests.raft.raft_world import Host, RaftWorld
+from swimnomad.protocol.raft.servers import Suffrage
+from tests.protocol.raft.raft_schedules import CONVERGENCE_SECONDS, SETTINGS
+from tests.protocol.raft.raft_world import Host, RaftWorld
 
 SIZE = 3
 SPARE = 1

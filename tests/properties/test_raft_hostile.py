@@ -7,9 +7,9 @@ from typing import Any
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swimnomad.raft.effects import Answer, Persist
-from swimnomad.raft.events import RequestRefused
-from swimnomad.raft.inputs import (
+from swimnomad.protocol.raft.effects import Answer, Persist
+from swimnomad.protocol.raft.events import RequestRefused
+from swimnomad.protocol.raft.inputs import (
     AddServer,
     Failure,
     Propose,
@@ -25,8 +25,8 @@ from swimnomad.raft.inputs import (
     TimerFired,
     TransferLeadership,
 )
-from swimnomad.raft.log import EntryKind, LogEntry
-from swimnomad.raft.messages import (
+from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
     InstallSnapshot,
@@ -39,9 +39,9 @@ from swimnomad.raft.messages import (
     TimeoutNow,
     TimeoutNowReply,
 )
-from swimnomad.raft.servers import Configuration, Server, Suffrage
-from swimnomad.raft.snapshot import Snapshot
-from tests.raft.raft_support import Rig, leading
+from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
+from swimnomad.protocol.raft.snapshot import Snapshot
+from tests.protocol.raft.raft_support import Rig, leading
 
 NUMBERS = st.one_of(
     st.integers(-2, 12), st.sampled_from((2**31, 2**62, 2**62 + 1, 2**63, 2**64, -(2**63), 2**100))

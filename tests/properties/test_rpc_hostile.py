@@ -15,19 +15,25 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from swimnomad.errors import MalformedMessage
-from swimnomad.rpc.calls import ClientCalls, ServerCalls
-from swimnomad.rpc.failures import parse_coded, quoted, relayed
-from swimnomad.rpc.streaming import (
+from swimnomad.live.rpc.calls import ClientCalls, ServerCalls
+from swimnomad.live.rpc.failures import parse_coded, quoted, relayed
+from swimnomad.live.rpc.streaming import (
     ClientHandshake,
     HandshakeAnswered,
     RpcRequestReceived,
     ServerHandshake,
     WrapperReader,
 )
-from swimnomad.rpc.yamux import DataReceived, PeerOpened, YamuxLimits, YamuxRole, YamuxSession
-from swimnomad.rpc.yamux_frames import FrameHeader
-from swimnomad.wire.dialect import TEXT, U64, Field, load_untrusted
-from swimnomad.wire.go_dialect import (
+from swimnomad.live.rpc.yamux.frames import FrameHeader
+from swimnomad.live.rpc.yamux.session import (
+    DataReceived,
+    PeerOpened,
+    YamuxLimits,
+    YamuxRole,
+    YamuxSession,
+)
+from swimnomad.protocol.wire.dialect import TEXT, U64, Field, load_untrusted
+from swimnomad.protocol.wire.go_dialect import (
     ANY,
     DURATION,
     INT,
@@ -37,7 +43,7 @@ from swimnomad.wire.go_dialect import (
     map_of,
     optional,
 )
-from swimnomad.wire.objects import ObjectSplitter
+from swimnomad.protocol.wire.objects import ObjectSplitter
 
 FILE = Path(__file__).parent.parent / "vectors" / "nomad-rpc.json"
 BYTES_MAX = 2000

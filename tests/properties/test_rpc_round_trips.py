@@ -8,9 +8,9 @@ from typing import NamedTuple
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swimnomad.rpc.calls import ClientCalls, ServerCalls
-from swimnomad.rpc.failures import coded, parse_coded
-from swimnomad.rpc.streaming import (
+from swimnomad.live.rpc.calls import ClientCalls, ServerCalls
+from swimnomad.live.rpc.failures import coded, parse_coded
+from swimnomad.live.rpc.streaming import (
     ClientHandshake,
     HandshakeAnswered,
     MethodAsked,
@@ -21,8 +21,8 @@ from swimnomad.rpc.streaming import (
     WrapperReader,
     encode_wrapper,
 )
-from swimnomad.wire.dialect import BOOL, BYTES, FLOAT, TEXT, U64, Field, load_untrusted
-from swimnomad.wire.go_dialect import (
+from swimnomad.protocol.wire.dialect import BOOL, BYTES, FLOAT, TEXT, U64, Field, load_untrusted
+from swimnomad.protocol.wire.go_dialect import (
     ANY,
     DURATION,
     INT,

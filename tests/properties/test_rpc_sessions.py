@@ -8,7 +8,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from swimnomad.rpc.yamux import (
+from swimnomad.live.rpc.yamux.session import (
     DataReceived,
     PeerFinished,
     PeerOpened,
@@ -19,7 +19,7 @@ from swimnomad.rpc.yamux import (
     YamuxRole,
     YamuxSession,
 )
-from swimnomad.rpc.yamux_streams import WINDOW_BYTES
+from swimnomad.live.rpc.yamux.streams import WINDOW_BYTES
 
 PATTERN = bytes((value * 7) & 255 for value in range(251)) * 3000
 SIDES = st.sampled_from(("a", "b"))

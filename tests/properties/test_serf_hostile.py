@@ -5,14 +5,14 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swimnomad.names import Address, Stream
-from swimnomad.serf.lamport import LTIME_MAX
-from swimnomad.swim.inputs import DatagramReceived, StreamOpened, StreamReceived
-from swimnomad.wire.codec import encode
-from swimnomad.wire.frames import StreamCodec, StreamSettings
-from swimnomad.wire.keyring import Keyring
-from swimnomad.wire.messages import Alive, NodeRecord, PushPull
-from swimnomad.wire.serf_bodies import (
+from swimnomad.base.names import Address, Stream
+from swimnomad.protocol.serf.lamport import LTIME_MAX
+from swimnomad.protocol.swim.inputs import DatagramReceived, StreamOpened, StreamReceived
+from swimnomad.protocol.wire.codec import encode
+from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import Alive, NodeRecord, PushPull
+from swimnomad.protocol.wire.serf_bodies import (
     BufferedEvent,
     EventSlot,
     JoinIntent,
@@ -22,8 +22,8 @@ from swimnomad.wire.serf_bodies import (
     SerfMessage,
     UserEvent,
 )
-from swimnomad.wire.serf_messages import encode_serf
-from tests.serf.helpers import Host, Net, serf_config
+from swimnomad.protocol.wire.serf_messages import encode_serf
+from tests.protocol.serf.helpers import Host, Net, serf_config
 
 PEER = Address("10.9.9.9", 7946)
 VERSIONS = bytes((1, 5, 2, 2, 5, 5))

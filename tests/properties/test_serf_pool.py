@@ -11,9 +11,9 @@ from hypothesis.stateful import (
     rule,
 )
 
-from swimnomad.serf.events import Status
-from swimnomad.serf.lifecycle import Lifecycle
-from tests.serf.helpers import Host, Net, serf_config
+from swimnomad.protocol.serf.events import Status
+from swimnomad.protocol.serf.lifecycle import Lifecycle
+from tests.protocol.serf.helpers import Host, Net, serf_config
 
 NAMES = ("a", "b", "c", "d")
 QUIET_TIME = 90.0

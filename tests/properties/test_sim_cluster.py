@@ -10,13 +10,13 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from swimnomad.faults import Latency, LinkFault
-from swimnomad.scenario.bounds import convergence_bound
-from swimnomad.serf.inputs import ForceLeave, SendUserEvent, SetTags
+from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent, SetTags
+from swimnomad.protocol.swim.inputs import Leave
+from swimnomad.scenario.spec.bounds import convergence_bound
 from swimnomad.sim.cluster import SimCluster, nomad_core
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.world import World
-from swimnomad.swim.inputs import Leave
 
 PROFILE = "local"
 SIZE = 4

@@ -8,15 +8,20 @@ from functools import cache
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swimnomad.names import Stream, ip_of_host
-from swimnomad.swim.effects import CloseStream, Emit, SendDatagram
-from swimnomad.swim.events import InputDropped
-from swimnomad.swim.inputs import DatagramReceived, StreamEnded, StreamOpened, StreamReceived
-from swimnomad.wire.codec import encode
-from swimnomad.wire.compound import make_compound
-from swimnomad.wire.frames import StreamCodec, StreamSettings
-from swimnomad.wire.keyring import Keyring
-from swimnomad.wire.messages import (
+from swimnomad.base.names import Stream, ip_of_host
+from swimnomad.protocol.swim.effects import CloseStream, Emit, SendDatagram
+from swimnomad.protocol.swim.events import InputDropped
+from swimnomad.protocol.swim.inputs import (
+    DatagramReceived,
+    StreamEnded,
+    StreamOpened,
+    StreamReceived,
+)
+from swimnomad.protocol.wire.codec import encode
+from swimnomad.protocol.wire.compound import make_compound
+from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import (
     Ack,
     Dead,
     IndirectPing,
@@ -26,8 +31,8 @@ from swimnomad.wire.messages import (
     Suspect,
     UserMessage,
 )
-from swimnomad.wire.packets import PacketCodec, PacketSettings
-from tests.swim.swim_support import OTHER, PEER, Rig, alive, record
+from swimnomad.protocol.wire.packets import PacketCodec, PacketSettings
+from tests.protocol.swim.swim_support import OTHER, PEER, Rig, alive, record
 
 DATAGRAM_BYTES_MAX = 65_507
 

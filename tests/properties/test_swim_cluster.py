@@ -8,9 +8,9 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, rule
 
-from swimnomad.swim.inputs import Join, JoinTarget, Leave, UpdateMeta
-from swimnomad.swim.members import NodeEntry
-from swimnomad.wire.messages import NodeState
+from swimnomad.protocol.swim.inputs import Join, JoinTarget, Leave, UpdateMeta
+from swimnomad.protocol.swim.members import NodeEntry
+from swimnomad.protocol.wire.messages import NodeState
 from tests.helpers import Host, Net, address_of
 
 SIZE = 5

@@ -11,20 +11,20 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from swimnomad.errors import MalformedMessage
-from swimnomad.wire.codec import decode_untrusted
-from swimnomad.wire.compound import split_compound_untrusted
-from swimnomad.wire.compression import COMPRESSED, unwrap_untrusted, wrap
-from swimnomad.wire.coordinates import decode_coordinate_untrusted
-from swimnomad.wire.crc import add_crc, strip_crc_untrusted
-from swimnomad.wire.dialect import load_untrusted, parse_partial_untrusted, parse_untrusted
-from swimnomad.wire.encryption import open_untrusted, seal
-from swimnomad.wire.frames import StreamCodec, StreamSettings
-from swimnomad.wire.keyring import Keyring
-from swimnomad.wire.labels import strip_label_untrusted
-from swimnomad.wire.lzw import decompress_untrusted
-from swimnomad.wire.packets import PacketCodec, PacketSettings
-from swimnomad.wire.serf_messages import decode_filter_untrusted, decode_serf_untrusted
-from swimnomad.wire.tags import decode_tags
+from swimnomad.protocol.wire.codec import decode_untrusted
+from swimnomad.protocol.wire.compound import split_compound_untrusted
+from swimnomad.protocol.wire.compression import COMPRESSED, unwrap_untrusted, wrap
+from swimnomad.protocol.wire.coordinates import decode_coordinate_untrusted
+from swimnomad.protocol.wire.crc import add_crc, strip_crc_untrusted
+from swimnomad.protocol.wire.dialect import load_untrusted, parse_partial_untrusted, parse_untrusted
+from swimnomad.protocol.wire.encryption import open_untrusted, seal
+from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.labels import strip_label_untrusted
+from swimnomad.protocol.wire.lzw import decompress_untrusted
+from swimnomad.protocol.wire.packets import PacketCodec, PacketSettings
+from swimnomad.protocol.wire.serf_messages import decode_filter_untrusted, decode_serf_untrusted
+from swimnomad.protocol.wire.tags import decode_tags
 
 VECTORS = Path(__file__).parent.parent / "vectors"
 KEY = bytes(16)
@@ -167,7 +167,7 @@ def test_any_bytes_are_taken_or_refused_by_every_reader(data: bytes) -> None:
 
 @given(st.integers(0, 13), objects)
 def test_any_objects_are_taken_or_refused_by_every_message(number: int, body: object) -> None:
-    from swimnomad.wire.dialect import pack
+    from swimnomad.protocol.wire.dialect import pack
 
     data = bytes((number,)) + pack(body)
     take_datagram(packets, data)

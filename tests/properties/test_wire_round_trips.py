@@ -5,18 +5,18 @@ from __future__ import annotations
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swimnomad.wire import lzw
-from swimnomad.wire.codec import decode_untrusted, encode
-from swimnomad.wire.compound import make_compound, split_compound_untrusted
-from swimnomad.wire.compression import wrap, wrap_if_shorter
-from swimnomad.wire.coordinates import (
+from swimnomad.protocol.wire import lzw
+from swimnomad.protocol.wire.codec import decode_untrusted, encode
+from swimnomad.protocol.wire.compound import make_compound, split_compound_untrusted
+from swimnomad.protocol.wire.compression import wrap, wrap_if_shorter
+from swimnomad.protocol.wire.coordinates import (
     CoordinatePayload,
     decode_coordinate_untrusted,
     encode_coordinate,
 )
-from swimnomad.wire.frames import StreamCodec, StreamSettings
-from swimnomad.wire.keyring import Keyring
-from swimnomad.wire.messages import (
+from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import (
     Ack,
     Alive,
     Dead,
@@ -31,8 +31,8 @@ from swimnomad.wire.messages import (
     Suspect,
     UserMessage,
 )
-from swimnomad.wire.packets import PacketCodec, PacketSettings
-from swimnomad.wire.serf_bodies import (
+from swimnomad.protocol.wire.packets import PacketCodec, PacketSettings
+from swimnomad.protocol.wire.serf_bodies import (
     BufferedEvent,
     ConflictMember,
     ConflictResponse,
@@ -50,13 +50,13 @@ from swimnomad.wire.serf_bodies import (
     TagFilter,
     UserEvent,
 )
-from swimnomad.wire.serf_messages import (
+from swimnomad.protocol.wire.serf_messages import (
     decode_filter_untrusted,
     decode_serf_untrusted,
     encode_filter,
     encode_serf,
 )
-from swimnomad.wire.tags import decode_tags, encode_tags
+from swimnomad.protocol.wire.tags import decode_tags, encode_tags
 
 
 def integers(bits: int) -> st.SearchStrategy[int]:

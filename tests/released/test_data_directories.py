@@ -13,9 +13,9 @@ import pytest
 import trio
 from httpx import AsyncClient
 
-from swimnomad.config.load import load_config
-from swimnomad.live.agent import LiveAgent, open_agent
-from swimnomad.live.identity import client_ids
+from swimnomad.live.agent.agent import LiveAgent, open_agent
+from swimnomad.live.storage.identity import client_ids
+from swimnomad.nomad.config.load import load_config
 from swimnomad.testing import local_cluster
 from tests.live.live_support import until
 from tests.released import FIRST, SECOND

@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 
 from swimnomad.journal.replay import replay
-from swimnomad.report.reader import read_record
+from swimnomad.tools.report.reader import read_record
 from tests.cli.cli_support import CommandLine
 from tests.released import FIRST, SECOND
-from tests.tune.formula_engine import FormulaEngine
+from tests.tools.tune.formula_engine import FormulaEngine
 
 
 @pytest.fixture
@@ -116,7 +116,9 @@ def test_sweep_keeps_its_fields_and_columns(swimnomad: CommandLine) -> None:
 
 def test_tune_keeps_its_fields(swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch) -> None:
     # The fields do not depend on the figures, so formulas replace the 976 simulated runs.
-    monkeypatch.setattr("swimnomad.cli.tune.opened_engine", lambda *_: nullcontext(FormulaEngine()))
+    monkeypatch.setattr(
+        "swimnomad.cli.simulate.tune.opened_engine", lambda *_: nullcontext(FormulaEngine())
+    )
     network = ("--latency", "1ms", "--loss", "0.3%")
     targets = ("--detect-within", "15s", "--false-verdicts", "1/month")
     outcome = swimnomad("tune", "--members", "3", *network, *targets, "--json", "-")

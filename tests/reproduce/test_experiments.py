@@ -40,7 +40,7 @@ from reproduce.experiments.tuning import Weather, count_false_deaths
 from reproduce.numbers import mean
 from reproduce.pool import settings_of
 from reproduce.rows import Verdict, judge
-from swimnomad.swim.suspicion import suspicion_timeout_min
+from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 
 
 def test_a_pool_of_two_probes_its_victim_in_the_very_first_round() -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from reproduce.pool import Pool, settings_of
 from reproduce.stalling import GoOn, Stall
-from swimnomad.swim.events import HealthChanged, NodeLeft, NodeSuspected, PingCompleted
+from swimnomad.protocol.swim.events import HealthChanged, NodeLeft, NodeSuspected, PingCompleted
 
 READING = 0.02
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.scenario.loader import load_text
+from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
 
 CHECKS = {

@@ -5,10 +5,10 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.errors import ConfigError
-from swimnomad.scenario.loader import load_text
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.watching import RunObserver
-from swimnomad.scenario.writing import to_yaml
+from swimnomad.scenario.runtime.observer import RunObserver
 
 FOUR = "cluster: {nodes: 4, start: converged}\n"
 ZONES = "cluster: {zones: {a: 2, b: 2, c: 2}, start: converged}\n"

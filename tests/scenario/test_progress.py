@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from swimnomad.scenario.backend import run_to_end
-from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.loader import load_text
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.runner import Runner
-from swimnomad.scenario.sim_backend import SimBackend
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.facts import Facts
 
 TEXT = """
 cluster: {nodes: 3, profile: local}

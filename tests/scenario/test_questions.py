@@ -8,10 +8,10 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.scenario.loader import load_scenario, load_text
-from swimnomad.scenario.report import report_lines
+from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.files.shipped import find_scenario
+from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.shipped import find_scenario
 
 QUESTIONS = Path(__file__).with_name("questions")
 

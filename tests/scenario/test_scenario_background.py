@@ -5,11 +5,11 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.errors import ConfigError
-from swimnomad.scenario.loader import load_text
+from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.virtual_tasks import TimePasses, VirtualTasks
-from swimnomad.scenario.watching import RunObserver
-from swimnomad.scenario.writing import to_yaml
+from swimnomad.scenario.runtime.observer import RunObserver
 from swimnomad.sim.schedule import Schedule
 
 STORY = """

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from swimnomad.journal.replay import replay
-from swimnomad.scenario.loader import load_text
+from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
 
 ROTATION = """

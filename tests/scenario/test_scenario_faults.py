@@ -8,13 +8,13 @@ from typing import Any
 
 import pytest
 
-from swimnomad.scenario.bounds import convergence_bound
-from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.loader import load_text
-from swimnomad.scenario.model import Scenario
-from swimnomad.scenario.result import CheckResult
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.writing import to_yaml
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.result import CheckResult
+from swimnomad.scenario.spec.bounds import convergence_bound
 from swimnomad.sim.world import World
 
 

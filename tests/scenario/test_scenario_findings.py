@@ -7,10 +7,10 @@ import re
 import pytest
 
 from swimnomad.scenario.expect import CHECKS
-from swimnomad.scenario.loader import load_text
-from swimnomad.scenario.result import CheckResult
+from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.scene import grouped
+from swimnomad.scenario.runtime.check_context import grouped
+from swimnomad.scenario.runtime.result import CheckResult
 
 
 def checks(text: str) -> list[CheckResult]:

@@ -7,18 +7,18 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.live.cluster import LocalCluster
-from swimnomad.live.cluster_spec import ClusterSpec as LocalSpec
-from swimnomad.scenario.backend import run_to_end
-from swimnomad.scenario.cluster import ScenarioCluster
-from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.loader import load_text
-from swimnomad.scenario.result import Result
+from swimnomad.live.cluster.local import LocalCluster
+from swimnomad.live.cluster.spec import ClusterSpec as LocalSpec
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_file, run_scenario
 from swimnomad.scenario.runner import Runner
-from swimnomad.scenario.sim_backend import SimBackend
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.steps.nodes import RestartStep
-from swimnomad.scenario.writing import to_yaml
 
 EXPECT = "duration: 30s\nexpect: [{false-positives: 0, always: true}]\n"
 TWO = "nodes: [a-1, a-2, b-1, b-2], labels: {red: a-*, blue: b-*}"

@@ -5,14 +5,14 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.errors import ConfigError
-from swimnomad.scenario.backend import run_to_end
-from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.histories import AccessOutcome, Action, KeyAccess
-from swimnomad.scenario.loader import load_text
-from swimnomad.scenario.result import CheckResult, Result
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runner import Runner
-from swimnomad.scenario.sim_backend import SimBackend
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.linearizability import AccessOutcome, Action, KeyAccess
+from swimnomad.scenario.runtime.result import CheckResult, Result
 
 FIVE = "cluster: {nodes: 5, profile: local, raft: true}\n"
 THREE = "cluster: {nodes: 3, profile: local, raft: true}\n"

@@ -10,13 +10,13 @@ import pytest
 from rich.console import Console
 
 from swimnomad.errors import ConfigError, UsageError
-from swimnomad.live import cluster_spec
+from swimnomad.live.cluster import spec as cluster_spec
 from swimnomad.live.hosts import network
-from swimnomad.scenario.loader import load_text
-from swimnomad.scenario.quantities import LOCAL_NODES_MAX
-from swimnomad.scenario.report import print_report, report_lines
-from swimnomad.scenario.result import Result
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.terminal import print_report, report_lines
 from swimnomad.scenario.run import run_file, run_scenario
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX
 from swimnomad.sim.world import World
 
 RESULT_KEYS = [

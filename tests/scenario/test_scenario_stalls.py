@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 
 from swimnomad.errors import ConfigError
-from swimnomad.scenario.loader import load_text
-from swimnomad.scenario.result import Result
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.watching import RunObserver
-from swimnomad.scenario.writing import to_yaml
+from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.result import Result
 
 HEAD = "cluster: {nodes: 5, profile: lan, start: converged}\nexpect: [{false-positives: 0}]\n"
 

@@ -6,11 +6,11 @@ import re
 
 import pytest
 
-from swimnomad.scenario.leadership import Leadership
-from swimnomad.scenario.loader import load_text
-from swimnomad.scenario.report import report_lines
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.terminal import report_lines
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.units import show_seconds
+from swimnomad.scenario.runtime.leadership import Leadership
+from swimnomad.scenario.spec.units import show_seconds
 
 
 def run(text):

@@ -4,9 +4,24 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.faults import Latency
-from swimnomad.scenario.message_texts import describe_message
-from swimnomad.scenario.model import TimedStep
+from swimnomad.base.faults import Latency
+from swimnomad.protocol.wire.messages import (
+    Ack,
+    Alive,
+    Dead,
+    ErrorReply,
+    IndirectPing,
+    Nack,
+    NodeRecord,
+    Ping,
+    PushPull,
+    Suspect,
+    UserMessage,
+)
+from swimnomad.protocol.wire.serf_bodies import LeaveIntent, UserEvent
+from swimnomad.protocol.wire.serf_messages import encode_serf
+from swimnomad.scenario.backends.shared.message_texts import describe_message
+from swimnomad.scenario.runtime.kinds import TimedStep
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.links import (
     BlockStep,
@@ -43,21 +58,6 @@ from swimnomad.scenario.steps.requests import (
     TagsStep,
     WriteStep,
 )
-from swimnomad.wire.messages import (
-    Ack,
-    Alive,
-    Dead,
-    ErrorReply,
-    IndirectPing,
-    Nack,
-    NodeRecord,
-    Ping,
-    PushPull,
-    Suspect,
-    UserMessage,
-)
-from swimnomad.wire.serf_bodies import LeaveIntent, UserEvent
-from swimnomad.wire.serf_messages import encode_serf
 
 A = ("a",)
 STEP_TEXTS = {

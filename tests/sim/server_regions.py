@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from swimnomad.api.acl import Policy
 from swimnomad.errors import OperationError
 from swimnomad.journal.writer import Journal
+from swimnomad.nomad.api.acl import Policy
 from swimnomad.nomad.state.commands import Command, UpsertPolicies
 from swimnomad.nomad.state.outcomes import Written
-from swimnomad.raft.effects import Event
-from swimnomad.raft.node import RaftNode
+from swimnomad.protocol.raft.effects import Event
+from swimnomad.protocol.raft.node import RaftNode
 from swimnomad.sim.cluster import SimCluster
-from swimnomad.sim.raft_server import SimServer
-from swimnomad.sim.raft_settings import RaftSettings
+from swimnomad.sim.servers.server import SimServer
+from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
 
 LEADER_SECONDS = 20.0

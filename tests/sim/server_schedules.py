@@ -18,17 +18,17 @@ from typing import Any
 
 import msgspec
 
+from swimnomad.base.faults import Latency
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.faults import Latency
-from swimnomad.nomad.consensus import DEADLINE_GRACE, RaftPeer
+from swimnomad.nomad.interfaces.raft_api import DEADLINE_GRACE, RaftPeer
 from swimnomad.nomad.state.outcomes import Written
-from swimnomad.raft.node import RaftNode
-from swimnomad.scenario.junk_sender import JunkSender
-from swimnomad.serf.inputs import ForceLeave
+from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.serf.inputs import ForceLeave
+from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 from swimnomad.sim.cluster import NodeSpec
 from swimnomad.sim.network import Link
-from swimnomad.sim.raft_server import SimServer
-from swimnomad.sim.raft_settings import RaftSettings
+from swimnomad.sim.servers.server import SimServer
+from swimnomad.sim.servers.settings import RaftSettings
 from tests.sim.server_regions import Region
 
 SETTINGS = RaftSettings(

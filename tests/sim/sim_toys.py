@@ -6,11 +6,11 @@ import random
 from collections.abc import Callable
 from typing import Any
 
-from swimnomad.names import Address, Stream, Value
+from swimnomad.base.names import Address, Stream, Value
+from swimnomad.protocol.swim.effects import Effect, Emit, Event, SendDatagram, SetTimer
+from swimnomad.protocol.swim.inputs import DatagramReceived, Start, Timer, TimerFired
 from swimnomad.sim.host import Host
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import Effect, Emit, Event, SendDatagram, SetTimer
-from swimnomad.swim.inputs import DatagramReceived, Start, Timer, TimerFired
 
 Reaction = Callable[[Any, float], list[Effect]]
 

@@ -11,22 +11,22 @@ from functools import partial
 
 import pytest
 
-from swimnomad.names import Address
-from swimnomad.scenario.bounds import convergence_bound
-from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.inputs import ForceLeave, SendUserEvent
-from swimnomad.serf.intents import BufferedIntent, IntentBuffer, IntentKind
-from swimnomad.serf.lamport import LamportClock
-from swimnomad.serf.members import SerfMemberTable
-from swimnomad.serf.membership import SerfMembership
+from swimnomad.base.names import Address
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent
+from swimnomad.protocol.serf.intents import BufferedIntent, IntentBuffer, IntentKind
+from swimnomad.protocol.serf.lamport import LamportClock
+from swimnomad.protocol.serf.members import SerfMemberTable
+from swimnomad.protocol.serf.membership import SerfMembership
+from swimnomad.protocol.swim.config import SwimConfig, profile_settings
+from swimnomad.protocol.swim.events import NodeView
+from swimnomad.protocol.swim.inputs import Leave
+from swimnomad.protocol.swim.membership import Membership as Claims
+from swimnomad.protocol.swim.probe import Prober
+from swimnomad.scenario.spec.bounds import convergence_bound
 from swimnomad.sim.cluster import GossipCore, NodeSpec, SimCluster
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.world import World
-from swimnomad.swim.config import SwimConfig, profile_settings
-from swimnomad.swim.events import NodeView
-from swimnomad.swim.inputs import Leave
-from swimnomad.swim.membership import Membership as Claims
-from swimnomad.swim.probe import Prober
 from tests.sim.test_invariants import PlainCore
 
 PROFILE = "local"

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
-from swimnomad.faults import Latency
+from swimnomad.protocol.swim.effects import OpenStream, SendDatagram, SetTimer
+from swimnomad.protocol.swim.inputs import DatagramReceived, StreamReceived, TimerFired
 from swimnomad.sim.cpu_limit import COLLECTION, READ, SEND, WAKE
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import OpenStream, SendDatagram, SetTimer
-from swimnomad.swim.inputs import DatagramReceived, StreamReceived, TimerFired
 from tests.sim.sim_toys import Alarm, Command, Toy, outbound, two_hosts
 
 QUOTA, PERIOD = 0.001, 1.0

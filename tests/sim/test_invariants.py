@@ -9,25 +9,25 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from swimnomad.config.gossip_settings import gossip_settings
+from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.names import Address, Stream
 from swimnomad.errors import UsageError
-from swimnomad.faults import Latency, LinkFault
 from swimnomad.journal.writer import Journal
-from swimnomad.names import Address, Stream
-from swimnomad.scenario.bounds import convergence_bound
-from swimnomad.serf.config import SerfConfig
-from swimnomad.serf.inputs import ForceLeave, SerfInput
-from swimnomad.serf.node import SerfNode
+from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.inputs import ForceLeave, SerfInput
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.effects import Effect
+from swimnomad.protocol.swim.inputs import DatagramReceived, Leave, Start, TimerFired
+from swimnomad.protocol.swim.members import NodeEntry
+from swimnomad.protocol.wire.messages import NodeState
+from swimnomad.scenario.spec.bounds import convergence_bound
 from swimnomad.sim.cluster import CoreFactory, GossipCore, NodeSpec, SimCluster, nomad_core
 from swimnomad.sim.host import Host
 from swimnomad.sim.invariants import VIOLATIONS_MAX, Invariants, Violation
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
-from swimnomad.swim.config import SwimConfig
-from swimnomad.swim.effects import Effect
-from swimnomad.swim.inputs import DatagramReceived, Leave, Start, TimerFired
-from swimnomad.swim.members import NodeEntry
-from swimnomad.wire.messages import NodeState
 
 PROFILE = "local"
 NODES = 3

@@ -5,7 +5,7 @@ import sys
 
 import pytest
 
-from swimnomad.names import Address
+from swimnomad.base.names import Address
 from swimnomad.sim.packet_log import NativePacketLog, PacketLog
 
 A, B, C = (Address(f"10.0.0.{number}", 4648) for number in (1, 2, 3))

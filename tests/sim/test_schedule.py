@@ -8,8 +8,8 @@ import weakref
 
 import pytest
 
+from swimnomad.protocol.swim.effects import SetTimer
 from swimnomad.sim.schedule import NativeSchedule, Schedule
-from swimnomad.swim.effects import SetTimer
 from tests.sim.sim_toys import Alarm, Toy
 
 

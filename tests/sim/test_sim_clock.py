@@ -8,10 +8,10 @@ import random
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.protocol.swim.effects import SetTimer
+from swimnomad.protocol.swim.inputs import TimerFired
 from swimnomad.sim.clock import Clock
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import SetTimer
-from swimnomad.swim.inputs import TimerFired
 from tests.sim.sim_toys import Alarm, Command, Tick, Toy, two_hosts
 
 

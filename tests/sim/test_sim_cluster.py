@@ -7,17 +7,17 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
 from swimnomad.errors import UsageError
-from swimnomad.faults import Bandwidth, Burst, Latency, LinkFault
 from swimnomad.journal.writer import Journal
-from swimnomad.serf.events import MemberFailed, Status
-from swimnomad.serf.inputs import ForceLeave
+from swimnomad.protocol.serf.events import MemberFailed, Status
+from swimnomad.protocol.serf.inputs import ForceLeave
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.events import JoinFinished, LeaveFinished
+from swimnomad.protocol.swim.inputs import Join, Leave
 from swimnomad.sim.cluster import NodeSpec, SimCluster, node_names
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import Event
-from swimnomad.swim.events import JoinFinished, LeaveFinished
-from swimnomad.swim.inputs import Join, Leave
 
 
 def cluster_of(size: int, seed: int = 1, journal: Journal | None = None) -> SimCluster:

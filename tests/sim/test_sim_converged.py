@@ -10,19 +10,19 @@ from pathlib import Path
 
 import pytest
 
+from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.errors import UsageError
-from swimnomad.faults import Latency, LinkFault
 from swimnomad.journal.writer import Journal
-from swimnomad.nomad.core import NomadCore
-from swimnomad.nomad.gossip_view import Checksums, membership_checksum
-from swimnomad.serf.events import Status
-from swimnomad.serf.inputs import ForceLeave, SendUserEvent
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.gossip.gossip_view import Checksums, membership_checksum
+from swimnomad.protocol.serf.events import Status
+from swimnomad.protocol.serf.inputs import ForceLeave, SendUserEvent
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.events import NodeSuspected
+from swimnomad.protocol.swim.inputs import Leave, UpdateMeta
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.converged import boot_converged, converge, swim_nodes
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import Event
-from swimnomad.swim.events import NodeSuspected
-from swimnomad.swim.inputs import Leave, UpdateMeta
 from tests.sim.sim_toys import Toy
 
 

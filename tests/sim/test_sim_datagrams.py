@@ -2,15 +2,15 @@ from __future__ import annotations
 
 import pytest
 
+from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
-from swimnomad.faults import Latency, LinkFault
-from swimnomad.names import Address
+from swimnomad.protocol.swim.effects import SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived
 from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.network import Link
 from swimnomad.sim.packet_log import new_packet_log
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import SendDatagram
-from swimnomad.swim.inputs import DatagramReceived
 from tests.sim.sim_toys import Command, Toy, two_hosts
 
 

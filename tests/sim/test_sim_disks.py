@@ -7,17 +7,17 @@ import random
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.raft.effects import (
+from swimnomad.protocol.raft.effects import (
     Change,
     PersistCompaction,
     PersistEntries,
     PersistTerm,
     PersistTruncation,
 )
-from swimnomad.raft.log import LogEntry
-from swimnomad.raft.servers import Configuration
-from swimnomad.raft.snapshot import Snapshot
-from swimnomad.sim.raft_disk import SYNC_TIME, Disk
+from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.servers import Configuration
+from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.sim.servers.disk import SYNC_TIME, Disk
 from tests.sim.server_regions import Region, refusal
 
 

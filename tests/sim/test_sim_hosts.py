@@ -4,9 +4,9 @@ from collections.abc import Callable
 
 import pytest
 
+from swimnomad.protocol.swim.effects import CancelTimer, Emit, Event, SendDatagram, SetTimer
+from swimnomad.protocol.swim.inputs import DatagramReceived, Shutdown, Start, TimerFired
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import CancelTimer, Emit, Event, SendDatagram, SetTimer
-from swimnomad.swim.inputs import DatagramReceived, Shutdown, Start, TimerFired
 from tests.sim.sim_toys import Alarm, Command, Noted, Toy, two_hosts
 
 

@@ -6,14 +6,14 @@ import itertools
 
 import pytest
 
+from swimnomad.base.faults import Bandwidth, Burst, Latency, LinkFault
+from swimnomad.base.names import Address
 from swimnomad.errors import UsageError
-from swimnomad.faults import Bandwidth, Burst, Latency, LinkFault
-from swimnomad.names import Address
+from swimnomad.protocol.swim.effects import OpenStream, SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived, StreamReceived
 from swimnomad.sim.host import Host
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import OpenStream, SendDatagram
-from swimnomad.swim.inputs import DatagramReceived, StreamReceived
 from tests.sim.sim_toys import Command, Toy, outbound, two_hosts
 
 AT_ONCE = Latency("constant", 0.0)

@@ -6,10 +6,10 @@ import random
 
 import pytest
 
-from swimnomad.faults import LinkFault
-from swimnomad.raft.events import CaughtUp, EntriesLost
+from swimnomad.base.faults import LinkFault
+from swimnomad.protocol.raft.events import CaughtUp, EntriesLost
 from swimnomad.sim.cluster import NodeSpec
-from swimnomad.sim.raft_server import SimServer
+from swimnomad.sim.servers.server import SimServer
 from tests.sim.server_regions import Region
 
 

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.scenario.junk_sender import JunkSender
+from swimnomad.scenario.backends.sim.junk_sender import JunkSender
 from swimnomad.sim.cluster import NodeSpec
-from swimnomad.sim.raft_settings import RaftSettings
+from swimnomad.sim.servers.settings import RaftSettings
 from tests.sim.server_regions import Region
 
 BY_ID = RaftSettings(protocol=3)

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from swimnomad.names import Address
-from swimnomad.raft.inputs import Failure
-from swimnomad.raft.lanes import IO_TIMEOUT
-from swimnomad.raft.messages import (
+from swimnomad.base.names import Address
+from swimnomad.protocol.raft.inputs import Failure
+from swimnomad.protocol.raft.lanes import IO_TIMEOUT
+from swimnomad.protocol.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
     PreVote,
@@ -15,8 +15,8 @@ from swimnomad.raft.messages import (
     RequestVoteReply,
 )
 from swimnomad.sim.host import Host
-from swimnomad.sim.process_loop import ProcessLoop
-from swimnomad.sim.raft_requests import Failed, RequestPort, Visitor
+from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.transport import Failed, RequestPort, Visitor
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Toy
 

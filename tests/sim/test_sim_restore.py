@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
-from swimnomad.faults import LinkFault
-from swimnomad.sim.raft_server import SimServer
+from swimnomad.sim.servers.server import SimServer
 from tests.sim.server_regions import Region, refusal
 
 

@@ -9,16 +9,16 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.blocks import ServerConfig
+from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.errors import UsageError
-from swimnomad.faults import Latency, LinkFault
 from swimnomad.journal.writer import Journal
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import ServerConfig
 from swimnomad.nomad.duties.node import SWEEP_INTERVAL
-from swimnomad.raft.events import BecameLeader
-from swimnomad.serf.inputs import ForceLeave
+from swimnomad.protocol.raft.events import BecameLeader
+from swimnomad.protocol.serf.inputs import ForceLeave
 from swimnomad.sim.cluster import NodeSpec, SimCluster
-from swimnomad.sim.raft_settings import RaftSettings
+from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
 from tests.sim.server_regions import Region, refusal
 

@@ -4,13 +4,18 @@ from __future__ import annotations
 
 import pytest
 
+from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
-from swimnomad.faults import Latency
+from swimnomad.protocol.swim.effects import CancelTimer, OpenStream, SendDatagram, SetTimer
+from swimnomad.protocol.swim.inputs import (
+    DatagramReceived,
+    StreamOpened,
+    StreamReceived,
+    TimerFired,
+)
 from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.network import Link
 from swimnomad.sim.world import World
-from swimnomad.swim.effects import CancelTimer, OpenStream, SendDatagram, SetTimer
-from swimnomad.swim.inputs import DatagramReceived, StreamOpened, StreamReceived, TimerFired
 from tests.sim.sim_toys import Alarm, Command, Toy, outbound, two_hosts
 
 HALF = Latency("constant", 0.5)

@@ -2,18 +2,18 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.faults import Latency, LinkFault
-from swimnomad.names import Address, Stream, Value
-from swimnomad.sim.host import BACKLOG_MAX, Host
-from swimnomad.sim.network import Link
-from swimnomad.sim.world import World
-from swimnomad.swim.effects import CloseStream, OpenStream, WriteStream
-from swimnomad.swim.inputs import (
+from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.names import Address, Stream, Value
+from swimnomad.protocol.swim.effects import CloseStream, OpenStream, WriteStream
+from swimnomad.protocol.swim.inputs import (
     StreamEnded,
     StreamFailed,
     StreamOpened,
     StreamReceived,
 )
+from swimnomad.sim.host import BACKLOG_MAX, Host
+from swimnomad.sim.network import Link
+from swimnomad.sim.world import World
 from tests.sim.sim_toys import Command, Toy, outbound, two_hosts
 
 STREAM = outbound(1)

@@ -6,10 +6,10 @@ import msgspec
 import pytest
 import trio
 
-from swimnomad.config.agent import AgentConfig
+from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.faults import LinkFault
-from swimnomad.live.http_probe import alive_members
+from swimnomad.live.cluster.http_probe import alive_members
+from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.testing import local_cluster
 
 pytestmark = pytest.mark.live

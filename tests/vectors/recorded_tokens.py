@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 from typing import Any
 
-from swimnomad.api.acl import Policy, Token
+from swimnomad.nomad.api.acl import Policy, Token
 from swimnomad.nomad.state.commands import UpsertPolicies, UpsertTokens
 from swimnomad.nomad.state.records import CLIENT, MANAGEMENT
 from swimnomad.nomad.state.store import StateStore

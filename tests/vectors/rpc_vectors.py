@@ -9,8 +9,8 @@ from __future__ import annotations
 import struct
 from typing import Any, NamedTuple
 
-from swimnomad.rpc.yamux_frames import DATA, HEADER_BYTES, FrameHeader
-from swimnomad.wire.go_dialect import Signed
+from swimnomad.live.rpc.yamux.frames import DATA, HEADER_BYTES, FrameHeader
+from swimnomad.protocol.wire.go_dialect import Signed
 
 Vector = dict[str, Any]
 _FORMS = {

@@ -10,10 +10,10 @@ from typing import NamedTuple
 import pytest
 
 from swimnomad.errors import MalformedMessage, UsageError
-from swimnomad.wire import lzw
-from swimnomad.wire.compound import PARTS_MAX, make_compound, split_compound_untrusted
-from swimnomad.wire.compression import unwrap_untrusted, wrap, wrap_if_shorter
-from swimnomad.wire.dialect import (
+from swimnomad.protocol.wire import lzw
+from swimnomad.protocol.wire.compound import PARTS_MAX, make_compound, split_compound_untrusted
+from swimnomad.protocol.wire.compression import unwrap_untrusted, wrap, wrap_if_shorter
+from swimnomad.protocol.wire.dialect import (
     BYTES,
     I64,
     TEXT,
@@ -24,7 +24,7 @@ from swimnomad.wire.dialect import (
     pack,
     parse_untrusted,
 )
-from swimnomad.wire.encryption import open_untrusted, seal
+from swimnomad.protocol.wire.encryption import open_untrusted, seal
 from tests.vectors.vector_files import (
     Decoded,
     expand,

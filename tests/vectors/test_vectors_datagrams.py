@@ -5,23 +5,23 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.errors import MalformedMessage
-from swimnomad.wire.codec import decode_untrusted, encode
-from swimnomad.wire.compound import make_compound
-from swimnomad.wire.coordinates import (
+from swimnomad.protocol.wire.codec import decode_untrusted, encode
+from swimnomad.protocol.wire.compound import make_compound
+from swimnomad.protocol.wire.coordinates import (
     CoordinatePayload,
     decode_coordinate_untrusted,
     encode_coordinate,
 )
-from swimnomad.wire.keyring import Keyring
-from swimnomad.wire.messages import UserMessage
-from swimnomad.wire.packets import PacketCodec, PacketSettings
-from swimnomad.wire.serf_bodies import NodeFilter, QueryFilter, TagFilter
-from swimnomad.wire.serf_messages import (
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import UserMessage
+from swimnomad.protocol.wire.packets import PacketCodec, PacketSettings
+from swimnomad.protocol.wire.serf_bodies import NodeFilter, QueryFilter, TagFilter
+from swimnomad.protocol.wire.serf_messages import (
     decode_filter_untrusted,
     decode_serf_untrusted,
     encode_filter,
 )
-from swimnomad.wire.tags import decode_tags, encode_tags
+from swimnomad.protocol.wire.tags import decode_tags, encode_tags
 from tests.vectors.vector_files import (
     Decoded,
     bare_messages,

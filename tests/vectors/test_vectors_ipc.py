@@ -6,10 +6,9 @@ from typing import Any
 
 import pytest
 
-from swimnomad.api.fields import codec_of
-from swimnomad.ipc import codec
-from swimnomad.ipc.gathering import MemberBatch
-from swimnomad.ipc.records import (
+from swimnomad.live.ipc import codec
+from swimnomad.live.ipc.gathering import MemberBatch
+from swimnomad.live.ipc.records import (
     coordinate_record,
     keys_record,
     member_event_record,
@@ -18,8 +17,9 @@ from swimnomad.ipc.records import (
     reply_record,
     user_event_record,
 )
-from swimnomad.serf.coordinates import Coordinate
-from swimnomad.serf.events import (
+from swimnomad.nomad.api.fields import codec_of
+from swimnomad.protocol.serf.coordinates import Coordinate
+from swimnomad.protocol.serf.events import (
     KeysFinished,
     Member,
     MemberEvent,
@@ -32,7 +32,7 @@ from swimnomad.serf.events import (
     Status,
     UserEventReceived,
 )
-from swimnomad.wire.objects import ObjectSplitter
+from swimnomad.protocol.wire.objects import ObjectSplitter
 from tests.vectors.vector_files import Decoded, load, wire_bytes
 
 CLIENTS = [one for one in load("serf-ipc") if one["direction"] == "client to agent"]

@@ -5,16 +5,16 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.errors import MalformedMessage
-from swimnomad.raft.messages import (
+from swimnomad.live.rpc.raft.answers import encode_reply
+from swimnomad.live.rpc.raft.codec import Asked, encode_request, protocol_refusal
+from swimnomad.live.rpc.raft.reader import ReplyReader, RequestReader
+from swimnomad.protocol.raft.messages import (
     AppendEntries,
     AppendEntriesReply,
     Reply,
     RequestVote,
     RequestVoteReply,
 )
-from swimnomad.rpc.raft_answers import encode_reply
-from swimnomad.rpc.raft_codec import Asked, encode_request, protocol_refusal
-from swimnomad.rpc.raft_reader import ReplyReader, RequestReader
 from tests.vectors.rpc_vectors import Vector, bare, is_from_client, take_all
 from tests.vectors.vector_files import load
 

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 
 from swimnomad.errors import MalformedMessage
-from swimnomad.rpc.calls import ClientCalls, ServerCalls
-from swimnomad.rpc.streaming import (
+from swimnomad.live.rpc.calls import ClientCalls, ServerCalls
+from swimnomad.live.rpc.streaming import (
     ClientHandshake,
     HandshakeAnswered,
     MethodAsked,
@@ -17,8 +17,8 @@ from swimnomad.rpc.streaming import (
     WrapperReader,
     encode_wrapper,
 )
-from swimnomad.rpc.yamux_frames import ACK, DATA, FIN, RST, SYN
-from swimnomad.wire.go_dialect import Signed, pack_any
+from swimnomad.live.rpc.yamux.frames import ACK, DATA, FIN, RST, SYN
+from swimnomad.protocol.wire.go_dialect import Signed, pack_any
 from tests.vectors.rpc_vectors import (
     Frame,
     Vector,

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.wire.frames import StreamCodec, StreamReader, StreamSettings
-from swimnomad.wire.messages import PushPull, StreamMessage
-from swimnomad.wire.serf_messages import decode_serf_untrusted, encode_serf
+from swimnomad.protocol.wire.frames import StreamCodec, StreamReader, StreamSettings
+from swimnomad.protocol.wire.messages import PushPull, StreamMessage
+from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted, encode_serf
 from tests.vectors.vector_files import (
     Decoded,
     find_all,

@@ -8,7 +8,8 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.rpc.yamux import (
+from swimnomad.live.rpc.yamux.frames import ACK, DATA, FIN, PING, SYN
+from swimnomad.live.rpc.yamux.session import (
     DataReceived,
     GoAwayReceived,
     PeerFinished,
@@ -20,7 +21,6 @@ from swimnomad.rpc.yamux import (
     YamuxRole,
     YamuxSession,
 )
-from swimnomad.rpc.yamux_frames import ACK, DATA, FIN, PING, SYN
 from tests.vectors.rpc_vectors import Frame, Vector, bare, frames_of, is_from_client
 from tests.vectors.vector_files import for_each, load, named
 

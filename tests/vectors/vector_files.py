@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 from _pytest.mark import ParameterSet
 
-from swimnomad.wire.codec import encode
-from swimnomad.wire.compound import make_compound
-from swimnomad.wire.compression import wrap
-from swimnomad.wire.crc import add_crc
-from swimnomad.wire.encryption import seal
-from swimnomad.wire.keyring import Keyring
-from swimnomad.wire.messages import (
+from swimnomad.protocol.wire.codec import encode
+from swimnomad.protocol.wire.compound import make_compound
+from swimnomad.protocol.wire.compression import wrap
+from swimnomad.protocol.wire.crc import add_crc
+from swimnomad.protocol.wire.encryption import seal
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import (
     Ack,
     Alive,
     Dead,
@@ -34,7 +34,7 @@ from swimnomad.wire.messages import (
     Suspect,
     UserMessage,
 )
-from swimnomad.wire.serf_bodies import (
+from swimnomad.protocol.wire.serf_bodies import (
     BufferedEvent,
     ConflictMember,
     ConflictResponse,
@@ -50,7 +50,7 @@ from swimnomad.wire.serf_bodies import (
     SerfMessage,
     UserEvent,
 )
-from swimnomad.wire.serf_messages import encode_serf
+from swimnomad.protocol.wire.serf_messages import encode_serf
 
 Decoded = dict[str, Any]
 Check = Callable[..., None]

@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from swimnomad.faults import LinkFault
+from swimnomad.base.faults import LinkFault
 
 TABLE = "ip swimnomad"
 MARK = 1

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from swimnomad.errors import UsageError
-from swimnomad.live.processes import ProcessMark, mark_of
+from swimnomad.live.runtime.processes import ProcessMark, mark_of
 
 _ENTER = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--net", "--mount")
 _OWNER = "--isolated-for"

@@ -15,8 +15,8 @@ from pathlib import Path
 
 import msgspec
 
+from swimnomad.base.faults import FaultTable, LinkFault
 from swimnomad.errors import OperationError
-from swimnomad.faults import FaultTable, LinkFault
 from swimnomad.live.hosts.filter import MARK, carriers_part, first_rules, host_rules
 from swimnomad.live.hosts.packet_forwarder import Change
 

@@ -1,7 +1,7 @@
 """Carries packets whose links have faults that the kernel's filter cannot make.
 
 Delays, bursts, duplicates, damage: not every kernel has netem, and its distributions are not those
-of `swimnomad.faults`. So the kernel sends the packets concerned, and no others, to a TUN device;
+of `swimnomad.base.faults`. So the kernel sends the packets concerned, and no others, to a TUN device;
 this process gives each the verdict of the fault table, and writes it back when its time has come.
 UDP packets may overtake each other, TCP ones between two hosts keep their order.
 
@@ -23,9 +23,9 @@ from contextlib import suppress
 
 import msgspec
 
-from swimnomad.faults import FaultTable, LinkFault, Transport
+from swimnomad.base.faults import FaultTable, LinkFault, Transport
+from swimnomad.base.names import Value
 from swimnomad.live.hosts.packets import IpPacket, parse_packet
-from swimnomad.names import Value
 
 UNDER_WAY_MAX = 100_000
 """Packets held back at one time; more are lost."""

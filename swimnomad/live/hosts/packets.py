@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from typing import Literal
 
-from swimnomad.names import Value
+from swimnomad.base.names import Value
 
 _TCP, _UDP = 6, 17
 _UDP_HEADER_BYTES = 8

@@ -16,8 +16,8 @@ from pathlib import Path
 import msgspec
 import trio
 
+from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.names import Address
 
 _EVENT = re.compile(
     rb"serf: Event(Member\w+)(?: \(forced\))?: (\S+)|agent: Received event: user-event: (.+)"

@@ -18,10 +18,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, NamedTuple
 
-from swimnomad.api.status import NOMAD, PROGRAM, RAFT_FORMAT, ServerIdentity
-from swimnomad.config.tags import NO_ID, Server
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import RaftPeer
+from swimnomad.base.names import Address
+from swimnomad.nomad.api.status import NOMAD, PROGRAM, RAFT_FORMAT, ServerIdentity
+from swimnomad.nomad.config.tags import NO_ID, Server
 from swimnomad.nomad.duties.messages import (
     AskIdentity,
     DutyEffect,
@@ -32,7 +31,8 @@ from swimnomad.nomad.duties.messages import (
     SetTimer,
 )
 from swimnomad.nomad.duties.view import Moment
-from swimnomad.serf.events import Status
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.serf.events import Status
 
 FRESH_TIME: Final = 5.0
 """Seconds for which an answer is taken for what it says: a server may be replaced at any time."""

@@ -10,15 +10,15 @@ from typing import NamedTuple
 
 import msgspec
 
-from swimnomad.api.operators import AutopilotConfig, RegionHealth, ServerHealth
-from swimnomad.api.status import RaftStats
-from swimnomad.config.tags import Server
-from swimnomad.durations import parse_duration
+from swimnomad.base.durations import parse_duration
+from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
-from swimnomad.names import Value
-from swimnomad.nomad.consensus import RaftPeer
+from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth, ServerHealth
+from swimnomad.nomad.api.status import RaftStats
+from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.view import ServerView, stands_for
-from swimnomad.serf.events import Status
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.serf.events import Status
 
 
 class CleanUp(NamedTuple):

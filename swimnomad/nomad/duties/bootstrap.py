@@ -16,8 +16,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping
 
-from swimnomad.config.tags import NO_ID, Server
-from swimnomad.nomad.consensus import RaftPeer
+from swimnomad.nomad.config.tags import NO_ID, Server
 from swimnomad.nomad.duties.admission import Admission
 from swimnomad.nomad.duties.messages import (
     IDENTITY_TIME,
@@ -30,7 +29,8 @@ from swimnomad.nomad.duties.messages import (
     SetTimer,
 )
 from swimnomad.nomad.duties.view import Moment, peer_of, uses_uuids
-from swimnomad.serf.events import Status
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.serf.events import Status
 
 PAUSE = 1.0
 """Seconds after the first failure to hear of a server's peers; doubles with each."""

@@ -8,7 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final, Protocol
 
-from swimnomad.api.acl import (
+from swimnomad.base.names import Redacted
+from swimnomad.nomad.api.acl import (
     ACLGetPolicies,
     ACLGetTokens,
     ACLListPolicies,
@@ -22,8 +23,7 @@ from swimnomad.api.acl import (
     TokensFound,
     TokensListed,
 )
-from swimnomad.api.operations import Answered, Read
-from swimnomad.names import Redacted
+from swimnomad.nomad.api.operations import Answered, Read
 from swimnomad.nomad.duties.messages import DutyTimer
 from swimnomad.nomad.state.commands import (
     Command,

@@ -15,11 +15,11 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Final
 
-from swimnomad.config.tags import Server
-from swimnomad.names import Address
+from swimnomad.base.names import Address
+from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.messages import AskPeers, DutyEffect, GossipAs, Log, PeersReported
 from swimnomad.nomad.duties.view import Moment
-from swimnomad.serf.events import Status
+from swimnomad.protocol.serf.events import Status
 
 _SUFFIX: Final = ".swimnomad"
 

@@ -16,9 +16,9 @@ from __future__ import annotations
 import random
 from collections.abc import Iterable
 
-from swimnomad.names import Value
-from swimnomad.nomad.failures import RequestFailed
-from swimnomad.nomad.identifiers import key_of
+from swimnomad.base.names import Value
+from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.identifiers import key_of
 
 TICK_INTERVAL = 1.0
 """Seconds between two looks at the deadlines."""

@@ -11,16 +11,16 @@ import enum
 from collections.abc import Mapping
 from typing import Any, Final, Literal
 
-from swimnomad.api.operations import Answered, Read
-from swimnomad.api.status import RaftStats, ServerIdentity
-from swimnomad.config.tags import Server
+from swimnomad.base.names import Address, Value
 from swimnomad.errors import OperationError
-from swimnomad.names import Address, Value
-from swimnomad.nomad.consensus import RaftPeer
+from swimnomad.nomad.api.operations import Answered, Read
+from swimnomad.nomad.api.status import RaftStats, ServerIdentity
+from swimnomad.nomad.config.tags import Server
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.state.commands import Command
 from swimnomad.nomad.state.outcomes import Refused
-from swimnomad.raft.inputs import StandAside, TakePart
-from swimnomad.serf.events import MemberEvent
+from swimnomad.protocol.raft.inputs import StandAside, TakePart
+from swimnomad.protocol.serf.events import MemberEvent
 
 IDENTITY_TIME: Final = 2.0
 """Seconds that a server may take to say who it is."""

@@ -23,9 +23,9 @@ import random
 from collections.abc import Callable
 from typing import assert_never
 
-from swimnomad.api.nodes import NodeEvent
-from swimnomad.api.operators import AutopilotConfig, RegionHealth
-from swimnomad.config.gossip_keys import fingerprint
+from swimnomad.nomad.api.nodes import NodeEvent
+from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth
+from swimnomad.nomad.config.gossip_keys import fingerprint
 from swimnomad.nomad.duties.autopilot import HealthTable, clean_up
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
 from swimnomad.nomad.duties.garbage import (
@@ -63,7 +63,7 @@ from swimnomad.nomad.duties.messages import (
 from swimnomad.nomad.duties.region_servers import RegionServers
 from swimnomad.nomad.duties.replication import Replication
 from swimnomad.nomad.duties.view import ServerView
-from swimnomad.nomad.identifiers import uuid_of
+from swimnomad.nomad.interfaces.identifiers import uuid_of
 from swimnomad.nomad.state.commands import (
     Command,
     SetAutopilot,

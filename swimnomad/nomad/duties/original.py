@@ -21,9 +21,9 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Final
 
-from swimnomad.api.status import ServerIdentity
-from swimnomad.config.tags import NO_ID, Server
-from swimnomad.names import Address
+from swimnomad.base.names import Address
+from swimnomad.nomad.api.status import ServerIdentity
+from swimnomad.nomad.config.tags import NO_ID, Server
 from swimnomad.nomad.duties.admission import CLAIMANTS_MAX
 from swimnomad.nomad.duties.messages import (
     AskIdentity,
@@ -34,8 +34,8 @@ from swimnomad.nomad.duties.messages import (
     SetTimer,
 )
 from swimnomad.nomad.duties.view import Moment, own_former_address
-from swimnomad.raft.inputs import StandAside, TakePart
-from swimnomad.serf.events import Status
+from swimnomad.protocol.raft.inputs import StandAside, TakePart
+from swimnomad.protocol.serf.events import Status
 
 INTERVAL: Final = 10.0
 """Seconds until the other server is asked again."""

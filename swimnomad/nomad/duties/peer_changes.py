@@ -10,13 +10,13 @@ from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from typing import Final
 
-from swimnomad.config.tags import Server
-from swimnomad.nomad.consensus import RaftPeer
+from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.admission import Admission
 from swimnomad.nomad.duties.messages import ChangePeer, DutyEffect, Log
 from swimnomad.nomad.duties.reconcile import Step, costs_the_quorum, next_step
 from swimnomad.nomad.duties.view import Moment, stands_for
-from swimnomad.serf.events import Status
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.serf.events import Status
 
 QUEUE_MAX: Final = 32
 """Servers that gossip announced and nobody looked at yet; further ones wait for the sweep."""

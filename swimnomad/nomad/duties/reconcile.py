@@ -15,12 +15,12 @@ from __future__ import annotations
 
 from typing import Final, Literal, NamedTuple
 
-from swimnomad.config.tags import Server
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import RaftPeer
+from swimnomad.base.names import Address
+from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.messages import Log
 from swimnomad.nomad.duties.view import Moment, peer_of, stands_for, uses_uuids
-from swimnomad.serf.events import Status
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.serf.events import Status
 
 CONTACT_TIME: Final = 1.0
 """Seconds since a voter answered after which it may be dead."""

@@ -15,10 +15,9 @@ from collections.abc import Callable, Mapping
 from types import MappingProxyType
 from typing import NamedTuple
 
-from swimnomad.api.status import NOMAD
-from swimnomad.config.tags import Server, parse_server
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import RaftPeer
+from swimnomad.base.names import Address
+from swimnomad.nomad.api.status import NOMAD
+from swimnomad.nomad.config.tags import Server, parse_server
 from swimnomad.nomad.duties.admission import Admission
 from swimnomad.nomad.duties.bootstrap import Bootstrapping
 from swimnomad.nomad.duties.guest import Guest
@@ -40,8 +39,9 @@ from swimnomad.nomad.duties.view import (
     moved_peer,
     stands_for,
 )
-from swimnomad.raft.servers import split_address
-from swimnomad.serf.events import MemberJoined, MemberReaped, MemberUpdated, Status
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.raft.servers import split_address
+from swimnomad.protocol.serf.events import MemberJoined, MemberReaped, MemberUpdated, Status
 
 
 class Introduced(NamedTuple):

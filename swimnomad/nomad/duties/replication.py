@@ -21,8 +21,8 @@ import random
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 
-from swimnomad.api.operations import Read
 from swimnomad.errors import UsageError
+from swimnomad.nomad.api.operations import Read
 from swimnomad.nomad.duties.copied import GLOBAL_TOKENS, POLICIES, Copied, CopySource, Record
 from swimnomad.nomad.duties.messages import (
     AskRegion,
@@ -37,7 +37,7 @@ from swimnomad.nomad.duties.messages import (
     StopAsking,
 )
 from swimnomad.nomad.duties.view import ServerView
-from swimnomad.nomad.failures import no_path_to_region
+from swimnomad.nomad.interfaces.failures import no_path_to_region
 from swimnomad.nomad.state.commands import COMMAND_BYTES_MAX, Command, encode_command
 
 CIRCLE_MIN = 0.1

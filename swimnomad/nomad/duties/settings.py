@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from swimnomad.api.operators import AutopilotConfig
-from swimnomad.config.agent import AgentConfig
-from swimnomad.durations import parse_duration
+from swimnomad.base.durations import parse_duration
+from swimnomad.nomad.api.operators import AutopilotConfig
+from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
 from swimnomad.nomad.duties.garbage import NODE_THRESHOLD
 from swimnomad.nomad.duties.heartbeats import HeartbeatSettings

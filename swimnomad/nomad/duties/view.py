@@ -8,16 +8,16 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from swimnomad.config.tags import Server, parse_server
-from swimnomad.names import Address
-from swimnomad.nomad.cluster_id import cluster_id_of
-from swimnomad.nomad.consensus import RaftPeer, RaftStatus
-from swimnomad.nomad.core import NomadCore
-from swimnomad.nomad.peers import ServerAdded, ServerRemoved
+from swimnomad.base.names import Address
+from swimnomad.nomad.config.tags import Server, parse_server
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.gossip.peers import ServerAdded, ServerRemoved
+from swimnomad.nomad.interfaces.raft_api import RaftPeer, RaftStatus
 from swimnomad.nomad.server_core.view import ConsensusView
+from swimnomad.nomad.state.cluster_id import cluster_id_of
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.raft.events import ConfigurationChanged
-from swimnomad.serf.events import Member, MemberReaped, Status
+from swimnomad.protocol.raft.events import ConfigurationChanged
+from swimnomad.protocol.serf.events import Member, MemberReaped, Status
 
 UUID_PROTOCOL = 3
 """First version of Raft's protocol in which servers are called by their UUIDs."""

@@ -16,9 +16,9 @@ from typing import Final
 import msgspec
 from cronsim import CronSim, CronSimError
 
-from swimnomad.api.fields import NANOSECONDS
-from swimnomad.api.job_records import NomadJob
-from swimnomad.names import Value
+from swimnomad.base.names import Value
+from swimnomad.nomad.api.fields import NANOSECONDS
+from swimnomad.nomad.api.job_records import NomadJob
 
 SPEC_CHARS_MAX: Final = 256
 SPECS_MAX: Final = 8

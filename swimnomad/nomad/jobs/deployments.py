@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from swimnomad.api.job_records import (
+from swimnomad.nomad.api.job_records import (
     FAILED,
     RUNNING,
     Allocation,

@@ -12,8 +12,8 @@ from collections.abc import Iterator
 from itertools import zip_longest
 from typing import Any, Final
 
-from swimnomad.api.fields import Json, to_json
-from swimnomad.api.job_records import NomadJob
+from swimnomad.nomad.api.fields import Json, to_json
+from swimnomad.nomad.api.job_records import NomadJob
 
 NONE: Final = "None"
 ADDED: Final = "Added"

@@ -8,8 +8,9 @@ from typing import Any, Final, TypeVar
 
 from msgspec.structs import replace
 
-from swimnomad.api.fields import NANOSECONDS
-from swimnomad.api.job_records import (
+from swimnomad.base.incremental import one_step
+from swimnomad.nomad.api.fields import NANOSECONDS
+from swimnomad.nomad.api.job_records import (
     DEAD,
     PENDING,
     RUNNING,
@@ -18,10 +19,9 @@ from swimnomad.api.job_records import (
     Evaluation,
     NomadJob,
 )
-from swimnomad.incremental import one_step
-from swimnomad.nomad.failures import coded
-from swimnomad.nomad.replicated import Replicated
-from swimnomad.nomad.services import Services
+from swimnomad.nomad.interfaces.failures import coded
+from swimnomad.nomad.process.services import Services
+from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.state.commands import ChangeWork
 from swimnomad.nomad.state.outcomes import Written
 from swimnomad.nomad.state.work import THIS_ENTRY, W, Work, WorkRecords, key_of_work

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from swimnomad.api.job_records import BLOCKED, COMPLETE, PENDING, Allocation, Evaluation
-from swimnomad.api.nodes import Node
+from swimnomad.nomad.api.job_records import BLOCKED, COMPLETE, PENDING, Allocation, Evaluation
+from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.jobs import deployments
 from swimnomad.nomad.jobs.draft import JobDraft
 from swimnomad.nomad.jobs.placement import place, ready_nodes, reason_to_move, uncovered_nodes

@@ -6,8 +6,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swimnomad.api.fields import NANOSECONDS
-from swimnomad.api.job_records import (
+from swimnomad.nomad.api.fields import NANOSECONDS
+from swimnomad.nomad.api.job_records import (
     COMPLETE,
     DEAD,
     PENDING,

@@ -12,10 +12,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swimnomad.api.fields import NANOSECONDS
-from swimnomad.api.job_records import DEAD, NomadJob
-from swimnomad.api.jobs import JobRegister
 from swimnomad.errors import OperationError
+from swimnomad.nomad.api.fields import NANOSECONDS
+from swimnomad.nomad.api.job_records import DEAD, NomadJob
+from swimnomad.nomad.api.jobs import JobRegister
 from swimnomad.nomad.jobs.cron import next_launch, periodic_of
 from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
 from swimnomad.nomad.jobs.registration import register

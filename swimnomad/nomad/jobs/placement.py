@@ -20,7 +20,7 @@ from itertools import islice
 from operator import attrgetter
 from typing import Final
 
-from swimnomad.api.job_records import (
+from swimnomad.nomad.api.job_records import (
     LOST,
     RUNNING,
     Allocation,
@@ -29,7 +29,7 @@ from swimnomad.api.job_records import (
     NomadJob,
     TaskGroup,
 )
-from swimnomad.api.nodes import DrainStrategy, Node
+from swimnomad.nomad.api.nodes import DrainStrategy, Node
 from swimnomad.nomad.jobs.draft import JobDraft
 from swimnomad.nomad.jobs.specs import TASKS_MAX, allows_datacenter, resources_of
 from swimnomad.nomad.state.records import DOWN, ELIGIBLE, READY

@@ -11,17 +11,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from swimnomad.api.fields import Json
-from swimnomad.api.job_records import Allocation, Evaluation, NomadJob
-from swimnomad.api.jobs import JobPlan, JobPlanned, JobRegister
-from swimnomad.incremental import one_step
+from swimnomad.base.incremental import one_step
+from swimnomad.nomad.api.fields import Json
+from swimnomad.nomad.api.job_records import Allocation, Evaluation, NomadJob
+from swimnomad.nomad.api.jobs import JobPlan, JobPlanned, JobRegister
 from swimnomad.nomad.jobs.cron import next_launch, periodic_of
 from swimnomad.nomad.jobs.diffs import ADDED, DELETED, EDITED, job_diff
 from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
 from swimnomad.nomad.jobs.evaluations import carry_out
 from swimnomad.nomad.jobs.placement import MIGRATING, UPDATING
 from swimnomad.nomad.jobs.registration import register
-from swimnomad.nomad.services import Services
+from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.state.work import stamped
 
 _UPDATES: Final = {

@@ -13,8 +13,9 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from swimnomad.api.fields import ApiRecord, first_field, to_json
-from swimnomad.api.job_records import (
+from swimnomad.base.incremental import Incremental, collect
+from swimnomad.nomad.api.fields import ApiRecord, first_field, to_json
+from swimnomad.nomad.api.job_records import (
     BLOCKED,
     COMPLETE,
     DEAD,
@@ -33,7 +34,7 @@ from swimnomad.api.job_records import (
     ScalingPolicyStub,
     WorkRecord,
 )
-from swimnomad.api.jobs import (
+from swimnomad.nomad.api.jobs import (
     AllocFound,
     AllocGetAlloc,
     AllocList,
@@ -69,18 +70,17 @@ from swimnomad.api.jobs import (
     SummaryFound,
     VersionsFound,
 )
-from swimnomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, namespace_of
-from swimnomad.incremental import Incremental, collect
-from swimnomad.nomad.access import Access
-from swimnomad.nomad.failures import RequestFailed
-from swimnomad.nomad.forwarding import Forwarding
-from swimnomad.nomad.identifiers import key_of, uuid_flaw
+from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, namespace_of
+from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.identifiers import key_of, uuid_flaw
 from swimnomad.nomad.jobs.diffs import job_diff
 from swimnomad.nomad.jobs.periodic import children_of
 from swimnomad.nomad.jobs.scaling import scale_status
 from swimnomad.nomad.jobs.scaling_policies import all_policies
-from swimnomad.nomad.replicated import Found, Replicated
-from swimnomad.nomad.services import Services
+from swimnomad.nomad.process.services import Services
+from swimnomad.nomad.routing.access import Access
+from swimnomad.nomad.routing.forwarding import Forwarding
+from swimnomad.nomad.routing.replicated import Found, Replicated
 from swimnomad.nomad.state.work import TABLE_OF, WORK_TABLES, W, Work, WorkTables, WorkView
 
 Stub = TypeVar("Stub", bound=ApiRecord)

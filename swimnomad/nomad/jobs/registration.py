@@ -8,16 +8,16 @@ from __future__ import annotations
 import msgspec
 from msgspec.structs import replace
 
-from swimnomad.api.fields import Json
-from swimnomad.api.job_records import NomadJob, TaskGroup
-from swimnomad.api.jobs import JobRegister
-from swimnomad.api.nodes import DEFAULT_POOL
-from swimnomad.api.operations import DEFAULT_NAMESPACE
-from swimnomad.nomad.failures import RequestFailed
+from swimnomad.nomad.api.fields import Json
+from swimnomad.nomad.api.job_records import NomadJob, TaskGroup
+from swimnomad.nomad.api.jobs import JobRegister
+from swimnomad.nomad.api.nodes import DEFAULT_POOL
+from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE
+from swimnomad.nomad.gossip.joining import errors_text
+from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.jobs.draft import JobDraft
 from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
 from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_flaws
-from swimnomad.nomad.joining import errors_text
 
 
 def register(request: JobRegister, draft: JobDraft, reason: str = "job-register") -> str:

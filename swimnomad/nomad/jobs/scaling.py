@@ -10,9 +10,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from swimnomad.api.job_records import RUNNING, Allocation, NomadJob, ScalingEvent, TaskGroup
-from swimnomad.api.jobs import GroupScale, JobScale, ScaleStatus
-from swimnomad.nomad.failures import coded
+from swimnomad.nomad.api.job_records import RUNNING, Allocation, NomadJob, ScalingEvent, TaskGroup
+from swimnomad.nomad.api.jobs import GroupScale, JobScale, ScaleStatus
+from swimnomad.nomad.interfaces.failures import coded
 from swimnomad.nomad.jobs.draft import JobDraft
 from swimnomad.nomad.jobs.registration import check_index
 from swimnomad.nomad.jobs.scaling_policies import policy_of

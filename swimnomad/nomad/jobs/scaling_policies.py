@@ -15,10 +15,10 @@ from typing import Annotated
 import msgspec
 from msgspec.structs import replace
 
-from swimnomad.api.fields import to_json
-from swimnomad.api.job_records import NomadJob, ScalingPolicy, TaskGroup
-from swimnomad.incremental import Incremental
-from swimnomad.names import Value
+from swimnomad.base.incremental import Incremental
+from swimnomad.base.names import Value
+from swimnomad.nomad.api.fields import to_json
+from swimnomad.nomad.api.job_records import NomadJob, ScalingPolicy, TaskGroup
 from swimnomad.nomad.state.work import WorkView
 
 _Count = Annotated[int, msgspec.Meta(le=2**63 - 1)]

@@ -11,19 +11,19 @@ import math
 from collections.abc import Mapping
 from typing import Final
 
-from swimnomad.api.fields import NANOSECONDS
-from swimnomad.api.job_records import Allocation, Deployment
-from swimnomad.api.nodes import Node, NodeEvent
+from swimnomad.base.incremental import collect
 from swimnomad.errors import OperationError
-from swimnomad.incremental import collect
+from swimnomad.nomad.api.fields import NANOSECONDS
+from swimnomad.nomad.api.job_records import Allocation, Deployment
+from swimnomad.nomad.api.nodes import Node, NodeEvent
 from swimnomad.nomad.jobs import deployments
 from swimnomad.nomad.jobs.draft import JobWriter
 from swimnomad.nomad.jobs.evaluations import notice_nodes, process_oldest
 from swimnomad.nomad.jobs.lifecycle import advance_allocations
 from swimnomad.nomad.jobs.periodic import due_time, launch_if_due
 from swimnomad.nomad.jobs.placement import is_drained
-from swimnomad.nomad.replicated import Replicated
-from swimnomad.nomad.services import Services
+from swimnomad.nomad.process.services import Services
+from swimnomad.nomad.routing.replicated import Replicated
 from swimnomad.nomad.state.commands import SetNodeDrain
 from swimnomad.nomad.state.tables import Table
 from swimnomad.nomad.state.work import WORK_TABLES, Work

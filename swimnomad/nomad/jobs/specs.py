@@ -10,9 +10,9 @@ from typing import Any, Final
 
 import msgspec
 
-from swimnomad.api.job_records import NomadJob, TaskGroup
-from swimnomad.api.nodes import ALL_POOL, DEFAULT_POOL
-from swimnomad.names import Value
+from swimnomad.base.names import Value
+from swimnomad.nomad.api.job_records import NomadJob, TaskGroup
+from swimnomad.nomad.api.nodes import ALL_POOL, DEFAULT_POOL
 from swimnomad.nomad.jobs.cron import periodic_flaws
 from swimnomad.nomad.jobs.scaling_policies import policy_flaws
 

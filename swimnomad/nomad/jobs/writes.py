@@ -11,7 +11,8 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from swimnomad.api.job_records import (
+from swimnomad.base.incremental import collect
+from swimnomad.nomad.api.job_records import (
     PAUSED,
     RUNNING,
     Allocation,
@@ -19,7 +20,7 @@ from swimnomad.api.job_records import (
     DesiredTransition,
     NomadJob,
 )
-from swimnomad.api.jobs import (
+from swimnomad.nomad.api.jobs import (
     AllocStop,
     AllocStopped,
     DeploymentFail,
@@ -41,11 +42,10 @@ from swimnomad.api.jobs import (
     PeriodicForced,
     SystemReconcileJobSummaries,
 )
-from swimnomad.api.nodes import Node
-from swimnomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_of
-from swimnomad.incremental import collect
-from swimnomad.nomad.failures import NO_JOBS, RequestFailed, coded, no_jobs
-from swimnomad.nomad.forwarding import Forwarding
+from swimnomad.nomad.api.nodes import Node
+from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_of
+from swimnomad.nomad.gossip.joining import errors_text
+from swimnomad.nomad.interfaces.failures import NO_JOBS, RequestFailed, coded, no_jobs
 from swimnomad.nomad.jobs import deployments, scaling
 from swimnomad.nomad.jobs.cron import periodic_of
 from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
@@ -54,9 +54,9 @@ from swimnomad.nomad.jobs.plans import plan
 from swimnomad.nomad.jobs.reads import look_up
 from swimnomad.nomad.jobs.registration import register
 from swimnomad.nomad.jobs.specs import LIMIT_PREFIX, job_flaws
-from swimnomad.nomad.joining import errors_text
-from swimnomad.nomad.replicated import Replicated
-from swimnomad.nomad.services import Services
+from swimnomad.nomad.process.services import Services
+from swimnomad.nomad.routing.forwarding import Forwarding
+from swimnomad.nomad.routing.replicated import Replicated
 
 Reply = TypeVar("Reply")
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any
 
-from swimnomad.nomad.consensus import RaftPeer, SavedSnapshot
+from swimnomad.nomad.interfaces.raft_api import RaftPeer, SavedSnapshot
 from swimnomad.nomad.server_core.consensus import ConsensusCore
 from swimnomad.nomad.server_core.operations import Then
 from swimnomad.nomad.server_core.view import ConsensusView

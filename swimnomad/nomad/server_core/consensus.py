@@ -14,9 +14,10 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 from typing import Protocol
 
+from swimnomad.base.names import Operation, Value
 from swimnomad.errors import OperationError, SwimnomadError, UsageError
-from swimnomad.names import Operation, Value
-from swimnomad.nomad.consensus import (
+from swimnomad.nomad.interfaces.failures import no_leader
+from swimnomad.nomad.interfaces.raft_api import (
     AGENT_STOPPED,
     LeadershipReady,
     NotWritten,
@@ -25,13 +26,12 @@ from swimnomad.nomad.consensus import (
     failure_of,
     server_of,
 )
-from swimnomad.nomad.failures import no_leader
-from swimnomad.nomad.leader_barrier import BARRIER_PAUSE, LeaderBarrier
-from swimnomad.nomad.machine import Applier
 from swimnomad.nomad.server_core.effect_stream import EffectStream, Storage
+from swimnomad.nomad.server_core.leader_barrier import BARRIER_PAUSE, LeaderBarrier
 from swimnomad.nomad.server_core.operations import PendingOperations, ProcessTime, Restores, Then
 from swimnomad.nomad.server_core.view import ConsensusView
-from swimnomad.raft.effects import (
+from swimnomad.nomad.state.machine import Applier
+from swimnomad.protocol.raft.effects import (
     Answer,
     CancelTimer,
     Effect,
@@ -40,7 +40,7 @@ from swimnomad.raft.effects import (
     Send,
     SetTimer,
 )
-from swimnomad.raft.events import (
+from swimnomad.protocol.raft.events import (
     BecameLeader,
     LostLeadership,
     OperationFailed,
@@ -49,7 +49,7 @@ from swimnomad.raft.events import (
     StateReplaced,
     TransferDone,
 )
-from swimnomad.raft.inputs import (
+from swimnomad.protocol.raft.inputs import (
     AddServer,
     Bootstrap,
     Propose,
@@ -62,10 +62,10 @@ from swimnomad.raft.inputs import (
     TimerFired,
     TransferLeadership,
 )
-from swimnomad.raft.log import EntryKind
-from swimnomad.raft.node import RaftNode
-from swimnomad.raft.servers import Configuration, ServerAddress
-from swimnomad.raft.snapshot import Snapshot
+from swimnomad.protocol.raft.log import EntryKind
+from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.raft.servers import Configuration, ServerAddress
+from swimnomad.protocol.raft.snapshot import Snapshot
 
 Handle = Callable[[Sequence[RaftInput], float], list[Effect]]
 

@@ -26,8 +26,8 @@ from typing import Any, Final, Protocol, TypeVar
 import msgspec
 
 from swimnomad.errors import SwimnomadError
-from swimnomad.nomad.machine import RESTORING, Applier, Replacement
-from swimnomad.raft.effects import (
+from swimnomad.nomad.state.machine import RESTORING, Applier, Replacement
+from swimnomad.protocol.raft.effects import (
     Answer,
     Apply,
     Change,
@@ -42,12 +42,12 @@ from swimnomad.raft.effects import (
     Send,
     TakeSnapshot,
 )
-from swimnomad.raft.events import StateReplaced
-from swimnomad.raft.inputs import RaftInput, SnapshotFailed, SnapshotTaken, Ticket
-from swimnomad.raft.log import LogEntry
-from swimnomad.raft.messages import Mark
-from swimnomad.raft.snapshot import Snapshot
-from swimnomad.raft.writing import CHANGES, take_changes
+from swimnomad.protocol.raft.events import StateReplaced
+from swimnomad.protocol.raft.inputs import RaftInput, SnapshotFailed, SnapshotTaken, Ticket
+from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.messages import Mark
+from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.protocol.raft.writing import CHANGES, take_changes
 
 T = TypeVar("T")
 OnWritten = Callable[[str | None], None]

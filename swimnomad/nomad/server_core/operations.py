@@ -12,11 +12,11 @@ from collections.abc import Callable, Hashable, Iterator
 from functools import partial
 from typing import Any, Final, NamedTuple, Protocol
 
+from swimnomad.base.names import Operation
 from swimnomad.errors import OperationError
-from swimnomad.names import Operation
-from swimnomad.nomad.consensus import DEADLINE_GRACE, TIMED_OUT, NotWritten
-from swimnomad.nomad.machine import ABANDONED, piece_count, pieces_of
-from swimnomad.raft.log import EntryKind
+from swimnomad.nomad.interfaces.raft_api import DEADLINE_GRACE, TIMED_OUT, NotWritten
+from swimnomad.nomad.state.machine import ABANDONED, piece_count, pieces_of
+from swimnomad.protocol.raft.log import EntryKind
 
 Then = Callable[[Any], None]
 """Called once with an outcome. It must not block, and may be called at once."""

@@ -2,13 +2,19 @@
 
 from __future__ import annotations
 
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import RaftPeer, RaftStatus, address_of, peers_of, status_of
-from swimnomad.nomad.leader_barrier import LeaderBarrier
-from swimnomad.nomad.machine import Applier
+from swimnomad.base.names import Address
+from swimnomad.nomad.interfaces.raft_api import (
+    RaftPeer,
+    RaftStatus,
+    address_of,
+    peers_of,
+    status_of,
+)
+from swimnomad.nomad.server_core.leader_barrier import LeaderBarrier
 from swimnomad.nomad.server_core.operations import ProcessTime
-from swimnomad.raft.node import RaftNode
-from swimnomad.raft.stats import State
+from swimnomad.nomad.state.machine import Applier
+from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.raft.stats import State
 
 
 class ConsensusView:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import deque
 from typing import Final, NamedTuple
 
-from swimnomad.api.fields import ApiRecord
+from swimnomad.nomad.api.fields import ApiRecord
 
 ENTRIES_KEPT: Final = 100
 """Nomad's default `event_buffer_size`."""

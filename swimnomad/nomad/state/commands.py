@@ -20,12 +20,12 @@ from typing import Final
 
 import msgspec
 
-from swimnomad.api.acl import Policy, Token
-from swimnomad.api.fields import Index
-from swimnomad.api.nodes import DrainStrategy, Node, NodeEvent
-from swimnomad.api.operators import AutopilotConfig, SchedulerConfig
+from swimnomad.base.names import Value
 from swimnomad.errors import SwimnomadError, UsageError
-from swimnomad.names import Value
+from swimnomad.nomad.api.acl import Policy, Token
+from swimnomad.nomad.api.fields import Index
+from swimnomad.nomad.api.nodes import DrainStrategy, Node, NodeEvent
+from swimnomad.nomad.api.operators import AutopilotConfig, SchedulerConfig
 from swimnomad.nomad.state.records import ClusterId, KeyringRecord, Seconds, is_plain
 from swimnomad.nomad.state.work import WorkRecords
 

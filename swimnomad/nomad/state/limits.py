@@ -11,9 +11,9 @@ from typing import Final
 
 import msgspec
 
-from swimnomad.api.acl import Policy, Token
-from swimnomad.api.nodes import Node
-from swimnomad.nomad.identifiers import uuid_flaw
+from swimnomad.nomad.api.acl import Policy, Token
+from swimnomad.nomad.api.nodes import Node
+from swimnomad.nomad.interfaces.identifiers import uuid_flaw
 from swimnomad.nomad.state.records import (
     CLIENT,
     DESCRIPTION_BYTES_MAX,

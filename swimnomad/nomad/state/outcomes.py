@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from swimnomad.api.acl import Token
-from swimnomad.names import Value
+from swimnomad.base.names import Value
+from swimnomad.nomad.api.acl import Token
 
 
 class Written(Value, frozen=True):

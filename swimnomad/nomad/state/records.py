@@ -11,9 +11,9 @@ from typing import Annotated
 
 import msgspec
 
-from swimnomad.api.fields import Index
-from swimnomad.api.nodes import DETAIL_DEPTH_MAX, Node, NodeEvent
-from swimnomad.names import Value
+from swimnomad.base.names import Value
+from swimnomad.nomad.api.fields import Index
+from swimnomad.nomad.api.nodes import DETAIL_DEPTH_MAX, Node, NodeEvent
 
 Seconds = Annotated[int, msgspec.Meta(ge=0, le=2**33)]
 """Seconds since the epoch, for another 240 years."""

@@ -17,14 +17,14 @@ from typing import Final, Protocol
 
 import msgspec
 
-from swimnomad.api.acl import Policy, Token
-from swimnomad.api.fields import Index
-from swimnomad.api.nodes import Node
-from swimnomad.api.operators import AutopilotConfig, SchedulerConfig
+from swimnomad.base.incremental import run_now
+from swimnomad.base.names import Value
 from swimnomad.errors import MalformedMessage, SwimnomadError
-from swimnomad.incremental import run_now
-from swimnomad.names import Value
-from swimnomad.nomad.identifiers import key_of
+from swimnomad.nomad.api.acl import Policy, Token
+from swimnomad.nomad.api.fields import Index
+from swimnomad.nomad.api.nodes import Node
+from swimnomad.nomad.api.operators import AutopilotConfig, SchedulerConfig
+from swimnomad.nomad.interfaces.identifiers import key_of
 from swimnomad.nomad.state.limits import node_flaw, policy_flaw, token_flaw
 from swimnomad.nomad.state.records import (
     NODES_MAX,
@@ -36,8 +36,8 @@ from swimnomad.nomad.state.records import (
 )
 from swimnomad.nomad.state.tables import LATER_TABLES, Records, Table
 from swimnomad.nomad.state.work import TABLE_OF, Deduplicator, Work, WorkRecords, WorkTables
-from swimnomad.wire.go_dialect import pack_list_head, pack_map_head
-from swimnomad.wire.long_lists import KeyPath, extract_lists_untrusted
+from swimnomad.protocol.wire.go_dialect import pack_list_head, pack_map_head
+from swimnomad.protocol.wire.long_lists import KeyPath, extract_lists_untrusted
 
 MAGIC: Final = b"swimnomad-state\n"
 VERSION: Final = 1

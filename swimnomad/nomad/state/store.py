@@ -13,10 +13,10 @@ from typing import Any, Final
 
 import msgspec
 
-from swimnomad.api.acl import Policy, Token
-from swimnomad.api.nodes import Node, NodeEvent
-from swimnomad.api.operators import AutopilotConfig, PreemptionConfig, SchedulerConfig
-from swimnomad.nomad.identifiers import key_of, uuid_flaw
+from swimnomad.nomad.api.acl import Policy, Token
+from swimnomad.nomad.api.nodes import Node, NodeEvent
+from swimnomad.nomad.api.operators import AutopilotConfig, PreemptionConfig, SchedulerConfig
+from swimnomad.nomad.interfaces.identifiers import key_of, uuid_flaw
 from swimnomad.nomad.state.changes import RecentChanges
 from swimnomad.nomad.state.commands import (
     BootstrapAcl,

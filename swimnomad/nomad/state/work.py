@@ -11,9 +11,9 @@ from typing import Any, Final, TypeVar
 
 from msgspec.structs import astuple, force_setattr, replace
 
-from swimnomad.api.job_records import Allocation, Deployment, Evaluation, NomadJob
-from swimnomad.incremental import Incremental, run_now, sort
-from swimnomad.names import Value
+from swimnomad.base.incremental import Incremental, run_now, sort
+from swimnomad.base.names import Value
+from swimnomad.nomad.api.job_records import Allocation, Deployment, Evaluation, NomadJob
 from swimnomad.nomad.state.tables import Table
 
 Work = NomadJob | Evaluation | Allocation | Deployment

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from swimnomad.scenario.expect import failures, nodes, servers, views
-from swimnomad.scenario.model import CheckKind, by_word
+from swimnomad.scenario.runtime.kinds import CheckKind, by_word
 
 CHECKS = by_word(CheckKind, views, failures, nodes, servers)
 CONDITIONS = [word for word, kind in CHECKS.items() if kind.KIND in ("state", "news")]

@@ -4,18 +4,25 @@ from __future__ import annotations
 
 from typing import ClassVar, Literal
 
-from swimnomad.scenario.cluster import Targets
 from swimnomad.scenario.expect.views import one_node
-from swimnomad.scenario.facts import Report
-from swimnomad.scenario.flap_text import describe_flaps
-from swimnomad.scenario.model import CheckKind, Expectation, Survey, TimedStep
-from swimnomad.scenario.outages import Outage
-from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.prose import all_of, plural
-from swimnomad.scenario.quantities import Duration
-from swimnomad.scenario.scene import Judgement, Scene, TargetNodes, grouped, named, some
-from swimnomad.scenario.targets import is_late, some_names
-from swimnomad.scenario.units import show_seconds
+from swimnomad.scenario.runtime.check_context import (
+    Judgement,
+    Scene,
+    TargetNodes,
+    grouped,
+    named,
+    some,
+)
+from swimnomad.scenario.runtime.facts import Report
+from swimnomad.scenario.runtime.flap_text import describe_flaps
+from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.runtime.outages import Outage
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.prose import all_of, plural
+from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.spec.targets import is_late, some_names
+from swimnomad.scenario.spec.units import show_seconds
 
 FAILED_NODES = {"pause": "the paused nodes", "partition": "the other side"}
 """Step to what its nodes are called in a result."""

@@ -6,16 +6,16 @@ import math
 from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
-from swimnomad.config.gossip_settings import gossip_settings
-from swimnomad.scenario.backend import Usage
-from swimnomad.scenario.cluster import Targets
-from swimnomad.scenario.facts import Facts
-from swimnomad.scenario.model import CheckKind, Expectation, Survey, TimedStep
-from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.prose import plural
-from swimnomad.scenario.scene import Judgement, Scene, TargetNodes, named, some
-from swimnomad.scenario.units import show_seconds
-from swimnomad.suggestions import choices
+from swimnomad.base.suggestions import choices
+from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.scenario.runtime.backend import Usage
+from swimnomad.scenario.runtime.check_context import Judgement, Scene, TargetNodes, named, some
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.units import show_seconds
 
 _NOTHING = Usage(0, 0)
 

@@ -7,23 +7,31 @@ from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import ClassVar
 
-from swimnomad.scenario.backend import RaftInfo
-from swimnomad.scenario.bounds import election_bound, peers_bound
-from swimnomad.scenario.clients import KEPT
-from swimnomad.scenario.cluster import ScenarioCluster, Targets
-from swimnomad.scenario.histories import (
+from swimnomad.scenario.runtime.backend import RaftInfo
+from swimnomad.scenario.runtime.check_context import (
+    Judgement,
+    Scene,
+    TargetNodes,
+    grouped,
+    named,
+    since_text,
+    some,
+)
+from swimnomad.scenario.runtime.clients import KEPT
+from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.runtime.linearizability import (
     AccessOutcome,
     KeyAccess,
     Verdict,
     judge_registers,
     take_census,
 )
-from swimnomad.scenario.model import CheckKind, Expectation, Survey, TimedStep
-from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.prose import listed, plural
-from swimnomad.scenario.scene import Judgement, Scene, TargetNodes, grouped, named, since_text, some
-from swimnomad.scenario.step_context import leading
-from swimnomad.scenario.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
+from swimnomad.scenario.runtime.step_context import leading
+from swimnomad.scenario.runtime.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
+from swimnomad.scenario.spec.bounds import election_bound, peers_bound
+from swimnomad.scenario.spec.cluster import ScenarioCluster, Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.prose import listed, plural
 
 LOOK_INTERVAL = 0.1
 _SILENT = "no leader (no answer)"

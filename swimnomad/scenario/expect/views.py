@@ -6,13 +6,7 @@ from collections.abc import Iterator, Sequence
 from copy import copy
 from typing import ClassVar, Literal
 
-from swimnomad.scenario.cluster import Targets
-from swimnomad.scenario.facts import Facts, Report
-from swimnomad.scenario.model import CheckKind, Expectation, Survey, TimedStep
-from swimnomad.scenario.pair_watch import PairWatch
-from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.prose import plural
-from swimnomad.scenario.scene import (
+from swimnomad.scenario.runtime.check_context import (
     Judgement,
     Scene,
     TargetNodes,
@@ -22,8 +16,14 @@ from swimnomad.scenario.scene import (
     some,
     wrong_views,
 )
-from swimnomad.scenario.targets import is_late, of_step
-from swimnomad.scenario.units import show_seconds
+from swimnomad.scenario.runtime.facts import Facts, Report
+from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
+from swimnomad.scenario.runtime.pair_watch import PairWatch
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.targets import is_late, of_step
+from swimnomad.scenario.spec.units import show_seconds
 
 View = Literal["alive", "failed", "left", "none"]
 VIEWS = ("alive", "failed", "left", "none")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from swimnomad.scenario.model import StepKind, by_word
+from swimnomad.scenario.runtime.kinds import StepKind, by_word
 from swimnomad.scenario.steps import links, loops, machines, nodes, requests
 
 STEPS = by_word(StepKind, nodes, machines, links, requests, loops)

@@ -4,17 +4,17 @@ from __future__ import annotations
 
 from typing import ClassVar, Literal
 
-from swimnomad.faults import Latency, LinkFault, Transport
-from swimnomad.scenario.cluster import LinkFields, Stalled, Targets
-from swimnomad.scenario.links import LinkRule, stall_rule, stall_text
-from swimnomad.scenario.model import StepKind, Survey
-from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.quantities import Duration, Share
-from swimnomad.scenario.step_context import StepContext
-from swimnomad.scenario.targets import is_late, some_names
-from swimnomad.scenario.units import show_latency, write_share
-from swimnomad.scenario.wiring import burst_problems, bursts
-from swimnomad.suggestions import choices
+from swimnomad.base.faults import Latency, LinkFault, Transport
+from swimnomad.base.suggestions import choices
+from swimnomad.scenario.runtime.kinds import StepKind, Survey
+from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
+from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.spec.cluster import LinkFields, Stalled, Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Duration, Share
+from swimnomad.scenario.spec.targets import is_late, some_names
+from swimnomad.scenario.spec.units import show_latency, write_share
+from swimnomad.scenario.spec.wiring import burst_problems, bursts
 
 EVERYBODY = ("*",)
 SHIM = "fault shim"

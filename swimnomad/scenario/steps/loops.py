@@ -7,8 +7,7 @@ from typing import ClassVar, TypeVar
 
 from msgspec.structs import replace
 
-from swimnomad.scenario.cluster import Targets
-from swimnomad.scenario.model import (
+from swimnomad.scenario.runtime.kinds import (
     STEP_TIMEOUT,
     CheckKind,
     Condition,
@@ -16,9 +15,10 @@ from swimnomad.scenario.model import (
     Survey,
     TimedStep,
 )
-from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.quantities import Duration
-from swimnomad.scenario.targets import TARGET_FIELDS
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.spec.targets import TARGET_FIELDS
 
 EACH = "each"
 """The target that means the current batch, inside `rolling`."""

@@ -4,15 +4,15 @@ from __future__ import annotations
 
 from typing import ClassVar
 
-from swimnomad.faults import Latency
+from swimnomad.base.faults import Latency
 from swimnomad.live.hosts.cpu_groups import SHARE_MIN
-from swimnomad.scenario.cluster import DiskCrash
-from swimnomad.scenario.fault_log import Fault
-from swimnomad.scenario.model import NodeStep, Survey
-from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.quantities import Duration, Share, SignedDuration
-from swimnomad.scenario.step_context import StepContext
-from swimnomad.scenario.units import show_latency, show_short
+from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.kinds import NodeStep, Survey
+from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.spec.cluster import DiskCrash
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
+from swimnomad.scenario.spec.units import show_latency, show_short
 from swimnomad.sim.clock import JUMP_MAX, RATE_MAX, RATE_MIN
 from swimnomad.sim.host import DRIFT_INTERVAL_MIN, DRIFT_MAX
 

@@ -6,18 +6,18 @@ import math
 from functools import partial
 from typing import ClassVar, Literal
 
+from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
-from swimnomad.scenario.cluster import Targets
-from swimnomad.scenario.fault_log import Fault
-from swimnomad.scenario.model import NodeStep, StepKind, Survey, word_of
-from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.quantities import Duration
-from swimnomad.scenario.step_context import StepContext
-from swimnomad.scenario.targets import NAME_ALLOWED, Names, is_name, some_names
-from swimnomad.scenario.units import show_short
-from swimnomad.scenario.validate_cluster import text_problems
-from swimnomad.scenario.watching import Life
-from swimnomad.suggestions import choices
+from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.kinds import NodeStep, StepKind, Survey, word_of
+from swimnomad.scenario.runtime.observer import Life
+from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Duration
+from swimnomad.scenario.spec.targets import NAME_ALLOWED, Names, is_name, some_names
+from swimnomad.scenario.spec.units import show_short
+from swimnomad.scenario.spec.validate_cluster import text_problems
 
 ROUNDING = 1e-9
 

@@ -9,17 +9,17 @@ from typing import ClassVar
 import msgspec
 
 from swimnomad.errors import OperationError
-from swimnomad.scenario.clients import Clients
-from swimnomad.scenario.cluster import Targets
-from swimnomad.scenario.fault_log import Fault
-from swimnomad.scenario.model import NodeStep, StepKind, Survey, word_of
-from swimnomad.scenario.problem import Problem, Problems
-from swimnomad.scenario.quantities import Duration
-from swimnomad.scenario.step_context import StepContext
-from swimnomad.scenario.tokens import ANSWER_TIME
-from swimnomad.scenario.watching import Life
-from swimnomad.serf.inputs import KeyAction
-from swimnomad.serf.sent_queries import RELAY_FACTOR_MAX
+from swimnomad.protocol.serf.inputs import KeyAction
+from swimnomad.protocol.serf.sent_queries import RELAY_FACTOR_MAX
+from swimnomad.scenario.runtime.clients import Clients
+from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.kinds import NodeStep, StepKind, Survey, word_of
+from swimnomad.scenario.runtime.observer import Life
+from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.runtime.tokens import ANSWER_TIME
+from swimnomad.scenario.spec.cluster import Targets
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Duration
 
 KEY_ATTEMPTS_MAX = 20
 """How often everybody is asked to change keys until the step fails: a query may miss somebody."""

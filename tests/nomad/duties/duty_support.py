@@ -8,10 +8,9 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from swimnomad.api.status import PROGRAM, RAFT_FORMAT, ServerIdentity
-from swimnomad.config.tags import Server, parse_server
-from swimnomad.names import Address
-from swimnomad.nomad.consensus import RaftPeer, RaftStatus
+from swimnomad.base.names import Address
+from swimnomad.nomad.api.status import PROGRAM, RAFT_FORMAT, ServerIdentity
+from swimnomad.nomad.config.tags import Server, parse_server
 from swimnomad.nomad.duties.copied import NOWHERE, CopySource
 from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines, HeartbeatSettings
 from swimnomad.nomad.duties.messages import (
@@ -29,9 +28,10 @@ from swimnomad.nomad.duties.messages import (
     TimerFired,
 )
 from swimnomad.nomad.duties.node import DutyNode
+from swimnomad.nomad.interfaces.raft_api import RaftPeer, RaftStatus
 from swimnomad.nomad.state.commands import encode_command
 from swimnomad.nomad.state.store import StateStore
-from swimnomad.serf.events import Member, MemberEvent, Status
+from swimnomad.protocol.serf.events import Member, MemberEvent, Status
 
 E = TypeVar("E")
 EPOCH = 1_700_000_000.0

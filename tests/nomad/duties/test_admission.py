@@ -7,8 +7,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from swimnomad.api.operators import AutopilotConfig
-from swimnomad.api.status import FIRST_RELEASE, NOMAD, ServerIdentity
+from swimnomad.nomad.api.operators import AutopilotConfig
+from swimnomad.nomad.api.status import FIRST_RELEASE, NOMAD, ServerIdentity
 from swimnomad.nomad.duties.admission import PAUSE_MAX
 from swimnomad.nomad.duties.autopilot import clean_up
 from swimnomad.nomad.duties.messages import (
@@ -26,7 +26,7 @@ from swimnomad.nomad.duties.messages import (
 )
 from swimnomad.nomad.duties.node import AUTOPILOT_INTERVAL, SWEEP_INTERVAL
 from swimnomad.nomad.duties.region_servers import Introduced
-from swimnomad.serf.events import Member, MemberFailed, MemberJoined, MemberLeft, Status
+from swimnomad.protocol.serf.events import Member, MemberFailed, MemberJoined, MemberLeft, Status
 from tests.nomad.duties.duty_support import World, address, identity, member, only, peer, world
 from tests.nomad.duties.test_duty_node import UUIDS, VOTERS, changes, three
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swimnomad.nomad.consensus import RaftStatus
 from swimnomad.nomad.duties.bootstrap import PATIENCE
 from swimnomad.nomad.duties.messages import (
     AskPeers,
@@ -18,7 +17,8 @@ from swimnomad.nomad.duties.messages import (
     Started,
     TimerFired,
 )
-from swimnomad.serf.events import Member, MemberJoined
+from swimnomad.nomad.interfaces.raft_api import RaftStatus
+from swimnomad.protocol.serf.events import Member, MemberJoined
 from tests.nomad.duties.duty_support import World, address, member, only, peer, world
 
 

@@ -7,11 +7,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from swimnomad.api.operators import AutopilotConfig
-from swimnomad.api.status import RaftStats
-from swimnomad.config.agent import AgentConfig
-from swimnomad.config.gossip_keys import fingerprint
-from swimnomad.nomad.consensus import RaftPeer
+from swimnomad.nomad.api.operators import AutopilotConfig
+from swimnomad.nomad.api.status import RaftStats
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.gossip_keys import fingerprint
 from swimnomad.nomad.duties.admission import ASKED_MAX
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL
 from swimnomad.nomad.duties.messages import (
@@ -41,6 +40,7 @@ from swimnomad.nomad.duties.node import (
 )
 from swimnomad.nomad.duties.peer_changes import QUEUE_MAX
 from swimnomad.nomad.duties.settings import autopilot_config
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.nomad.state.commands import (
     RegisterNode,
     SetAutopilot,
@@ -49,7 +49,7 @@ from swimnomad.nomad.state.commands import (
     SetNodeStatus,
     encode_command,
 )
-from swimnomad.serf.events import (
+from swimnomad.protocol.serf.events import (
     Member,
     MemberFailed,
     MemberJoined,

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.config.agent import AgentConfig
 from swimnomad.errors import UsageError
+from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.duties.garbage import (
     BATCH_MAX,
     COLLECTION_INTERVAL,

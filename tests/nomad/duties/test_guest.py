@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.api.status import NOMAD
-from swimnomad.nomad.consensus import RaftPeer
+from swimnomad.nomad.api.status import NOMAD
 from swimnomad.nomad.duties.messages import (
     AskPeers,
     BootstrapRaft,
@@ -17,7 +16,14 @@ from swimnomad.nomad.duties.messages import (
     RegionIsForeign,
     Started,
 )
-from swimnomad.serf.events import MemberFailed, MemberJoined, MemberLeft, MemberUpdated, Status
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.serf.events import (
+    MemberFailed,
+    MemberJoined,
+    MemberLeft,
+    MemberUpdated,
+    Status,
+)
 from tests.nomad.duties.duty_support import World, address, member, only, peer, world
 
 

@@ -15,7 +15,7 @@ from swimnomad.nomad.duties.heartbeats import (
     HeartbeatDeadlines,
     HeartbeatSettings,
 )
-from swimnomad.nomad.identifiers import key_of
+from swimnomad.nomad.interfaces.identifiers import key_of
 from tests.nomad.state.state_support import uuid
 
 ONE = key_of(uuid(1))

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import pytest
 
-from swimnomad.nomad.consensus import RaftPeer
 from swimnomad.nomad.duties.messages import (
     AskIdentity,
     DutyEffect,
@@ -14,8 +13,9 @@ from swimnomad.nomad.duties.messages import (
     Started,
 )
 from swimnomad.nomad.duties.original import INTERVAL
-from swimnomad.raft.inputs import StandAside, TakePart
-from swimnomad.serf.events import MemberJoined
+from swimnomad.nomad.interfaces.raft_api import RaftPeer
+from swimnomad.protocol.raft.inputs import StandAside, TakePart
+from swimnomad.protocol.serf.events import MemberJoined
 from tests.nomad.duties.duty_support import World, address, identity, member, only, world
 
 ELSEWHERE = RaftPeer("id-1", address(9))

@@ -6,7 +6,8 @@ from dataclasses import dataclass, field
 
 import pytest
 
-from swimnomad.api.acl import (
+from swimnomad.errors import OperationError
+from swimnomad.nomad.api.acl import (
     ACLGetPolicies,
     ACLListPolicies,
     ACLListTokens,
@@ -17,8 +18,7 @@ from swimnomad.api.acl import (
     TokensFound,
     TokensListed,
 )
-from swimnomad.api.operations import Answered
-from swimnomad.errors import OperationError
+from swimnomad.nomad.api.operations import Answered
 from swimnomad.nomad.duties.copied import CopySource
 from swimnomad.nomad.duties.messages import (
     AskRegion,

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Any
 
-from swimnomad.nomad.consensus import LeadershipReady
 from swimnomad.nomad.duties.messages import ConfirmLead, DutyInput, Finished, LeadBegan, Started
-from swimnomad.nomad.failures import no_leader
-from swimnomad.nomad.server_core.duties import ServerDuties
+from swimnomad.nomad.duty_executor import ServerDuties
+from swimnomad.nomad.interfaces.failures import no_leader
+from swimnomad.nomad.interfaces.raft_api import LeadershipReady
 
 
 class Rules:

@@ -7,9 +7,9 @@ from typing import Any
 import msgspec
 from hypothesis import strategies as st
 
-from swimnomad.api.acl import Policy, Token
-from swimnomad.api.nodes import Node, NodeEvent
-from swimnomad.api.operators import AutopilotConfig
+from swimnomad.nomad.api.acl import Policy, Token
+from swimnomad.nomad.api.nodes import Node, NodeEvent
+from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.state.commands import (
     BootstrapAcl,
     Command,

@@ -8,8 +8,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swimnomad.api.nodes import DETAIL_DEPTH_MAX
 from swimnomad.errors import UsageError
+from swimnomad.nomad.api.nodes import DETAIL_DEPTH_MAX
 from swimnomad.nomad.state.commands import (
     COMMAND_BYTES_MAX,
     IGNORABLE,

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from swimnomad.api.nodes import Node, NodeEvent
-from swimnomad.api.operators import AutopilotConfig
+from swimnomad.nomad.api.nodes import Node, NodeEvent
+from swimnomad.nomad.api.operators import AutopilotConfig
 from swimnomad.nomad.state.commands import (
     BootstrapAcl,
     Command,

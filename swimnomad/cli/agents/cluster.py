@@ -1,0 +1,238 @@
+"""`swimnomad cluster`: agents as processes on this machine."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+import click
+
+from swimnomad.cli.agents import cluster_nodes
+from swimnomad.cli.agents.cluster_nodes import base_option
+from swimnomad.cli.common.failures import OPERATION_FAILED
+from swimnomad.cli.common.options import json_option, option, option_reader
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from rich.text import Text
+
+    from swimnomad.cli.common.client import Answers
+    from swimnomad.live.cluster.local import LocalCluster, NodeStatus
+    from swimnomad.live.cluster.spec import ClusterSpec
+
+NODES_MAX = 250
+SERVER_HEADINGS = ("Node", "Process", "State", "HTTP API", "Gossip", "Sees alive")
+CLIENT_HEADINGS = ("Client", "Process", "State", "HTTP API", "Node status")
+
+
+@click.group("cluster")
+def command() -> None:
+    """Start, show and stop a cluster of agents on this machine.
+
+    Several can run side by side. Then --base says which one is meant, by the address of its first
+    agent.
+    """
+
+
+for one in cluster_nodes.COMMANDS:
+    command.add_command(one)
+
+
+@option_reader
+def _check_profile(name: str) -> str:
+    from swimnomad.protocol.swim.config import PROFILES
+
+    if name not in PROFILES:
+        raise click.BadParameter(f"unknown profile {name!r}: allowed are {', '.join(PROFILES)}")
+    return name
+
+
+@command.command("up")
+@option(
+    "-n",
+    "--nodes",
+    type=click.IntRange(1, NODES_MAX),
+    default=5,
+    show_default=True,
+    metavar="N",
+    help=f"How many servers, 1 to {NODES_MAX}.",
+)
+@option(
+    "--clients",
+    type=click.IntRange(0, NODES_MAX - 1),
+    default=0,
+    show_default=True,
+    metavar="N",
+    help="How many client nodes beside them; their addresses follow.",
+)
+@option(
+    "--profile",
+    default="local",
+    show_default=True,
+    metavar="NAME",
+    callback=_check_profile,
+    help="Gossip timings: lan, wan, local, nomad or paper.",
+)
+@option(
+    "--base",
+    default="127.0.0.1",
+    show_default=True,
+    metavar="IP",
+    help="Address of the first agent; the others follow.",
+)
+@option(
+    "--raft-protocol",
+    type=click.IntRange(2, 3),
+    default=2,
+    show_default=True,
+    metavar="N",
+    help="Raft protocol version, 2 or 3. `operator autopilot health` needs 3.",
+)
+@option("--allow-faults", is_flag=True, help="Open fault injection at every server.")
+@option("--serf-rpc", is_flag=True, help="Have every server answer the `serf` command line (7373).")
+@option("--detach", is_flag=True, help="Return when the cluster is ready; leave it running.")
+def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> int:  # noqa: ANN401
+    """Start servers s1, s2, ... and let them join and elect a leader.
+
+    The leader keeps failed servers in its region until they are forced out (force-leave).
+
+    Client nodes are called c1, c2, ...; the cluster is ready when the servers list them as ready.
+
+    Without --detach the cluster lives until Ctrl-C. Another one can run beside it, at a --base from
+    which on its addresses are free, as 127.0.1.1.
+    """
+    import trio
+
+    from swimnomad.live.cluster.agent_addresses import plan_places
+    from swimnomad.live.cluster.spec import ClusterSpec
+
+    if nodes + clients > NODES_MAX:
+        text = f"--nodes and --clients: together at most {NODES_MAX}, not {nodes + clients}"
+        raise click.UsageError(text)
+    plan_places(base, nodes + clients)  # a base that cannot be is bad usage
+    spec = ClusterSpec(nodes, base=base, clients=clients, elects=True, **given)
+    return trio.run(_up, spec, detach)
+
+
+@command.command("status")
+@base_option
+@json_option
+def status(*, base: str | None) -> Answers:
+    """Show every agent of a cluster.
+
+    Its process, state and addresses; how many members each server sees alive, and what the servers
+    say of each client node.
+    """
+    import trio
+
+    from swimnomad.live.cluster import registry as clusters
+
+    cluster = clusters.find(base)
+    nodes = trio.run(cluster.status)
+    yield {
+        "base": clusters.base_of(cluster),
+        "directory": str(cluster.directory),
+        "nodes": [_node_json(node) for node in nodes],
+    }
+    _echo_nodes(nodes)
+
+
+@command.command("down")
+@base_option
+def down(*, base: str | None) -> None:
+    """End every agent of a cluster and forget it.
+
+    They stop without leaving; what does not stop within 5 s is killed. Logs and data stay until
+    another cluster starts.
+    """
+    import trio
+
+    from swimnomad.live.cluster import registry as clusters
+
+    cluster = clusters.find(base)
+    trio.run(cluster.down)
+    _echo_down(cluster)
+
+
+async def _up(spec: ClusterSpec, detach: bool) -> int:
+    from swimnomad.cli.common.interrupts import cancelled_by_signals
+    from swimnomad.errors import OperationError, UsageError
+    from swimnomad.live.cluster import registry as clusters
+
+    cluster: LocalCluster | None = None
+    async with cancelled_by_signals() as interruption:
+        try:
+            cluster = await clusters.bring_up(spec)
+        except (OperationError, UsageError) as error:
+            # The command line is right, and it is certain what happened: nothing is left running.
+            raise clusters.ClusterRefusal(str(error)) from None
+        _echo_nodes(await cluster.status())
+        click.echo(f"Logs and data: {cluster.directory / 'nodes'}")
+        click.echo("In a browser each HTTP address shows the cluster as that agent sees it")
+        if detach:
+            click.echo(f"`swimnomad cluster down --base {spec.base}` takes the cluster down")
+        else:
+            click.echo("Ctrl-C takes the cluster down")
+            await cluster.wait_until_forgotten()
+    if not interruption.cancelled_caught:
+        if not detach:
+            click.echo("Another command took the cluster down")
+        return 0
+    if cluster is None:
+        click.echo("swimnomad cluster up: interrupted; nothing is left running", err=True)
+        return OPERATION_FAILED
+    await cluster.down()
+    _echo_down(cluster)
+    return 0
+
+
+def _echo_down(cluster: LocalCluster) -> None:
+    from swimnomad.live.cluster.registry import size_of
+
+    click.echo(f"Took down {size_of(cluster)}")
+
+
+def _echo_nodes(nodes: Sequence[NodeStatus]) -> None:
+    from swimnomad.cli.common.output import echo_table, styled
+    from swimnomad.live.cluster.state import Role
+
+    servers = [node for node in nodes if node.role is Role.SERVER]
+    seen = ["-" if node.alive_seen is None else str(node.alive_seen) for node in servers]
+    echo_table(
+        SERVER_HEADINGS,
+        [
+            (*_process_cells(node), str(node.place.serf), alive)
+            for node, alive in zip(servers, seen, strict=True)
+        ],
+    )
+    if clients := [node for node in nodes if node.role is Role.CLIENT]:
+        click.echo()
+        rows = [(*_process_cells(node), styled(node.registered or "-")) for node in clients]
+        echo_table(CLIENT_HEADINGS, rows)
+
+
+def _process_cells(node: NodeStatus) -> tuple[str | Text, ...]:
+    from rich.text import Text
+
+    styles = {"running": "green", "paused": "yellow", "stopped": "bold red"}
+    return (
+        node.name,
+        "-" if node.pid is None else str(node.pid),
+        Text(node.condition, style=styles[node.condition]),
+        f"http://{node.place.http}",
+    )
+
+
+def _node_json(node: NodeStatus) -> dict[str, object]:
+    from swimnomad.live.cluster.state import Role
+
+    return {
+        "name": node.name,
+        "role": node.role.value,
+        "pid": node.pid,
+        "state": node.condition,
+        "http": f"http://{node.place.http}",
+        "gossip": str(node.place.serf) if node.role is Role.SERVER else None,
+        "alive_seen": node.alive_seen,
+        "node_status": node.registered,
+    }

@@ -1,0 +1,4 @@
+"""Commands that query or change a running cluster over its HTTP API.
+
+Start with `members.py`.
+"""

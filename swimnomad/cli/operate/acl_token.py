@@ -1,0 +1,142 @@
+"""`swimnomad acl token`: secrets, and the policies each stands for."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+from urllib.parse import quote
+
+import click
+
+from swimnomad.cli.common.options import agent_options, option, option_reader, option_seconds
+
+if TYPE_CHECKING:
+    from swimnomad.cli.common.client import AgentAnswer, AgentClient, Answers
+
+
+@click.group("token")
+def group() -> None:
+    """Keep tokens: secrets that stand for policies."""
+
+
+def _path(accessor_id: str) -> str:
+    if not accessor_id:
+        raise click.UsageError("ACCESSOR is empty: it is a token's id, a UUID of 36 characters")
+    return f"/v1/acl/token/{quote(accessor_id, safe='')}"
+
+
+def show(answer: AgentAnswer) -> Answers:
+    """Print a token with its secret."""
+    from swimnomad.cli.common.output import echo_pairs
+    from swimnomad.nomad.api.acl import Token
+
+    yield answer
+    token = answer.read(Token)
+    may_do_all = token.type == "management"
+    echo_pairs(
+        [
+            ("Accessor ID", token.accessor_id),
+            ("Secret ID", token.secret_id),
+            ("Name", token.name),
+            ("Type", token.type),
+            ("Global", token.is_global),
+            ("Policies", "n/a" if may_do_all else f"[{' '.join(token.policies or ())}]"),
+            ("Create Time", token.create_time_ns),
+            *([("Expiry Time", token.expiration_time_ns)] if token.expiration_time_ns else []),
+            ("Create Index", token.create_index),
+            ("Modify Index", token.modify_index),
+        ]
+    )
+
+
+@option_reader
+def _check_ttl(value: str) -> str:
+    from swimnomad.base.durations import duration_text
+
+    if value and option_seconds(value) <= 0:
+        raise click.BadParameter(f"must be greater than 0s, got {value}")
+    return value and duration_text(option_seconds(value))
+
+
+@group.command("create")
+@option("--name", default="", metavar="TEXT", help="What it is for.")
+@option(
+    "--type",
+    "kind",
+    type=click.Choice(["client", "management"]),
+    default="client",
+    show_default=True,
+    help="A client may do what its policies say, management everything.",
+)
+@option("--policy", "policies", multiple=True, metavar="NAME", help="One of its policies.")
+@option("--global", "is_global", is_flag=True, help="For all regions.")
+@option(
+    "--ttl",
+    default="",
+    metavar="TIME",
+    callback=_check_ttl,
+    help="Lifetime, such as 8h. By default the token never expires.",
+)
+@agent_options
+def create(
+    *,
+    agent: AgentClient,
+    name: str,
+    kind: str,
+    policies: tuple[str, ...],
+    is_global: bool,
+    ttl: str,
+) -> Answers:
+    """Make a token."""
+    if kind == "client" and not policies:
+        raise click.UsageError("a client token needs --policy NAME, once or several times")
+    if kind == "management" and policies:
+        raise click.UsageError("--policy is for client tokens: management may do everything")
+    body = {"Name": name, "Type": kind, "Policies": policies or None, "Global": is_global}
+    if ttl:
+        body["ExpirationTTL"] = ttl
+    yield from show(agent.order("/v1/acl/token", body=body))
+
+
+@group.command("list")
+@agent_options
+def list_all(*, agent: AgentClient) -> Answers:
+    """List all tokens, without their secrets."""
+    from swimnomad.cli.common.output import echo_table, go_text
+    from swimnomad.nomad.api.acl import ListedToken
+
+    answer = agent.ask("/v1/acl/tokens")
+    yield answer
+    rows = [
+        (token.name, token.type, go_text(token.is_global), token.accessor_id)
+        for token in answer.read(tuple[ListedToken, ...])
+    ]
+    if rows:
+        echo_table(("Name", "Type", "Global", "Accessor ID"), rows)
+    else:
+        click.echo("No tokens found")
+
+
+@group.command("info")
+@click.argument("accessor_id", metavar="ACCESSOR")
+@agent_options
+def info(*, agent: AgentClient, accessor_id: str) -> Answers:
+    """Show one token with its secret."""
+    yield from show(agent.ask(_path(accessor_id)))
+
+
+@group.command("self")
+@agent_options
+def own(*, agent: AgentClient) -> Answers:
+    """Show the token that --token or NOMAD_TOKEN is the secret of."""
+    if not click.get_current_context().params["token"]:
+        raise click.UsageError("--token or NOMAD_TOKEN is needed: whose token is to be shown?")
+    yield from show(agent.ask("/v1/acl/token/self"))
+
+
+@group.command("delete")
+@click.argument("accessor_id", metavar="ACCESSOR")
+@agent_options
+def delete(*, agent: AgentClient, accessor_id: str) -> Answers:
+    """Delete a token."""
+    yield agent.order(_path(accessor_id), method="DELETE")
+    click.echo(f"Deleted token {accessor_id}")

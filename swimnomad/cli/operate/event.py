@@ -1,0 +1,31 @@
+"""`swimnomad event`: a user event for all members."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.options import agent_options, option
+
+if TYPE_CHECKING:
+    from swimnomad.cli.common.client import AgentClient, Answers
+
+
+@click.command("event")
+@click.argument("name")
+@click.argument("payload", default="")
+@option("--coalesce", is_flag=True, help="Serf agents may keep only the newest of this name.")
+@agent_options
+def command(*, agent: AgentClient, name: str, payload: str, coalesce: bool) -> Answers:
+    """Send a user event to all members.
+
+    NAME and PAYLOAD have at most 512 bytes together. Nobody confirms an event; to know who has
+    heard something, ask a query.
+    """
+    from swimnomad.cli.common.output import echo_line
+
+    parameters = [("name", name), *([("coalesce", "1")] if coalesce else [])]
+    yield agent.order("/v1/swimnomad/event", parameters, body=os.fsencode(payload))
+    echo_line(f"Sent event {name}")

@@ -1,0 +1,36 @@
+"""`swimnomad info`: an agent's statistics."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.options import agent_options
+
+if TYPE_CHECKING:
+    from swimnomad.cli.common.client import AgentClient, Answers
+
+
+@click.command("info")
+@agent_options
+def command(*, agent: AgentClient) -> Answers:
+    """Show an agent's statistics.
+
+    With --json the whole answer of the agent: its configuration, its own member record and its
+    statistics.
+    """
+    from rich.text import Text
+
+    from swimnomad.base.texts import printable
+    from swimnomad.cli.common.output import console, echo_line
+    from swimnomad.nomad.api.answers import Self
+
+    answer = agent.ask("/v1/agent/self")
+    yield answer
+    screen = console()
+    for block, numbers in sorted(answer.read(Self).stats.items()):
+        screen.print(Text(printable(block), "bold"))
+        for key, value in sorted(numbers.items()):
+            # Not by rich, which would fold it, and take `:a:` in an address for a picture.
+            echo_line(f"  {key} = {value}")

@@ -1,0 +1,130 @@
+"""`swimnomad node`: one client node."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.options import agent_options, option, stale_option
+from swimnomad.cli.operate.nodes import list_nodes
+
+if TYPE_CHECKING:
+    from swimnomad.cli.common.client import AgentClient, Answers, Params
+    from swimnomad.nomad.api.nodes import Node, NodeStub
+
+
+CANDIDATES_MAX = 10
+"""Nodes that are listed where several can be meant."""
+
+
+@click.command("node")
+@click.argument("words", metavar="[status] NODE", nargs=-1)
+@option("--verbose", is_flag=True, help="List full IDs, addresses and versions.")
+@stale_option
+@agent_options
+def command(*, agent: AgentClient, words: tuple[str, ...], verbose: bool, stale: bool) -> Answers:
+    """Show one client node; `node status` lists all.
+
+    NODE is a name, an ID, or an ID prefix of at least two characters. Events are listed newest
+    first. As in Nomad, `node status NODE` shows one node too; use that form for a node named
+    "status".
+    """
+    from swimnomad.cli.common.output import echo_table
+    from swimnomad.nomad.api.nodes import Node
+
+    if words == ("status",):
+        yield from list_nodes(agent, verbose=verbose, stale=stale)
+        return
+    if not words:
+        raise click.UsageError("NODE is missing; `node status` lists all nodes")
+    given, *extra = words[1:] if words[0] == "status" else words
+    if extra:
+        raise click.UsageError(f"expected NODE or status [NODE], got {' '.join(words)}")
+    params = [("stale", "")] if stale else []
+    answer = agent.ask(f"/v1/node/{whole_id(agent, given, params)}", params)
+    yield answer
+    node = answer.read(Node)
+    _describe(node)
+    if node.events:
+        click.echo("\nNode Events")
+        rows = [(str(event.time_ns), event.subsystem, event.message) for event in node.events]
+        echo_table(("Time", "Subsystem", "Message"), reversed(rows))
+
+
+def whole_id(agent: AgentClient, given: str, params: Params = ()) -> str:
+    """The id of the one node that has this id or this name, or whose id begins so.
+
+    What comes first here wins: with hundreds of nodes, some id begins with `c1`. Of several nodes
+    of one name the one that is not down is meant; a line on standard error says so.
+
+    Raises:
+        QuestionFailed: There is none, or there are several.
+        click.UsageError: Nothing is given.
+    """
+    from swimnomad.base.suggestions import did_you_mean
+    from swimnomad.cli.common.failures import QuestionFailed
+    from swimnomad.nomad.api.nodes import NodeStub
+
+    if not given:
+        raise click.UsageError("NODE is empty")
+    nodes = agent.ask("/v1/nodes", params).read(tuple[NodeStub, ...])
+    beginning = given.lower()
+    if any(node.id == beginning for node in nodes):
+        return beginning
+    if named := [node for node in nodes if node.name == given]:
+        return _one_of_name(given, named)
+    found = [node for node in nodes if node.id.startswith(beginning)]
+    if found and len(beginning) < 2:
+        raise QuestionFailed(f"no node is called {given!r}; of an id give two characters or more")
+    if not found:
+        hint = did_you_mean(given, (node.name for node in nodes))
+        raise QuestionFailed(
+            f"agent at {agent.address} knows no node with the name {given!r}, and no id that begins"
+            f" so{hint}"
+        )
+    if len(found) > 1:
+        raise QuestionFailed(f"several ids begin with {given!r}: {_listed(found)}")
+    return found[0].id
+
+
+def _one_of_name(name: str, nodes: Sequence[NodeStub]) -> str:
+    from swimnomad.cli.common.failures import QuestionFailed
+    from swimnomad.cli.common.output import echo_line
+
+    living = [node for node in nodes if node.status != "down"]
+    if len(nodes) > 1 and len(living) != 1:
+        raise QuestionFailed(f"several nodes are called {name!r}: {_listed(nodes)}")
+    if len(nodes) == 1:
+        return nodes[0].id
+    others = [node for node in nodes if node.status == "down"]
+    text = f"{len(nodes)} nodes are called {name!r}: this one is {living[0].status}, not shown: "
+    echo_line(text + _listed(others), err=True)
+    return living[0].id
+
+
+def _listed(nodes: Sequence[NodeStub]) -> str:
+    """Nodes with what tells them apart, as one line."""
+    shown = [f"{node.id} ({node.name!r}, {node.status})" for node in nodes[:CANDIDATES_MAX]]
+    more = len(nodes) - len(shown)
+    return ", ".join(shown) + (f" and {more} more" if more else "")
+
+
+def _describe(node: Node) -> None:
+    from swimnomad.cli.common.output import echo_pairs
+
+    pairs = [
+        ("ID", node.id),
+        ("Name", node.name),
+        ("Class", node.node_class),
+        ("DC", node.datacenter),
+        ("Address", node.http_addr),
+        ("Version", (node.attributes or {}).get("nomad.version", "")),
+        ("Drain", node.drain),
+        ("Eligibility", node.eligibility),
+        ("Status", node.status),
+    ]
+    if node.status_description:
+        pairs.append(("Description", node.status_description))
+    echo_pairs(pairs)

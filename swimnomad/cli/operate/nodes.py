@@ -1,0 +1,61 @@
+"""`swimnomad nodes`: the client nodes of a region."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.options import agent_options, option, stale_option
+
+if TYPE_CHECKING:
+    from rich.text import Text
+
+    from swimnomad.cli.common.client import AgentClient, Answers
+    from swimnomad.nomad.api.nodes import NodeStub
+
+SHORT_ID = 8
+"""Characters of an id that lists show; enough to name a node by."""
+
+
+@click.command("nodes")
+@option("--verbose", is_flag=True, help="Whole ids, addresses and versions too.")
+@stale_option
+@agent_options
+def command(*, agent: AgentClient, verbose: bool, stale: bool) -> Answers:
+    """List the client nodes of a region.
+
+    What its servers keep of them: a node is ready while its heartbeats arrive, and down after.
+    """
+    yield from list_nodes(agent, verbose=verbose, stale=stale)
+
+
+def list_nodes(agent: AgentClient, *, verbose: bool, stale: bool) -> Answers:
+    """Yield the agent's list of client nodes, then print it as a table."""
+    from swimnomad.cli.common.output import echo_table
+    from swimnomad.nomad.api.nodes import NodeStub
+
+    answer = agent.ask("/v1/nodes", [("stale", "")] if stale else ())
+    yield answer
+    more = ("Address", "Version") if verbose else ()
+    headings = ("ID", "DC", "Name", "Class", *more, "Drain", "Eligibility", "Status")
+    nodes = sorted(answer.read(tuple[NodeStub, ...]), key=lambda node: (node.datacenter, node.name))
+    if nodes:
+        echo_table(headings, [_row(node, verbose=verbose) for node in nodes])
+    else:
+        click.echo("No nodes registered")
+
+
+def _row(node: NodeStub, *, verbose: bool) -> tuple[str | Text, ...]:
+    from swimnomad.cli.common.output import go_text, styled
+
+    return (
+        node.id if verbose else node.id[:SHORT_ID],
+        node.datacenter,
+        node.name,
+        node.node_class or "<none>",
+        *((node.address, node.version) if verbose else ()),
+        go_text(node.drain),
+        node.eligibility,
+        styled(node.status),
+    )

@@ -1,0 +1,87 @@
+"""`swimnomad query`: a question to all members, and who replies."""
+
+from __future__ import annotations
+
+import os
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.options import agent_options, option, option_reader, option_seconds
+
+if TYPE_CHECKING:
+    from swimnomad.cli.common.client import AgentClient, Answers
+
+TIMEOUT_MAX = 50.0
+"""Seconds; the command itself waits for the agent a little longer."""
+
+
+@option_reader
+def _check_timeout(value: str) -> str:
+    from swimnomad.base.durations import duration_text
+
+    if value and not 0 <= option_seconds(value) <= TIMEOUT_MAX:
+        raise click.BadParameter(f"{value} is not between 0s and {TIMEOUT_MAX:g}s")
+    return value and duration_text(option_seconds(value))
+
+
+@click.command("query")
+@click.argument("name")
+@click.argument("payload", default="")
+@option("--node", "nodes", multiple=True, metavar="NAME", help="Ask only this member; repeatable.")
+@option(
+    "--tag",
+    "tags",
+    multiple=True,
+    metavar="TAG=RE2",
+    help="Ask only members whose tag matches the expression; repeatable.",
+)
+@option(
+    "--relay",
+    type=click.IntRange(0, 255),
+    default=0,
+    metavar="N",
+    help="Have replies sent through N other members, too.",
+)
+@option(
+    "--timeout",
+    default="",
+    metavar="TIME",
+    callback=_check_timeout,
+    help="How long replies are awaited, as 2s. [default: by the size of the cluster]",
+)
+@agent_options
+def command(
+    *,
+    agent: AgentClient,
+    name: str,
+    payload: str,
+    nodes: tuple[str, ...],
+    tags: tuple[str, ...],
+    relay: int,
+    timeout: str,
+) -> Answers:
+    """Ask all members something and show who replies.
+
+    Every member that is asked acknowledges the query. A program that listens to its events may
+    answer it; `serf agent` answers by its event handlers. _serf_ping asks for acknowledgements
+    only.
+    """
+    from swimnomad.cli.common.output import echo_table
+    from swimnomad.nomad.api.answers import QueryReplies
+
+    parameters = [("name", name), *(("node", node) for node in nodes)]
+    parameters += [("tag", tag) for tag in tags]
+    parameters += [("relay", str(relay))] if relay else []
+    parameters += [("timeout", timeout)] if timeout else []
+    answer = agent.order("/v1/swimnomad/query", parameters, body=os.fsencode(payload))
+    yield answer
+    replies = answer.read(QueryReplies)
+    said = {one.node: one.payload.decode(errors="replace") for one in replies.answers}
+    listed = sorted({*replies.acks, *said})
+    if listed:
+        rows = [
+            (node, "yes" if node in replies.acks else "", said.get(node, "")) for node in listed
+        ]
+        echo_table(("Node", "Acknowledged", "Answer"), rows)
+    click.echo(f"{len(replies.acks)} acknowledged, {len(said)} answered")

@@ -1,0 +1,12 @@
+"""`swimnomad server`: the gossip commands under the names that Nomad uses."""
+
+from __future__ import annotations
+
+import click
+
+from swimnomad.cli.operate import force_leave, join, members
+
+
+@click.group("server", commands=[members.command, join.command, force_leave.command])
+def command() -> None:
+    """Run members, join or force-leave, as in `nomad server`."""

@@ -1,0 +1,4 @@
+"""Commands that run scenarios and analyze their results.
+
+Start with `run.py`.
+"""

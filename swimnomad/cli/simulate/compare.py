@@ -1,0 +1,254 @@
+"""`swimnomad compare`: run one scenario on several backends and see whether they agree."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from contextlib import closing
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json
+from swimnomad.cli.common.options import option, option_reader
+from swimnomad.cli.simulate.run import FILE, SEED_MAX, check_parent
+from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.runtime.kinds import Scenario
+    from swimnomad.scenario.runtime.result import Result
+    from swimnomad.tools.batch.compare import Comparison
+
+SIM_RUNS_MAX = 100_000
+RUNS_MAX = 1000
+
+
+@option_reader
+def _listed(text: str) -> tuple[str, ...]:
+    return tuple(dict.fromkeys(part.strip() for part in text.split(",")))
+
+
+@click.command("compare")
+@click.argument("file", metavar="SCENARIO", type=ScenarioType())
+@option(
+    "--on",
+    "backends",
+    default="sim,live",
+    show_default=True,
+    callback=_listed,
+    metavar="BACKEND,...",
+    help="Where to run it; sim is always one of them.",
+)
+@option(
+    "--runs",
+    type=click.IntRange(1, RUNS_MAX),
+    default=1,
+    show_default=True,
+    metavar="N",
+    help="Runs on every backend but sim.",
+)
+@option(
+    "--sim-runs",
+    type=click.IntRange(1, SIM_RUNS_MAX),
+    default=100,
+    show_default=True,
+    metavar="N",
+    help="Runs on sim, whose values make the span that others must lie in.",
+)
+@option(
+    "--seed",
+    type=click.IntRange(0, SEED_MAX - SIM_RUNS_MAX),
+    default=1,
+    show_default=True,
+    metavar="N",
+    help="Seed of the first run on every backend; the others count on from it.",
+)
+@option(
+    "--where-possible",
+    is_flag=True,
+    help="Leave out backends that cannot run the file, rather than run nothing.",
+)
+@option(
+    "--json",
+    "json_path",
+    type=FILE,
+    metavar="FILE",
+    callback=check_parent,
+    help="Write the table as one JSON object; - prints it instead.",
+)
+def command(
+    *,
+    file: ScenarioFile,
+    backends: tuple[str, ...],
+    runs: int,
+    sim_runs: int,
+    seed: int,
+    where_possible: bool,
+    json_path: Path | None,
+) -> int:
+    """Run one scenario on several backends side by side.
+
+    The simulator runs it with many seeds. What a real run measures must lie in the span of their
+    values, but for what a real machine adds (half a second, a twentieth of the traffic).
+
+    Exit status: 0 nothing differs and every real run held its checks, 1 not so, 2 the file or the
+    usage is wrong, or a backend cannot run it.
+    """
+    import msgspec
+
+    from swimnomad.tools.batch.compare import YARDSTICK
+
+    with files_read(file.path) as inputs:
+        scenario, left_out = load(file.path, backends)
+    check_outputs(inputs, {"--json": json_path})
+    for why in left_out.values():
+        if not where_possible:
+            raise click.UsageError(f"{why}; --where-possible leaves that backend out")
+        click.echo(f"swimnomad compare: {why}: left out", err=True)
+    real = [one for one in backends if one != YARDSTICK and one not in left_out]
+    if not real:
+        raise click.UsageError("there is nothing to compare: no backend but sim can run this")
+    comparison, results = _measure(scenario, real, range(seed, seed + runs), sim_runs, left_out)
+    if json_path != STDOUT:
+        _show(comparison, results)
+    if json_path is not None:
+        write_json(msgspec.json.encode(comparison), json_path)
+    has_failed = any(not result.passed for backend in real for result in results[backend])
+    return OPERATION_FAILED if has_failed or comparison.differences else 0
+
+
+def compare_file(path: Path, backend: str, sim_runs: int, seed: int) -> bool:
+    """Run a file once on a backend of real agents and often on sim; print both side by side.
+
+    Returns whether anything differs. Checks that do not hold are no difference if the simulator
+    expects that.
+    """
+    scenario, left_out = load(path, ("sim", backend))
+    for why in left_out.values():
+        raise click.UsageError(why)
+    seeds = range(seed, seed + 1)
+    comparison, results = _measure(scenario, [backend], seeds, sim_runs, left_out)
+    _show(comparison, results)
+    return bool(comparison.differences)
+
+
+def _measure(
+    scenario: Scenario,
+    real: Sequence[str],
+    seeds: range,
+    sim_runs: int,
+    left_out: Mapping[str, str],
+) -> tuple[Comparison, dict[str, list[Result]]]:
+    """Run everything; `seeds` are for real agents, the simulator has more from the first on."""
+    from swimnomad.tools.batch.compare import TRIAL_RUNS, YARDSTICK, compare, lasting, standing
+
+    seed = seeds[0]
+    scenario = standing(scenario)
+    scenario = lasting(scenario, simulate(scenario, range(seed, seed + min(sim_runs, TRIAL_RUNS))))
+    results = {YARDSTICK: simulate(scenario, range(seed, seed + sim_runs))}
+    results |= {backend: _run(scenario, backend, seeds) for backend in real}
+    return compare(scenario, results, left_out), results
+
+
+def load(path: Path, backends: Sequence[str]) -> tuple[Scenario, dict[str, str]]:
+    """The scenario, and the backends that cannot run it, with the reason."""
+    from swimnomad.errors import ConfigError, UsageError
+    from swimnomad.scenario.files.loader import check_backend, load_scenario
+    from swimnomad.scenario.run import check_machine
+    from swimnomad.tools.batch.compare import YARDSTICK
+
+    if YARDSTICK not in backends or len(backends) < 2:
+        raise click.BadParameter(
+            f"found {','.join(backends)}; allowed are sim and at least one other",
+            param_hint="--on",
+        )
+    for backend in backends:
+        check_backend(backend)
+    scenario = load_scenario(path, YARDSTICK)  # the file itself may be wrong
+    left_out: dict[str, str] = {}
+    for backend in backends:
+        if backend == YARDSTICK:
+            continue
+        try:
+            load_scenario(path, backend)
+            check_machine(backend)
+        except (ConfigError, UsageError) as error:
+            left_out[backend] = str(error)
+    return scenario, left_out
+
+
+def simulate(scenario: Scenario, seeds: range) -> list[Result]:
+    """Run every seed in the simulator, over all cores."""
+    from swimnomad.cli.common.progress import run_progress
+    from swimnomad.tools.batch.compare import aged
+    from swimnomad.tools.batch.many import Job, run_jobs
+    from swimnomad.tools.engines import open_engine
+
+    results: dict[int, Result] = {}
+
+    jobs = (Job(aged(scenario, seed), seed, has_journal=False) for seed in seeds)
+    with (
+        open_engine() as engine,
+        closing(run_jobs(engine, jobs)) as runs,
+        run_progress(len(seeds)) as progress,
+    ):
+        for number, result in runs:
+            results[number] = result
+            progress.finish(result.passed)
+    return [results[number] for number in sorted(results)]
+
+
+def _run(scenario: Scenario, backend: str, seeds: range) -> list[Result]:
+    from swimnomad.cli.common.interrupts import endings_as_interrupts
+    from swimnomad.cli.common.progress import run_progress
+    from swimnomad.scenario.run import run_scenario
+
+    results = []
+    with endings_as_interrupts(), run_progress(len(seeds)) as progress:
+        for seed in seeds:
+            results.append(run_scenario(scenario, seed, on=backend, on_progress=progress.is_at))
+            progress.finish(results[-1].passed)
+    return results
+
+
+def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> None:
+    from swimnomad.cli.common.output import echo_wrapped
+    from swimnomad.cli.simulate.run_summary import seed_line
+    from swimnomad.scenario.spec.prose import listed
+    from swimnomad.tools.batch.compare import YARDSTICK
+
+    real = [backend for backend in results if backend != YARDSTICK]
+    agreement = f"Everything measured on {listed(real)} is within the range of the simulator."
+    for line in comparison.differences or [agreement]:
+        echo_wrapped(line)
+    for backend, its in results.items():
+        if failure := next((result for result in its if not result.passed), None):
+            echo_wrapped(f"{backend}, {seed_line(failure)}")
+    click.echo()
+    _echo_rows(comparison)
+
+
+def _echo_rows(comparison: Comparison) -> None:
+    from rich.text import Text
+
+    from swimnomad.cli.common.output import echo_table
+    from swimnomad.tools.batch.compare import show_cell
+
+    headings = [comparison.scenario]
+    for backend, runs in comparison.runs.items():
+        headings.append(f"{backend}, {runs} {'run' if runs == 1 else 'runs'}")
+    echo_table(
+        headings,
+        [
+            [
+                row.name,
+                *(
+                    Text(show_cell(row, backend), style="bold red" if cell.differs else "")
+                    for backend, cell in row.cells.items()
+                ),
+            ]
+            for row in comparison.rows
+        ],
+        folds=True,
+    )

@@ -1,0 +1,124 @@
+"""`swimnomad lab`: a cluster to play with in the browser."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.options import option
+from swimnomad.cli.simulate.run import SEED_MAX
+from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.runtime.kinds import Scenario
+
+PORT = 4700
+PORT_MAX = 65_535
+NODES = 20
+PROFILES = ("lan", "wan", "local", "nomad", "paper")
+
+
+@click.command("lab")
+@click.argument("file", metavar="[SCENARIO]", type=ScenarioType(), required=False)
+@option(
+    "-n",
+    "--nodes",
+    type=click.IntRange(1),
+    metavar="N",
+    help=f"Number of nodes. [default: {NODES}]",
+)
+@option(
+    "--on",
+    "backend",
+    type=click.Choice(["sim", "live"]),
+    default="sim",
+    show_default=True,
+    help="Backend: the simulator, or real agents on this machine.",
+)
+@option(
+    "--seed",
+    type=click.IntRange(0, SEED_MAX),
+    default=1,
+    show_default=True,
+    metavar="N",
+    help="Random seed.",
+)
+@option("--profile", type=click.Choice(PROFILES), help="Gossip timing profile. [default: local]")
+@option(
+    "--port",
+    type=click.IntRange(0, PORT_MAX),
+    default=PORT,
+    show_default=True,
+    metavar="N",
+    help="HTTP port; 0 picks a free one.",
+)
+@option(
+    "--bind",
+    default="127.0.0.1",
+    show_default=True,
+    metavar="IP",
+    help="Address to listen on.",
+)
+@option("--open/--no-open", "is_opened", default=True, help="Open the page in a browser.")
+def command(
+    *,
+    file: ScenarioFile | None,
+    nodes: int | None,
+    backend: str,
+    seed: int,
+    profile: str | None,
+    port: int,
+    bind: str,
+    is_opened: bool,
+) -> None:
+    """Inject faults in the browser and watch the cluster react.
+
+    SCENARIO is a file, or a name listed by `swimnomad scenarios`. Its steps run automatically, and
+    you can add your own faults. Without it, the lab starts with a healthy cluster. Press Ctrl-C to
+    stop.
+    """
+    import trio
+
+    from swimnomad.base.names import Address, ip_of_host
+    from swimnomad.cli.common.interrupts import cancelled_by_signals
+    from swimnomad.cli.simulate.report import open_address
+    from swimnomad.tools.lab.run import run_lab
+
+    ip_of_host(bind)
+    scenario = _scenario(file, nodes, profile, backend)
+
+    async def show(url: str) -> None:
+        click.echo(f"The lab is at {url}\nPress Ctrl-C to stop it.")
+        if backend == "live":
+            click.echo("Real agents: time cannot be paused or rewound, and packets are not shown.")
+        if is_opened:  # which may take seconds, in which the page must be served
+            await trio.to_thread.run_sync(open_address, url, "it", abandon_on_cancel=True)
+
+    async def main() -> None:
+        async with cancelled_by_signals():
+            await run_lab(scenario, backend, seed, Address(bind, port), show)
+
+    trio.run(main)
+
+
+def _scenario(
+    file: ScenarioFile | None, nodes: int | None, profile: str | None, backend: str
+) -> Scenario:
+    """What is played.
+
+    Raises:
+        ConfigError: If the file is wrong, or this backend cannot have such a cluster.
+        UsageError: If the file says already what the nodes are.
+    """
+    from swimnomad.errors import UsageError
+    from swimnomad.scenario.files.loader import load_scenario
+    from swimnomad.tools.lab.settings import plain_scenario
+
+    if file is None:
+        return plain_scenario(nodes or NODES, profile, backend)
+    if nodes is not None or profile is not None:
+        raise UsageError(
+            "--nodes and --profile cannot be combined with a scenario, which sets both"
+        )
+    return load_scenario(file.path, backend)

@@ -1,0 +1,142 @@
+"""`swimnomad record`: what agents that run go through, as the record of a run."""
+
+from __future__ import annotations
+
+import math
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.addresses import read_serf_address
+from swimnomad.cli.common.options import agent_options, option, option_reader, positive_seconds
+
+if TYPE_CHECKING:
+    from swimnomad.base.names import Address
+    from swimnomad.cli.common.client import AgentClient, Answers
+    from swimnomad.tools.report.following import Following, Source
+    from swimnomad.tools.report.recorder import Recorder
+
+ANSWER_TIME = 10.0
+"""Seconds for an agent that is asked how things are."""
+
+
+@option_reader
+def _read_place(value: str) -> Address | None:
+    """The address of a Serf agent, if one is named."""
+    return read_serf_address(value) if value else None
+
+
+@click.command("record")
+@option(
+    "--output",
+    "-o",
+    "path",
+    type=click.Path(path_type=Path, dir_okay=False),
+    metavar="FILE",
+    help="Where to write the record. [default: record-DATE-TIME.jsonl]",
+)
+@option(
+    "--serf",
+    default="",
+    metavar="HOST:PORT",
+    callback=_read_place,
+    help="Follow real Serf agents, the first one by its RPC address.",
+)
+@option(
+    "--serf-auth",
+    default="",
+    envvar="SERF_RPC_AUTH",
+    metavar="KEY",
+    help="What Serf agents want to hear first (their -rpc-auth); also SERF_RPC_AUTH.",
+)
+@option("--alone", is_flag=True, help="Follow no other agents than the one that is named.")
+@option("--for", "length", metavar="TIME", callback=positive_seconds, help="Stop after 30s, 5m.")
+@agent_options
+def command(
+    *,
+    agent: AgentClient,
+    path: Path | None,
+    serf: Address | None,
+    serf_auth: str,
+    alone: bool,
+    length: float | None,
+) -> Answers:
+    """Record what a running cluster goes through.
+
+    The agent at --address names the others, which are followed at their addresses and the same
+    port. An agent that falls silent, ends or comes back is part of the record. Ctrl-C ends the
+    recording; `swimnomad report` makes a page of it, as of a scenario that was run.
+    """
+    from datetime import datetime
+
+    import trio
+
+    from swimnomad.cli.common.failures import writing
+    from swimnomad.cli.common.output import echo_line
+    from swimnomad.tools.report.following import Following
+    from swimnomad.tools.report.recorder import Recorder
+
+    if path is None:
+        path = Path(f"record-{datetime.now().astimezone():%Y%m%d-%H%M%S}.jsonl")
+    recorder = Recorder(path)
+    following = Following(recorder, partial(echo_line, err=True), finds_others=not alone)
+    first = f"serf at {serf}" if serf else agent.address
+    with writing(path):
+        trio.run(_record, following, recorder, agent, serf, serf_auth, length or math.inf)
+        if recorder.problem is not None:
+            raise recorder.problem
+    seconds, names = round(following.now, 1), following.followed
+    yield {"record": str(path), "seconds": seconds, "agents": names, "first": first}
+    agents = "1 agent" if len(names) == 1 else f"{len(names)} agents"
+    echo_line(f"recorded {agents} for {seconds:g} s: {path}")
+    echo_line(f"to look at it: swimnomad report {path} --open")
+
+
+async def _record(
+    following: Following,
+    recorder: Recorder,
+    agent: AgentClient,
+    serf: Address | None,
+    serf_auth: str,
+    length: float,
+) -> None:
+    """Follow agents until a signal comes or the time is up; the first must be there.
+
+    Raises:
+        QuestionFailed: It is not.
+        OSError: The record cannot be written.
+    """
+    import trio
+
+    from swimnomad.cli.common.failures import QuestionFailed
+    from swimnomad.cli.common.interrupts import cancelled_by_signals
+    from swimnomad.tools.report.agent_source import AgentSource
+    from swimnomad.tools.report.following import NotThere, describe_recording
+    from swimnomad.tools.report.nomad_source import NomadSource
+    from swimnomad.tools.report.serf_source import SerfSource
+
+    async with agent.for_many(ANSWER_TIME) as http:
+        source: Source = AgentSource(http, agent.address)
+        if serf is not None:
+            source = SerfSource(serf, serf_auth)
+        try:
+            try:
+                look = await source.look()
+            except NotThere as error:
+                if not error.is_unknown:
+                    raise
+                source = NomadSource(http, agent.address)
+                look = await source.look()
+        except NotThere as error:
+            raise QuestionFailed(f"{source.address} cannot be followed: {error}") from None
+        count = sum(member.status == "alive" for member in look.members)
+        recorder.start(describe_recording(source.address, count))
+        try:
+            async with cancelled_by_signals():
+                with trio.move_on_after(length):
+                    await following.run([source])
+            recorder.stop(following.now)
+        finally:
+            recorder.close()

@@ -1,0 +1,75 @@
+"""`swimnomad replay`: one node of a journal once more."""
+
+from __future__ import annotations
+
+import gzip
+import io
+import zlib
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+import click
+
+from swimnomad import __version__
+from swimnomad.cli.common.failures import OPERATION_FAILED
+from swimnomad.cli.common.options import json_option, option
+
+_GZIP_MAGIC = b"\x1f\x8b"
+
+
+@click.command("replay")
+@click.argument("journal", type=click.Path(exists=True, dir_okay=False, path_type=Path))
+@option("--node", required=True, metavar="NAME", help="The node, as the journal names it.")
+@json_option
+def command(journal: Path, node: str, *, as_json: bool) -> int:
+    """Replay a node from a journal and compare what it does.
+
+    JOURNAL is a file from `swimnomad run --journal` or `swimnomad agent --journal`, optionally
+    gzipped. The node's core is rebuilt from the recorded settings and seed, receives the recorded
+    inputs, and must produce the recorded effects. The first difference is shown with its line and
+    the version that wrote the file, and the exit status is 1. A truncated journal, such as that of
+    a killed agent, is compared up to its end.
+    """
+    from swimnomad.cli.common.output import echo_line, json_text
+    from swimnomad.errors import UsageError
+    from swimnomad.journal.replay import replay
+
+    try:
+        with _open_journal(journal) as lines:
+            result = replay(lines, node)
+    except UnicodeDecodeError:
+        raise UsageError(f"{journal}: not a journal: it is not text") from None
+    except (gzip.BadGzipFile, EOFError, zlib.error) as error:
+        raise UsageError(f"{journal}: damaged gzip file: {error}") from None
+    except UsageError as error:
+        raise UsageError(f"{journal}: {error}") from None
+    difference = result.difference
+    if as_json:
+        import msgspec
+
+        found = {"node": node, "equal": difference is None, **msgspec.to_builtins(result)}
+        click.echo(json_text(found))
+    elif difference is None:
+        click.echo(f"{node}: equal, {result.inputs} inputs, {result.effects} effects")
+        if result.raft_inputs:
+            click.echo(f"  and of Raft {result.raft_inputs} inputs, {result.raft_effects} effects")
+        if result.cut:
+            click.echo(f"  {result.cut}")
+    else:
+        click.echo(f"{node}: differs at line {difference.line}, after {result.inputs} inputs")
+        echo_line(f"  journal: {difference.expected or 'no such effect'}")
+        echo_line(f"  replay:  {difference.found or 'no such effect'}")
+        echo_line(f"  written by swimnomad {result.written_by}, replayed by {__version__}")
+        click.echo("  Either a protocol rule was corrected since then, or the file was edited.")
+    return 0 if difference is None else OPERATION_FAILED
+
+
+@contextmanager
+def _open_journal(path: Path) -> Iterator[io.TextIOWrapper]:
+    with path.open("rb") as file:
+        # Peek instead of seeking: the journal may come through a pipe.
+        is_gzipped = file.peek(2).startswith(_GZIP_MAGIC)
+        source = gzip.GzipFile(fileobj=file) if is_gzipped else file
+        with io.TextIOWrapper(source, encoding="utf-8-sig") as lines:
+            yield lines

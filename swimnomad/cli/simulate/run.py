@@ -1,0 +1,491 @@
+"""`swimnomad run`: run scenario files and judge them by their checks."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Generator, Sequence
+from contextlib import AbstractContextManager, closing, nullcontext, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, Unwritten, write_json
+from swimnomad.cli.common.options import option, option_reader
+from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
+from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, recorded, write_page_in
+from swimnomad.cli.simulate.report_directory import (
+    AGENTS,
+    INDEX,
+    JOURNAL,
+    RESULT,
+    RUN_FILES,
+    TEXT,
+    clear_report,
+    journals_in,
+)
+from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
+from swimnomad.errors import DISK_FULL, UsageError, error_text
+from swimnomad.scenario.spec.quantities import LARGE, SIMULATORS
+
+if TYPE_CHECKING:
+    from swimnomad.cli.simulate.run_many import Case
+    from swimnomad.cli.simulate.run_reports import RunReports
+    from swimnomad.scenario.runtime.kinds import Scenario
+    from swimnomad.scenario.runtime.observer import OnProgress, RunObserver
+    from swimnomad.scenario.runtime.result import Result
+    from swimnomad.tools.batch.many import Job
+    from swimnomad.tools.engines import Engine
+
+SEED_MAX = 2**63 - 1
+"""So that a seed fits every reader of the JSON as an integer."""
+SEEDS_MAX = 1_000_000
+LARGE_JOURNAL_BYTES = 1_000_000
+"""Total size of journals from which `--report` prints it."""
+
+
+@option_reader
+def _parse_seeds(text: str) -> range:
+    match = re.fullmatch(r"(\d{1,19})\.\.(\d{1,19})", text, re.ASCII)
+    seeds = range(int(match[1]), int(match[2]) + 1) if match else range(0)
+    if not seeds or seeds[-1] > SEED_MAX or len(seeds) > SEEDS_MAX:
+        raise click.BadParameter(
+            f"{text!r} is not a range of seeds: allowed is A..B, as 1..20, with A not above B and"
+            f" at most {SEEDS_MAX} seeds"
+        )
+    return seeds
+
+
+seeds_option = partial(
+    option,
+    "--seeds",
+    callback=_parse_seeds,
+    metavar="A..B",
+    help="Run every seed from A to B.",
+)
+
+
+simulator_option = option(
+    "--on",
+    type=click.Choice(["auto", *SIMULATORS]),
+    default="auto",
+    show_default=True,
+    help=f"The exact simulator, or the model of large clusters; auto: the model above {LARGE:,}"
+    " members.",
+)
+
+
+@option_reader
+def check_parent(path: Path) -> Path:
+    """Refuse before the run what could not be written after it."""
+    if path == STDOUT:
+        return path
+    if not path.parent.is_dir():
+        raise click.BadParameter(f"{path}: there is no directory {path.parent}")
+    if path.is_dir():
+        raise click.BadParameter(f"{path} is a directory: a file is wanted")
+    return path
+
+
+FILE = click.Path(path_type=Path)
+
+
+@click.command("run")
+@click.argument("files", metavar="SCENARIO", type=ScenarioType(), nargs=-1, required=True)
+@option(
+    "--on",
+    "backend",
+    default="sim",
+    show_default=True,
+    metavar="BACKEND",
+    help="sim (virtual time), model (approximate, up to a million nodes), live (processes),"
+    " hosts (network namespaces), compose (containers).",
+)
+@option(
+    "--seed",
+    type=click.IntRange(0, SEED_MAX),
+    metavar="N",
+    help="Random seed; on sim and model it determines the whole run. [default: 1]",
+)
+@seeds_option()
+@engine_options
+@option(
+    "--json",
+    "json_path",
+    type=FILE,
+    metavar="FILE",
+    callback=check_parent,
+    help="Write the outcome as one JSON object, of several runs a list; - prints it instead.",
+)
+@option(
+    "--journal",
+    type=FILE,
+    metavar="FILE",
+    callback=check_parent,
+    help="Write every input of every node (sim, one run).",
+)
+@option(
+    "--report",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="Write report.html, record.jsonl, result.json, report.txt and the journal (or the logs and"
+    " journals of real agents) to DIR, replacing earlier runs. Several runs get a directory each,"
+    " and index.html as an overview.",
+)
+@option("--no-journal", is_flag=True, help="Omit journals from --report; they can be very large.")
+@option("--open", "is_opened", is_flag=True, help="Open the report in a browser.")
+@option(
+    "--narrate", "--tell", "is_told", is_flag=True, help="Print each event as it happens (one run)."
+)
+@option(
+    "--verbose",
+    "-v",
+    is_flag=True,
+    help="Also print percentiles, traffic and the journal hash (one run).",
+)
+def command(
+    *,
+    files: tuple[ScenarioFile, ...],
+    backend: str,
+    seed: int | None,
+    seeds: range | None,
+    jobs: int | None,
+    cluster: str | None,
+    json_path: Path | None,
+    journal: Path | None,
+    report: Path | None,
+    no_journal: bool,
+    is_opened: bool,
+    is_told: bool,
+    verbose: bool,
+) -> int:
+    """Run a scenario file and judge it by its checks.
+
+    SCENARIO is a file or a name that `swimnomad scenarios` lists; if both are there, the file.
+    Several files and seeds are spread over all cores. Exit status: 0 every
+    check held, 1 one did not, 2 the file or the usage is wrong.
+    """
+    if seed is not None and seeds is not None:
+        raise click.UsageError("--seed and --seeds were both given: allowed is one of them")
+    for flag, value in (("--journal", journal), ("--report", report), ("--narrate", is_told)):
+        if value and backend == "model":
+            raise click.UsageError(f"{flag} is not possible on model, which records no events")
+    if journal is not None and no_journal:
+        raise click.UsageError("--journal and --no-journal cannot be combined")
+    is_many = seeds is not None or len(files) > 1
+    if journal is not None and (is_many or backend != "sim"):
+        raise click.UsageError("--journal works with one run on sim; --report keeps them all")
+    if is_told and (is_many or json_path == STDOUT):
+        raise click.UsageError("--narrate works with one run, and not with --json -")
+    if cluster is not None and (backend not in SIMULATORS or is_told):
+        raise click.UsageError("--cluster works with runs on sim or model, and not with --narrate")
+    stems = [file.stem for file in files]
+    if report is not None and len(set(stems)) < len(stems):
+        raise click.UsageError("--report: two files have the same name: their reports would mix")
+    if is_opened and report is None:
+        raise click.UsageError("--open shows what --report writes: add --report DIR")
+    one = 1 if seed is None else seed
+    runs = Runs(
+        files,
+        backend,
+        json_path,
+        journal,
+        report,
+        is_told=is_told,
+        cluster=cluster,
+        has_journals=not no_journal,
+        verbose=verbose,
+    )
+    status = runs.run_many(seeds or range(one, one + 1), jobs) if is_many else runs.run_one(one)
+    if is_opened and report is not None:
+        from swimnomad.cli.simulate.report import open_page
+
+        open_page(report / (INDEX if is_many else PAGE_NAME))
+    return status
+
+
+@dataclass
+class Runs:
+    """One or several runs with the outputs that were asked for."""
+
+    files: Sequence[ScenarioFile]
+    backend: str
+    json_path: Path | None = None
+    journal: Path | None = None
+    report: Path | None = None
+    is_told: bool = False
+    cluster: str | None = None
+    base: str | None = None
+    verbose: bool = False
+    has_journals: bool = True
+    """Whether the report directory gets journals."""
+    reports: RunReports | None = field(default=None, init=False)
+    """What is kept of several runs."""
+
+    def __post_init__(self) -> None:
+        """Load all files: a mistake in the last must not show after hours."""
+        from swimnomad.scenario.files.loader import load_scenario
+
+        with files_read(*(file.path for file in self.files)) as self._inputs:
+            self.scenarios = {file: load_scenario(file.path, self.backend) for file in self.files}
+        check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
+        self.is_quiet = self.json_path == STDOUT
+        self._unwritten = Unwritten()
+        self._journal_bytes = 0
+
+    def run_one(self, seed: int) -> int:
+        """Run a single seed of a single file; return the exit status."""
+        from swimnomad.cli.common.output import console
+        from swimnomad.cli.common.progress import run_progress
+        from swimnomad.scenario.results.terminal import print_report
+
+        ((file, scenario),) = self.scenarios.items()
+        if self.report is not None:
+            clear_report(self.report, self._inputs, RUN_FILES)
+        folder = self._folder(self.report)
+        if self.cluster is not None:
+            result = self._run_on_cluster(scenario, seed, folder)
+        elif self.backend == "sim" or self.is_told:  # sim: over before anybody could read it
+            result = self._run(file, scenario, seed, folder)
+        else:
+            with run_progress(1) as progress:
+                result = self._run(file, scenario, seed, folder, progress.is_at)
+        if not self.is_quiet:
+            print_report(result, console(), verbose=self.verbose)
+        if folder is not None:
+            self._save(folder, result)
+            if (folder / PAGE_NAME).exists():
+                self._print_paths("report", folder / PAGE_NAME)
+        self._write_json(result.to_json())
+        self._unwritten.raise_any()
+        return 0 if result.passed else OPERATION_FAILED
+
+    def run_many(self, seeds: range, processes: int | None) -> int:
+        """Run every seed of every file; return the exit status."""
+        import msgspec
+
+        from swimnomad.cli.simulate.run_many import Case, ManyRuns
+        from swimnomad.tools.engines import core_count
+
+        cases = [Case(file, scenario, seeds) for file, scenario in self.scenarios.items()]
+        if self.report is not None:
+            from swimnomad.cli.simulate.run_reports import RunReports
+
+            stems = [file.stem for file in self.files] if len(cases) > 1 else []
+            clear_report(self.report, self._inputs, [INDEX], stems)
+            self.reports = RunReports(
+                self.report, self.backend, cases, self._repeat, self._unwritten
+            )
+        many = ManyRuns(cases, self._repeat, self._keep, is_quiet=self.is_quiet)
+        total = len(cases) * len(seeds)
+        if self.cluster is None:
+            processes = min(processes or core_count(), total)
+        engine: AbstractContextManager[Engine | None] = nullcontext()
+        if self.backend in SIMULATORS and processes != 1:
+            engine = opened_engine(processes, self.cluster)
+        with engine as opened:
+
+            def start(on_progress: OnProgress) -> Generator[tuple[int, int, Result]]:
+                if opened is not None:
+                    return self._spread(opened, cases)
+                return self._in_turn(cases, on_progress)
+
+            try:
+                status = many.run(start)
+            finally:
+                if self.json_path is not None:
+                    self._write_json(msgspec.json.encode(many.results()))
+                self._write_index()
+        self._unwritten.raise_any()
+        return status
+
+    def _in_turn(
+        self, cases: Sequence[Case], on_progress: OnProgress
+    ) -> Generator[tuple[int, int, Result]]:
+        for number, case in enumerate(cases):
+            for seed in case.seeds:
+                folder = self._folder_of(case.file, seed)
+                result = self._run(case.file, case.scenario, seed, folder, on_progress)
+                yield number, seed, result
+
+    def _spread(self, engine: Engine, cases: Sequence[Case]) -> Generator[tuple[int, int, Result]]:
+        from swimnomad.tools.batch.many import run_jobs
+        from swimnomad.tools.engines import JobCrashed, WorkerDied
+
+        seeds = cases[0].seeds  # of all of them
+
+        def place(job: int) -> tuple[int, int]:
+            number, rest = divmod(job, len(seeds))
+            return number, seeds[rest]
+
+        def make(job: int) -> Job:
+            number, seed = place(job)
+            return self._job(
+                cases[number].scenario, seed, self._folder_of(cases[number].file, seed)
+            )
+
+        jobs = map(make, range(len(cases) * len(seeds)))
+        try:
+            with closing(run_jobs(engine, jobs, self._unwritten.add)) as results:
+                for job, result in results:
+                    yield *place(job), result
+        except (JobCrashed, WorkerDied) as error:
+            number, seed = place(error.number)
+            why = "stopped by a bug" if isinstance(error, JobCrashed) else "a worker died"
+            self._tell_of_bug(cases[number].file, seed, why)
+            raise
+
+    def _run_on_cluster(self, scenario: Scenario, seed: int, folder: Path | None) -> Result:
+        """A single run."""
+        from swimnomad.cli.common.progress import run_progress
+        from swimnomad.tools.batch.many import run_jobs
+
+        with opened_engine(None, self.cluster) as engine, run_progress(1):
+            jobs = [self._job(scenario, seed, folder)]
+            ((_, result),) = run_jobs(engine, jobs, self._unwritten.add)
+        if folder is not None:
+            # UsageError: the record could not be written, which is already noted.
+            with suppress(UsageError), self._unwritten.deferred(folder / PAGE_NAME):
+                write_page_in(folder)
+        return result
+
+    def _job(self, scenario: Scenario, seed: int, folder: Path | None) -> Job:
+        """A run for an engine."""
+        from swimnomad.tools.batch.many import Job
+        from swimnomad.tools.report.recorder import Recorder
+
+        record = None if folder is None else folder / RECORD_NAME
+        journal = self._journal_in(folder)
+        return Job(scenario, seed, journal, record_path=record, recorder=Recorder, on=self.backend)
+
+    def _run(
+        self,
+        file: ScenarioFile,
+        scenario: Scenario,
+        seed: int,
+        folder: Path | None,
+        on_progress: OnProgress | None = None,
+    ) -> Result:
+        from swimnomad.scenario.run import run_scenario
+        from swimnomad.scenario.runtime.relaying import watched_by_all
+
+        observers: list[RunObserver] = []
+        if self.is_told:
+            from swimnomad.cli.common.output import console
+            from swimnomad.cli.simulate.narrator import Teller
+
+            observers.append(Teller(console()))
+        recording: AbstractContextManager[RunObserver | None] = nullcontext()
+        if folder is not None:
+            recording = recorded(folder, self._unwritten)
+        guard: AbstractContextManager[None] = nullcontext()
+        if self.backend not in SIMULATORS:  # there are processes to take down
+            from swimnomad.cli.common.interrupts import endings_as_interrupts
+
+            guard = endings_as_interrupts()
+        try:
+            with guard, recording as recorder:
+                if recorder is not None:
+                    observers.append(recorder)
+                return run_scenario(
+                    scenario,
+                    seed,
+                    on=self.backend,
+                    journal_path=self._journal_in(folder),
+                    keep_in=folder and folder / AGENTS,
+                    on_progress=on_progress,
+                    watched_by=watched_by_all(observers),
+                    base=self.base,
+                    on_unwritten=self._unwritten.add,
+                )
+        except AssertionError:
+            self._tell_of_bug(file, seed)
+            raise
+
+    def _tell_of_bug(self, file: ScenarioFile, seed: int, why: str = "stopped by a bug") -> None:
+        # The traceback follows; the seed is what is needed to find the mistake.
+        again = self._repeat(file, seed)
+        click.echo(f"swimnomad run: {why}; repeat: {again}", err=True)
+
+    def _journal_in(self, folder: Path | None) -> Path | None:
+        if self.journal is not None or folder is None or self.backend != "sim":
+            return self.journal
+        return folder / JOURNAL if self.has_journals else None
+
+    def _keep(self, case: Case, result: Result) -> None:
+        if self.reports is not None:
+            self._save(self.reports.folder_of(case.file, result.seed), result)
+            self.reports.add(case, result)
+
+    def _save(self, folder: Path, result: Result) -> None:
+        """Complete the directory of a finished run."""
+        with self._unwritten.deferred(folder):
+            for journal in journals_in(folder):
+                if self.has_journals:
+                    self._journal_bytes += journal.stat().st_size
+                elif journal.parent.name == AGENTS:
+                    journal.unlink()
+            _write_report(folder, result)
+
+    def _write_json(self, data: bytes) -> None:
+        if self.json_path == STDOUT:
+            write_json(data, STDOUT)
+        elif self.json_path is not None:
+            with self._unwritten.deferred(self.json_path):
+                write_json(data, self.json_path)
+
+    def _folder_of(self, file: ScenarioFile, seed: int) -> Path | None:
+        """Where one run of several is kept."""
+        reports = self.reports
+        return None if reports is None else self._folder(reports.folder_of(file, seed))
+
+    def _folder(self, folder: Path | None) -> Path | None:
+        """Create the directory of a run; return None if there is none or the disk is full."""
+        if folder is None:
+            return None
+        try:
+            folder.mkdir(parents=True, exist_ok=True)
+            (folder / RECORD_NAME).touch()  # A run fails if it cannot create its record.
+        except OSError as error:
+            if error.errno not in DISK_FULL:
+                raise click.UsageError(f"--report: {folder}: {error_text(error)}") from None
+            self._unwritten.add(f"{folder} cannot be written: {error_text(error)}")
+            return None
+        return folder
+
+    def _write_index(self) -> None:
+        index = None
+        if self.reports is not None:
+            with self._unwritten.deferred(self.reports.folder):
+                index = self.reports.write_index()
+        if index is not None:
+            self._print_paths("overview", index)
+
+    def _print_paths(self, label: str, page: Path) -> None:
+        """Print where the page is, on standard error, which keeps `--json -` parseable."""
+        from rich.filesize import decimal
+
+        click.echo(f"{label}: {page}", err=True)
+        if self._journal_bytes >= LARGE_JOURNAL_BYTES:
+            size = decimal(self._journal_bytes, precision=0)
+            click.echo(f"journal size: {size} (omit with --no-journal)", err=True)
+
+    def _repeat(self, file: ScenarioFile, seed: int) -> str:
+        """The one command that repeats a run."""
+        words = ["swimnomad", "run", file.word, "--on", self.backend]
+        return shlex.join([*words, "--seed", str(seed)])
+
+
+def _write_report(folder: Path, result: Result) -> None:
+    from rich.console import Console
+
+    from swimnomad.cli.common.output import PIPE_WIDTH
+    from swimnomad.scenario.results.terminal import print_report
+
+    (folder / RESULT).write_bytes(result.to_json() + b"\n")
+    with (folder / TEXT).open("w", encoding="utf-8") as file:
+        print_report(result, Console(file=file, width=PIPE_WIDTH), verbose=True)

@@ -1,0 +1,61 @@
+"""The text that sums up many runs of one scenario."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from typing import TYPE_CHECKING
+
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
+from swimnomad.tools.batch.statistics import percentile, wilson_interval
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.runtime.result import Result
+
+PERCENTILES = (0.5, 0.9, 0.99)
+LEGEND = "Ranges in parentheses are 95% confidence intervals."
+
+
+def seed_line(result: Result) -> str:
+    """Return the outcome of one run with its seed and its failed checks."""
+    line = f"seed {result.seed}: {outcome(result)}"
+    return line if result.passed else f"{line}; {failed_checks(result)}"
+
+
+def outcome(result: Result) -> str:
+    """Return the status of a run and its number of flaps."""
+    status = "FAILED" if not result.passed else "passed" if result.checks else "finished"
+    return f"{status}, {plural(result.flaps, 'flap')}"
+
+
+def failed_checks(result: Result) -> str:
+    """Return the name and the measured value of each failed check."""
+    return "; ".join(f"{one.name}: {one.measured}" for one in result.checks if not one.passed)
+
+
+def summary_lines(results: Sequence[Result]) -> Iterator[str]:
+    """Yield the answer in sentences, then the statistics. `results` must not be empty."""
+    yield from summarize_runs(results)
+    if any(result.checks for result in results):
+        passed, count = sum(result.passed for result in results), len(results)
+        low, high = wilson_interval(passed, count)
+        yield f"passed: {passed} of {plural(count, 'seed')} ({_percent(low)} to {_percent(high)})"
+    if false_positives := [run.false_positives for run in results if run.false_positives]:
+        yield f"false positives: {sum(false_positives):,} in {plural(len(false_positives), 'run')}"
+    calls = [(run.closest_call.left_s, run.seed) for run in results if run.closest_call]
+    if calls:
+        total, (left, seed) = sum(run.close_calls or 0 for run in results), min(calls)
+        closest = f"the closest with {show_seconds(left)} to spare (seed {seed})"
+        yield f"close calls: {total:,} in {plural(len(calls), 'run')}, {closest}"
+    lasts = [run.detection.max_s for run in results if run.detection.max_s is not None]
+    if lasts:
+        medians = [run.detection.p50_s for run in results if run.detection.p50_s is not None]
+        for title, values in (("median", medians), ("slowest", lasts)):
+            yield f"detection by the {title} peer, over runs:"
+            for fraction in PERCENTILES:
+                yield f"  p{fraction * 100:g} {show_interval(percentile(values, fraction))}"
+
+
+def _percent(fraction: float) -> str:
+    return f"{fraction * 100:.3g}%" if fraction >= 1e-6 else "0%"

@@ -1,0 +1,133 @@
+"""`swimnomad scenarios`: what comes with the program, to run, to read and to copy."""
+
+from __future__ import annotations
+
+import shlex
+import sys
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.failures import writing
+from swimnomad.cli.common.options import json_option
+from swimnomad.cli.simulate.scenario_file import complete_name
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.files.shipped import ShippedScenario
+
+_BACKENDS = {"all": "", "sim": " (meant for sim)", "hosts": " (meant for --on hosts)"}
+PIPE_WIDTH = 10_000
+"""Columns where nothing shall be folded, as for programs."""
+
+
+def _file_of(ctx: click.Context, _param: click.Parameter, name: str) -> Path:
+    """The file of a shipped scenario; to be shown, also that of a network."""
+    from swimnomad.errors import UsageError
+    from swimnomad.scenario.files.shipped import find_network, find_scenario, suggest_scenario
+
+    path = find_scenario(name)
+    if path is None and ctx.info_name == "show":
+        path = find_network(name)
+    if path is None:
+        text = f"no scenario is called {name!r}: `swimnomad scenarios` lists them"
+        raise UsageError(text + suggest_scenario(name))
+    return path
+
+
+name_argument = click.argument(
+    "shipped",
+    metavar="NAME",
+    callback=_file_of,
+    shell_complete=lambda *given: complete_name(given[2]),
+)
+
+
+@click.group("scenarios", invoke_without_command=True)
+@json_option
+@click.pass_context
+def command(ctx: click.Context, *, as_json: bool) -> None:
+    """List, show and copy the scenarios that come along.
+
+    Each answers the question beside its name. `swimnomad run NAME` runs one, from any folder.
+    """
+    if ctx.invoked_subcommand is not None:
+        return
+    from swimnomad.scenario.files.shipped import shipped_scenarios
+
+    scenarios = shipped_scenarios()
+    if as_json:
+        from swimnomad.cli.common.output import json_text
+
+        click.echo(json_text([{**vars(one), "path": str(one.path)} for one in scenarios]))
+        return
+    click.echo(_listing(scenarios))
+
+
+def _listing(scenarios: list[ShippedScenario]) -> str:
+    topics: dict[str, list[tuple[str, str]]] = {}
+    for one in scenarios:
+        row = one.name, one.lesson + _BACKENDS[one.backends]
+        topics.setdefault(one.topic, []).append(row)
+    width = max(len(one.name) for one in scenarios)
+    formatter = click.HelpFormatter(width=None if sys.stdout.isatty() else PIPE_WIDTH)
+    for topic, rows in topics.items():
+        with formatter.section(topic.capitalize()):
+            formatter.write_dl([(name.ljust(width), text) for name, text in rows], col_max=width)
+    formatter.write_paragraph()
+    formatter.write("Begin with: swimnomad run kill-one")
+    return formatter.getvalue().strip("\n")
+
+
+@command.command("show")
+@name_argument
+def show(shipped: Path) -> None:
+    """Print a scenario, or a description of a network."""
+    click.echo(shipped.read_bytes(), nl=False)
+
+
+@command.command("copy")
+@name_argument
+@click.argument("file", type=click.Path(path_type=Path), required=False)
+def copy(shipped: Path, file: Path | None) -> None:
+    """Write a scenario to FILE, to be edited.
+
+    Without FILE it keeps its name, in the present folder. The traces that it names come along, and
+    so does the JSON Schema by which editors complete and check what you write. Files that are there
+    already stay as they are.
+    """
+    from swimnomad.errors import UsageError
+    from swimnomad.scenario.files.shipped import SCHEMA_NAME, schema_path, traces_of
+
+    file = file or Path(shipped.name)
+    if file.is_dir():
+        file /= shipped.name
+    head = f"# yaml-language-server: $schema={SCHEMA_NAME}\n".encode()
+    wanted = {file: head + shipped.read_bytes()}
+    beside = {SCHEMA_NAME: schema_path(), **traces_of(shipped)}
+    wanted |= {file.parent / name: path.read_bytes() for name, path in beside.items()}
+    if file.exists():
+        raise UsageError(f"{file} exists: name another file")
+    missing = {path: data for path, data in wanted.items() if not _is_there(path, data)}
+    for path, data in missing.items():
+        with writing(path):
+            path.parent.mkdir(parents=True, exist_ok=True)
+            with path.open("xb") as target:
+                target.write(data)
+    click.echo(f"written: {', '.join(map(str, missing))}")
+    click.echo(f"run it:  swimnomad run {shlex.quote(str(file))}")
+
+
+def _is_there(path: Path, data: bytes) -> bool:
+    """Whether a file is there as it should be.
+
+    Raises:
+        UsageError: If another one is.
+    """
+    from swimnomad.errors import UsageError
+
+    if not path.exists():
+        return False
+    if path.is_file() and path.read_bytes() == data:
+        return True
+    raise UsageError(f"{path} exists and is another one: copy to another folder, or remove it")

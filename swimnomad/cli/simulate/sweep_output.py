@@ -1,0 +1,200 @@
+"""What a sweep found: on the terminal, and as files for other programs."""
+
+from __future__ import annotations
+
+import csv
+import io
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.base.texts import printable
+from swimnomad.cli.common.failures import STDOUT, write_json, writing
+from swimnomad.errors import UsageError
+from swimnomad.tools.sweep.conclusion import conclusion
+from swimnomad.tools.sweep.measures import (
+    MEASURES,
+    Estimate,
+    display_order,
+    show_interval,
+    show_number,
+)
+from swimnomad.tools.sweep.outcomes import (
+    CellValue,
+    Combination,
+    Outcomes,
+    SweepTable,
+    summary_rows,
+)
+
+if TYPE_CHECKING:
+    from rich.text import Text
+
+    from swimnomad.tools.sweep.grid import Grid
+
+ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
+LEGEND = (
+    "Counts are means per run; times and rates are medians.",
+    "Below each value: its 95% confidence interval (– if there are too few runs).",
+    "↓ ↑: significantly lower or higher than the first row, paired by seed.",
+)
+Row = Mapping[str, CellValue]
+
+
+class SweepFiles:
+    """Where the table goes, beside the terminal.
+
+    Args:
+        json: A file for one JSON object; `-` prints it in place of the table.
+        csv: A file for CSV, likewise.
+        parquet: A file for Parquet.
+        each_run: Whether CSV and Parquet have a row for each run, and not for each combination.
+
+    Raises:
+        UsageError: If not all of it can be written.
+    """
+
+    def __init__(
+        self, json: Path | None, csv: Path | None, parquet: Path | None, *, each_run: bool
+    ) -> None:
+        if json == csv == STDOUT:
+            raise UsageError("--json and --csv cannot both be printed")
+        if parquet is not None:
+            _check_parquet(parquet)
+        self._json, self._csv, self._parquet = json, csv, parquet
+        self._has_runs = each_run
+
+    def write(self, outcomes: Outcomes) -> None:
+        """Print and write what there is.
+
+        Raises:
+            FileNotWritten: If a file cannot be written.
+        """
+        table = outcomes.table()
+        if STDOUT not in (self._json, self._csv) and table.combinations:
+            _print_table(table, outcomes.grid)
+        if self._json is not None:
+            write_json(table.to_json(), self._json)
+        if self._csv is not None:
+            _write_csv(self._csv, self._rows(outcomes, table))
+        if self._parquet is not None:
+            _write_parquet(self._parquet, self._rows(outcomes, table))
+
+    def _rows(self, outcomes: Outcomes, table: SweepTable) -> Iterator[Row]:
+        return outcomes.rows() if self._has_runs else summary_rows(table)
+
+
+def _print_table(table: SweepTable, grid: Grid) -> None:
+    """Print the conclusion, then a row for each combination with intervals below the values.
+
+    What is too wide for the terminal becomes several tables, which all begin with the settings.
+    """
+    from swimnomad.cli.common.output import echo_table, echo_wrapped, result_width
+
+    headings = dict(zip((one.key for one in grid.settings), grid.headings, strict=True))
+    for sentence in conclusion(table, headings):
+        echo_wrapped(sentence)
+    found = table.combinations
+    settings = [
+        _Column(heading, [[one.settings[setting.key]] for one in found])
+        for heading, setting in zip(grid.headings, table.settings, strict=True)
+    ]
+    room = result_width() - sum(column.width for column in settings)
+    parts: list[list[_Column]] = [[]]
+    for column in _columns(found):
+        if parts[-1] and sum(one.width for one in parts[-1]) + column.width > room:
+            parts.append([])
+        parts[-1].append(column)
+    for part in parts:
+        click.echo()
+        columns = [*settings, *part]
+        rows = zip(*(map(_cell, column.cells) for column in columns), strict=True)
+        echo_table([column.title for column in columns], rows, folds=True)
+    click.echo()
+    for line in LEGEND if len(found) > 1 else LEGEND[:-1]:
+        echo_wrapped(line)
+
+
+@dataclass(frozen=True)
+class _Column:
+    title: str
+    cells: Sequence[Sequence[str]]
+    """The lines of each cell."""
+
+    @property
+    def width(self) -> int:
+        """Letters, with the space between two columns."""
+        return max(len(self.title), *(len(line) for cell in self.cells for line in cell)) + 2
+
+
+def _columns(found: Sequence[Combination]) -> Iterator[_Column]:
+    passed = ([f"{one.runs_passed} of {one.runs}", _percent(one.passed)] for one in found)
+    yield _Column("passed", list(passed))
+    for name in display_order(found[0].measures):
+        measure = MEASURES[name]
+        cells = []
+        for one in found:
+            its = one.measures[name]
+            value = show_number(its.value, measure.quantity) + ARROWS[one.changes.get(name, 0)]
+            cells.append([value, show_interval(its, measure.quantity)])
+        yield _Column(measure.title, cells)
+
+
+def _cell(lines: Sequence[str]) -> Text:
+    """The value, and its interval fainter below it."""
+    from rich.text import Text
+
+    value, *below = map(printable, lines)
+    return Text("\n").join([Text(value), *(Text(line, style="dim") for line in below)])
+
+
+def _percent(found: Estimate) -> str:
+    return f"{found.low or 0:.0%} … {found.high or 0:.0%}"
+
+
+def _write_csv(path: Path, rows: Iterator[Row]) -> None:
+    if path == STDOUT:
+        text = io.StringIO(newline="")
+        _write_rows(text, rows)
+        click.echo(text.getvalue(), nl=False)
+        return
+    with writing(path), path.open("w", encoding="utf-8", newline="") as file:
+        _write_rows(file, rows)
+
+
+def _write_rows(file: io.TextIOBase, rows: Iterator[Row]) -> None:
+    writer = None
+    for row in rows:
+        if writer is None:
+            writer = csv.DictWriter(file, list(row), lineterminator="\n")
+            writer.writeheader()
+        writer.writerow(row)
+
+
+def _check_parquet(path: Path) -> None:
+    """Make sure before the runs that Parquet can be written."""
+    if path == STDOUT:
+        raise UsageError("--parquet: found -; allowed is a file")
+    try:
+        import pyarrow.parquet  # noqa: F401 - only whether it is there
+    except ImportError:
+        text = "--parquet needs pyarrow: install swimnomad[parquet]"
+        raise UsageError(text) from None
+
+
+def _write_parquet(path: Path, rows: Iterator[Row]) -> None:
+    import pyarrow
+    from pyarrow import parquet
+
+    listed = list(rows)
+    # Named here, since a column may have no number in it.
+    types = {str: pyarrow.string(), int: pyarrow.int64(), bool: pyarrow.bool_()}
+    first = listed[0] if listed else {}
+    schema = pyarrow.schema(
+        [(name, types.get(type(value), pyarrow.float64())) for name, value in first.items()]
+    )
+    with writing(path):
+        parquet.write_table(pyarrow.Table.from_pylist(listed, schema), path)

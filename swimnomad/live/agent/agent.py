@@ -1,0 +1,405 @@
+"""One agent as one nursery: gossip, RPC and HTTP ends, joining; for programs and for tests.
+
+An agent that is a client only has no core, does not gossip and does not listen for RPC.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import AsyncIterator, Sequence
+from contextlib import ExitStack, asynccontextmanager
+from functools import partial
+
+import msgspec
+import trio
+
+from swimnomad.base.names import Address
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.journal.recipe import generator
+from swimnomad.live.agent.certificate_watch import CertificateWatch
+from swimnomad.live.agent.client_node import NodeDriver, open_node, read_node
+from swimnomad.live.agent.journaling import ENCRYPTED_JOURNAL, LiveJournal, fresh_seed
+from swimnomad.live.agent.own_addresses import settle_addresses, watch_names
+from swimnomad.live.agent.previous_process import previous_process_ended
+from swimnomad.live.agent.raft_server import RaftServer
+from swimnomad.live.agent.retry_join import Join, retry_join
+from swimnomad.live.agent.rpc_ends import RpcEnds
+from swimnomad.live.agent.services import LiveServices
+from swimnomad.live.agent.side_events import tell_of_leaders, tell_of_suspicions
+from swimnomad.live.gossip.bind import BoundSockets, bind_pair
+from swimnomad.live.gossip.endpoint import GossipEndpoint
+from swimnomad.live.gossip.shim import FaultShim
+from swimnomad.live.http.app import create_app
+from swimnomad.live.http.serve import serve
+from swimnomad.live.ipc.commands import IpcContext
+from swimnomad.live.ipc.listener import serve_ipc
+from swimnomad.live.logs.event_log import EventLog
+from swimnomad.live.logs.log import AgentLog, Level, level_of
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.live.runtime.stopping import StopSwitch
+from swimnomad.live.storage.identity import (
+    hold_client_dir,
+    keep_keys,
+    keyring_path,
+    load_keyring,
+    node_id,
+    snapshot_path,
+)
+from swimnomad.live.storage.serf_snapshot import SnapshotFile
+from swimnomad.live.tls.contexts import AgentTls
+from swimnomad.nomad.agent import Agent
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import ServerJoin, TlsConfig
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.gossip.gossip_view import CHANGES
+from swimnomad.nomad.gossip.joining import JoinReport
+from swimnomad.nomad.jobs.scheduler import JobScheduler
+from swimnomad.nomad.process.leaving import LeaveStep
+from swimnomad.protocol.serf.events import NameVoteFinished
+from swimnomad.protocol.serf.inputs import SerfInput
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.inputs import Start
+
+HTTP_END_MAX = 5.0
+"""Seconds that the HTTP listener may take to end; it ends connections by itself before that."""
+NONCE_BYTES = 12
+
+
+class LiveAgent:
+    """A running agent.
+
+    Attributes:
+        config: As given, with the ports that the system chose in place of 0.
+        facade: What the HTTP API asks.
+        core: The protocol stack of a server; None for an agent that is a client only.
+        raft: Raft and the replicated state of a server; None with it.
+        endpoint: What drives the core; None with it.
+        client: What drives the node of a client; None for a server only.
+        http: Where the HTTP API listens.
+        log: The agent's log.
+        stop: Set when somebody wants the agent to stop.
+    """
+
+    def __init__(self, config: AgentConfig, log: AgentLog, resources: ExitStack) -> None:
+        """Bind the gossip sockets and put the parts together; nothing runs yet.
+
+        Raises:
+            UsageError: If the configuration cannot be followed on this machine.
+        """
+        config.validate()
+        self.log = log
+        self.stop = StopSwitch()
+        self.core: NomadCore | None = None
+        self.endpoint: GossipEndpoint | None = None
+        self._snapshot: SnapshotFile | None = None
+        self._first: list[SerfInput] = []
+        """What the gossip core begins with; its endpoint reads this when it starts."""
+        self._leave_step = LeaveStep.RECORD
+        self._tls = AgentTls(config)
+        shim: FaultShim | None = None
+        if config.server.enabled and config.gossip.allow_faults:
+            shim = FaultShim(random.Random())
+        self._rpc = RpcEnds(config, self._tls, log, shim)
+        resources.callback(self._rpc.close)
+        config = msgspec.structs.replace(config, tls=self._shown_tls(config))
+        self.raft: RaftServer | None = None
+        if config.server.enabled:
+            config = _with_port(config, rpc=self._rpc.port)
+            sockets = bind_pair(config.bind("serf"))
+            resources.callback(sockets.close)
+            config = _with_port(config, serf=sockets.address.port)
+            self._make_server(config, sockets, shim, resources)
+        self.config = config
+        self.http = config.bind("http")
+        self.services = LiveServices(
+            self.endpoint, shim, self.stop, log=log, remote=self._rpc.remote
+        )
+        self.services.on_leave_step = self._begin_leave_step
+        replicated = None if self.raft is None else self.raft.replicated
+        node = None
+        if config.client.enabled:
+            resources.callback(hold_client_dir(config))
+            node = open_node(config)
+        self.facade = Agent(config, self.core, self.services, replicated=replicated, node=node)
+        if self.endpoint is not None:
+            self.endpoint.hub.listen(self.facade.meter.note)
+            self.endpoint.note_timer = self.facade.meter.note_timer
+        if self._snapshot is not None:
+            self._snapshot.note_write = self.facade.meter.note_snapshot
+        if self.raft is not None:
+            self.facade.before_join = self.raft.look_ahead
+            self.raft.consensus.hub.listen(self.facade.meter.note)
+        self.client: NodeDriver | None = None
+        if node is not None:
+            self.client = NodeDriver(node, self.facade, log.write)
+            self.facade.on_answer = self.client.note_answer
+        self._http_begun = False
+        self._http_stop = trio.Event()
+        self._http_done = trio.Event()
+
+    def _make_server(
+        self,
+        config: AgentConfig,
+        sockets: BoundSockets,
+        shim: FaultShim | None,
+        resources: ExitStack,
+    ) -> None:
+        """Put the parts together that only servers have: gossip and Raft."""
+        log = self.log
+        seed = fresh_seed()
+        identifier = node_id(config)
+        keyring = load_keyring(config, log.write)
+        keyring_file = keyring_path(config)
+        self.core = NomadCore(
+            config,
+            generator(seed),
+            node_id=identifier,
+            keyring=keyring,
+            keep_keys=None if keyring_file is None else partial(keep_keys, keyring_file),
+        )
+        start = Start(config.advertised("serf"))
+        witness = None
+        if config.gossip.journal:
+            if keyring is not None:
+                raise UsageError(ENCRYPTED_JOURNAL)
+            journal = LiveJournal(config, self.core, seed, start.advertise, log)
+            resources.callback(journal.close)
+            witness = journal.step
+        snapshot_file = snapshot_path(config)
+        if snapshot_file is not None:
+            self._snapshot = SnapshotFile(
+                snapshot_file, log.write, rejoins_after_leave=rejoins_after_leave(config)
+            )
+        self._first = [start]
+        self.endpoint = GossipEndpoint(
+            self.core, sockets, first=self._first, shim=shim, journal=witness
+        )
+        if self._snapshot is not None:
+            self.endpoint.hub.listen(self._snapshot.note)
+        event_log = EventLog(config.member_name, log.write, trio.current_time)
+        event_log.follow(self.endpoint, self.core.serf.swim)
+        self.endpoint.hub.keep(*CHANGES)
+        tell_of_suspicions(self.core.serf.swim, self.endpoint.hub, event_log.note)
+        self.core.serf.swim.count_kinds()
+        self.endpoint.hub.listen(self._on_name_vote)
+        self.raft = RaftServer(
+            config,
+            self.core,
+            identifier,
+            self._rpc,
+            log,
+            force_leave=lambda name: self.facade.force_leave(name, prune=False),
+            execute=lambda make: self.services.execute(make),
+            on_failure=self._on_raft_failure,
+        )
+        resources.callback(self.raft.close)
+        self.raft.listen(self.endpoint.hub)
+        tell_of_leaders(self.raft.consensus.hub, self.endpoint.hub)
+
+    @property
+    def http_url(self) -> str:
+        """Root of the HTTP API."""
+        return f"{'https' if self.config.tls.http else 'http'}://{self.http}"
+
+    async def start(self, nursery: trio.Nursery) -> None:
+        """Start all ends and joining; returns once the API answers and the start-join is done.
+
+        Raises:
+            UsageError: If the HTTP address cannot be had.
+            OperationError: If none of the addresses to join at the start answered.
+        """
+        await self._rpc.start(nursery, self.facade)
+        if self.endpoint is not None and self.raft is not None:
+            await self._look_back(self.raft)
+            await nursery.start(self.endpoint.serve)
+            if self._snapshot is not None and self.core is not None:
+                nursery.start_soon(self._snapshot.serve, self.core.serf)
+            await self.raft.start(nursery)
+            nursery.start_soon(JobScheduler(self.raft.replicated, self.services).run)
+            await self._start_ipc(nursery)
+        nursery.start_soon(self.facade.meter.keep_reading)
+        nursery.start_soon(CertificateWatch(self._tls, self.log.write).run)
+        self.http = await nursery.start(self._serve_http)
+        self._adopt(_with_port(self.config, http=self.http.port))
+        if self.client is not None:
+            nursery.start_soon(self._run_client, self.client)
+        if self.endpoint is None:
+            joining = self.config.client.server_join or ServerJoin()
+            if joining.retry_join:
+                nursery.start_soon(self._retry_join, joining, self._find_servers)
+            return
+        joining = self.config.server.joining
+        if joining.start_join:
+            self.log.write(Level.INFO, "agent", "joining cluster")
+            report = await self.facade.join(joining.start_join)
+            if report.error:
+                raise OperationError(report.error, may_have_happened=False)
+            self.log.write(Level.INFO, "agent", "join completed. Synced nodes", count=report.joined)
+        if joining.retry_join:
+            nursery.start_soon(self._retry_join, joining, self.facade.join)
+
+    async def _look_back(self, raft: RaftServer) -> None:
+        """Complete what the gossip core begins with: it may go back to others at once."""
+        if self._snapshot is None:
+            return
+        rejoin, own = self._snapshot.rejoin, self.config.member_name
+        others = [target.address for target in rejoin.targets if target.name != own]
+        self._first += [*await raft.look_back(others), rejoin]
+
+    async def _start_ipc(self, nursery: trio.Nursery) -> None:
+        """Answer Serf's clients from now on, if that is wanted."""
+        gossip = self.config.gossip
+        wanted = gossip.serf_rpc_address
+        if wanted is None or self.core is None:
+            return
+        self.log.keep_recent()
+        context = IpcContext(self.facade, self.core.serf, self.services, gossip.serf_rpc_gathers)
+        serve = partial(serve_ipc, context, wanted, auth_key=gossip.serf_rpc_auth)
+        gossip = msgspec.structs.replace(gossip, serf_rpc=str(await nursery.start(serve)))
+        self._adopt(msgspec.structs.replace(self.config, gossip=gossip))
+
+    def reload(self, config: AgentConfig) -> None:
+        """Take over of a configuration read again what can change while the agent runs.
+
+        That is the log level and TLS, whose files are read again too; what is connected stays as
+        it is.
+
+        Raises:
+            ConfigError: The files of TLS cannot be used. TLS stays as it was.
+        """
+        self.log.level = level_of(config.log_level)
+        if self._tls.reload(config):
+            self._adopt(msgspec.structs.replace(self.config, tls=self._shown_tls(config)))
+
+    async def leave(self, seconds: float) -> bool:
+        """Leave Raft and the pool; a client has nothing to leave.
+
+        Returns:
+            Whether that was done within `seconds`; if not, the log says what it was busy with.
+        """
+        if not self.facade.is_server:
+            return True
+        try:
+            with trio.move_on_after(seconds):
+                await self.facade.leave()
+                return True
+            self._tell_leave_failed(f"timeout after {seconds:g} s")
+        except OperationError as error:
+            self._tell_leave_failed(str(error))
+        except trio.Cancelled:
+            self._tell_leave_failed("interrupted")
+            raise
+        return False
+
+    async def _begin_leave_step(self, step: LeaveStep) -> None:
+        self._leave_step = step
+        if step is LeaveStep.RECORD and self._snapshot is not None and self.core is not None:
+            await self._snapshot.leave(self.core.serf)
+
+    def _tell_leave_failed(self, error: str) -> None:
+        during = self._leave_step.value
+        self.log.write(Level.ERROR, "agent", "graceful leave failed", error=error, during=during)
+
+    async def shut_down(self) -> None:
+        """Stop the HTTP API; requests under way get a moment."""
+        self._http_stop.set()
+        if not self._http_begun:
+            return
+        with trio.move_on_after(HTTP_END_MAX):
+            await self._http_done.wait()
+
+    async def _serve_http(
+        self, *, task_status: trio.TaskStatus[Address] = trio.TASK_STATUS_IGNORED
+    ) -> None:
+        self._http_begun = True
+        try:
+            await serve(
+                create_app(self.facade),
+                self.config.bind("http"),
+                shutdown_trigger=self._http_stop.wait,
+                connections_max=self.config.limits.http_max_conns_per_client,
+                tls=self._tls.http,
+                handshake_timeout=self.config.limits.https_handshake_timeout,
+                task_status=task_status,
+            )
+        finally:
+            self._http_done.set()
+
+    async def _run_client(self, client: NodeDriver) -> None:
+        await client.serve(await read_node(self.config, client.node.node))
+
+    async def _retry_join(self, joining: ServerJoin, join: Join) -> None:
+        if not await retry_join(join, joining, self.log.write, self._is_alone):
+            self.stop.request(leave=False, status=1)
+
+    async def _find_servers(self, addresses: Sequence[str]) -> JoinReport:
+        """How a client joins: it keeps those servers that answer."""
+        try:
+            await self.facade.set_servers(addresses)
+        except OperationError as error:
+            return JoinReport(0, str(error))
+        return JoinReport(len(await self.facade.servers()), "")
+
+    def _is_alone(self) -> bool:
+        """Whether this is a server that knows of no other agent."""
+        return self.core is not None and len(self.core.serf.members) == 1
+
+    def _on_name_vote(self, event: Event) -> None:
+        """A server whose name belongs to another one stops."""
+        if isinstance(event, NameVoteFinished) and event.is_lost:
+            self.stop.request(leave=False, status=1)
+
+    def _on_raft_failure(self, reason: str) -> None:
+        """A server that cannot keep its word stops."""
+        self.log.write(Level.ERROR, "agent", "stopping, Raft cannot go on", error=reason)
+        self.stop.request(leave=False, status=1)
+
+    def _adopt(self, config: AgentConfig) -> None:
+        self.config = config
+        self.facade.adopt(config)
+
+    def _shown_tls(self, config: AgentConfig) -> TlsConfig:
+        return msgspec.structs.replace(config.tls, checksum=self._tls.checksum)
+
+
+def rejoins_after_leave(config: AgentConfig) -> bool:
+    """Whether a server that left rejoins the members it knew when it starts again.
+
+    Nomad 1.0.4 always does, so only a key that says no, ours or Nomad's, keeps a server away.
+    """
+    return config.gossip.rejoin_after_leave and bool(
+        config.foreign.get("server.rejoin_after_leave", True)
+    )
+
+
+@asynccontextmanager
+async def open_agent(config: AgentConfig, log: AgentLog | None = None) -> AsyncIterator[LiveAgent]:
+    """An agent for the length of the block; it stops at the end without leaving.
+
+    Args:
+        config: Ports may be 0.
+        log: Where it logs; None for nowhere.
+
+    Raises:
+        UsageError: If the configuration cannot be followed on this machine.
+        OperationError: If none of the addresses to join at the start answered.
+    """
+    log = log or AgentLog(level_of(config.log_level))
+    await previous_process_ended(config, log.write)
+    settled = await settle_addresses(config, log.write)
+    with ExitStack() as resources:
+        agent = LiveAgent(settled, log, resources)
+        async with plain_nursery() as nursery:
+            nursery.start_soon(watch_names, config, settled, log.write)
+            try:
+                await agent.start(nursery)
+                yield agent
+            finally:
+                with trio.CancelScope(shield=True):
+                    await agent.shut_down()
+                nursery.cancel_scope.cancel()
+
+
+def _with_port(config: AgentConfig, **ports: int) -> AgentConfig:
+    changed = msgspec.structs.replace(config.ports, **ports)
+    return msgspec.structs.replace(config, ports=changed)

@@ -1,0 +1,65 @@
+"""Warns of an agent's own certificates when they expire: others then refuse its connections."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime, timedelta
+from typing import Final
+
+import trio
+
+from swimnomad.live.logs.log import Level, LogWriter
+from swimnomad.live.runtime.throttle import Throttle
+from swimnomad.live.tls.contexts import AgentTls
+
+MODULE: Final = "agent"
+LOOK_INTERVAL: Final = 60.0
+SOON_SHARE: Final = 0.05
+"""The last part of its life in which a certificate should have been renewed by any habit …"""
+SOON_MAX: Final = timedelta(days=30)
+"""… but not longer than this."""
+SOON_INTERVAL: Final = 86_400.0
+EXPIRED_INTERVAL: Final = 3_600.0
+"""Seconds until the log says it again."""
+_CERTIFICATES_MAX: Final = 32
+
+
+class CertificateWatch:
+    """Looks at the certificates of one agent: now and then, and whenever they were read anew."""
+
+    def __init__(
+        self, tls: AgentTls, write: LogWriter, wall_time: Callable[[], float] = time.time
+    ) -> None:
+        self._tls = tls
+        self._write = write
+        self._wall_time = wall_time
+        self._expiring = Throttle(SOON_INTERVAL, _CERTIFICATES_MAX)
+        self._invalid = Throttle(EXPIRED_INTERVAL, _CERTIFICATES_MAX)
+        tls.on_change = self.look
+
+    async def run(self) -> None:
+        """Look until cancelled."""
+        while True:
+            self.look()
+            await trio.sleep(LOOK_INTERVAL)
+
+    def look(self) -> None:
+        """Warn of what is wrong now, unless that was said lately."""
+        seconds = self._wall_time()
+        now = datetime.fromtimestamp(seconds, UTC)
+        for one in self._tls.own:
+            life = one.not_after - one.not_before
+            throttle, at = self._invalid, one.not_after
+            if now >= one.not_after:
+                text, key = "TLS certificate has expired", "expired"
+            elif now < one.not_before:
+                text, key, at = "TLS certificate is not valid yet", "valid_from", one.not_before
+            elif one.not_after - now < min(life * SOON_SHARE, SOON_MAX):
+                text, key = "TLS certificate will expire soon", "expires"
+                throttle = self._expiring
+            else:
+                continue
+            if throttle.admit((one, text), seconds) is not None:
+                pairs = {"file": one.file, key: f"{at:%Y-%m-%d %H:%M:%S} UTC"}
+                self._write(Level.WARN, MODULE, text, **pairs)

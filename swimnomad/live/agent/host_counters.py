@@ -1,0 +1,108 @@
+"""What this host counts: processor time, memory, file systems.
+
+Source: nomad v1.0.4, client/stats/host.go.
+"""
+
+from __future__ import annotations
+
+import os
+import time
+
+import psutil
+import trio
+
+from swimnomad.live.agent.node_facts import megahertz
+from swimnomad.nomad.api.agents import DiskStats, MemoryStats
+from swimnomad.nomad.process.services import CpuTimes, HostReading
+
+BUSY_LOOK = 0.5
+"""Seconds between two looks at the processors."""
+IDLE_SHARE_MIN = 0.02
+"""With less than this of their time left, processors keep those waiting who want to run."""
+
+
+class BusyMeter:
+    """For how long all processors of this machine had their hands full.
+
+    Time that a hypervisor gave to other machines counts as full: nobody here could use it.
+    """
+
+    def __init__(self) -> None:
+        self.seconds = 0.0
+
+    async def run(self) -> None:
+        """Look until cancelled."""
+        looked, before = trio.current_time(), psutil.cpu_times()
+        while True:
+            await trio.sleep(BUSY_LOOK)
+            now, after = trio.current_time(), psutil.cpu_times()
+            passed = _total(after) - _total(before)
+            if _idle(after) - _idle(before) < IDLE_SHARE_MIN * passed:
+                self.seconds += now - looked
+            looked, before = now, after
+
+
+def read_counters(folder: str) -> HostReading:
+    """The host as it is now; a file system that cannot be read is left out.
+
+    It may block for a moment, or for good where a file system hangs: call it in a thread.
+
+    Args:
+        folder: Whose file system counts as that of the node's data.
+    """
+    memory = psutil.virtual_memory()
+    buffers, cached = getattr(memory, "buffers", 0), getattr(memory, "cached", 0)
+    disks = (_disk(mount.mountpoint, mount.device) for mount in psutil.disk_partitions(all=False))
+    return HostReading(
+        time_ns=time.time_ns(),
+        uptime=max(0, int(time.time() - psutil.boot_time())),
+        cpu_mhz=megahertz(),
+        cpus=tuple(
+            CpuTimes(times.user, times.system, times.idle, _total(times))
+            for times in psutil.cpu_times(percpu=True)
+        ),
+        memory=MemoryStats(
+            total=memory.total,
+            available=memory.available,
+            # What is cached is given back when somebody needs it.
+            used=max(0, memory.total - memory.free - buffers - cached),
+            free=memory.free,
+        ),
+        disks=tuple(disk for disk in disks if disk is not None),
+        folder=_disk(folder) or DiskStats(),
+    )
+
+
+def _total(times: tuple[float, ...]) -> float:
+    """All of a processor's time. Linux counts that of guests as the user's already."""
+    guests = (getattr(times, name, 0.0) for name in ("guest", "guest_nice"))
+    return sum(times) - sum(guests)
+
+
+def _idle(times: tuple[float, ...]) -> float:
+    """What nobody used. Who waits for a disk leaves the processor to others."""
+    return sum(getattr(times, name, 0.0) for name in ("idle", "iowait"))
+
+
+def _disk(path: str, device: str = "") -> DiskStats | None:
+    """The file system at a path, under its names if it is given with a device."""
+    try:
+        found = os.statvfs(path)
+    except OSError:
+        return None
+    unit = found.f_frsize
+    used, available = (found.f_blocks - found.f_bfree) * unit, found.f_bavail * unit
+    inodes_used = found.f_files - found.f_ffree
+    return DiskStats(
+        device=device,
+        mountpoint=path if device else "",
+        size=found.f_blocks * unit,
+        used=used,
+        available=available,
+        used_percent=_percent(used, used + available),
+        inodes_used_percent=_percent(inodes_used, found.f_files),
+    )
+
+
+def _percent(part: int, whole: int) -> float:
+    return part / whole * 100 if whole else 0.0

@@ -1,0 +1,111 @@
+"""Looks at a gossip pool before joining it: whose region is it?
+
+A server that joins says in the same exchange who it is, and a leader of real Nomad servers gives it
+a vote at once. A region of one real server would then have two voters, of which one is mute, and no
+majority ever again. So the pool is first asked for its state by somebody who says nothing.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Sequence
+from contextlib import suppress
+from functools import partial
+from typing import Final
+
+import trio
+
+from swimnomad.base.names import Address
+from swimnomad.errors import MalformedMessage, OperationError
+from swimnomad.nomad.api.status import NOMAD, StatusPeers
+from swimnomad.nomad.config.tags import Server, parse_server
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.process.introductions import Neighbours, identify
+from swimnomad.protocol.serf.events import Member, Status
+from swimnomad.protocol.swim.codecs import codecs
+from swimnomad.protocol.wire.encryption import NONCE_BYTES
+from swimnomad.protocol.wire.frames import StreamCodec
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import NodeState, PushPull
+from swimnomad.protocol.wire.tags import decode_tags
+
+LOOK_TIME: Final = 3.0
+"""Seconds that all of it may take; who cannot be asked in time is joined."""
+TARGETS_MAX: Final = 3
+SERVERS_MAX: Final = 3
+"""Servers of the region that are asked who they are: it is of one kind."""
+_READ_BYTES: Final = 65_536
+
+
+async def servers_behind(core: NomadCore, targets: Sequence[Address]) -> list[Server]:
+    """The live servers of a server's region that others know.
+
+    Args:
+        core: Of that server.
+        targets: Where the gossip of some others is; the first that tells of any decides.
+    """
+    settings = core.serf.config.swim
+    keyring = core.serf.keyring or Keyring()
+    nonces = partial(os.urandom, NONCE_BYTES)
+    _, codec = codecs(settings, keyring, nonces, compression=settings.compression)
+    found: list[Server] = []
+
+    async def look(target: Address, scope: trio.CancelScope) -> None:
+        servers = [one for one in await _servers_at(target, codec) if one.region == core.region]
+        if servers and not found:
+            found.extend(servers)
+            scope.cancel()
+
+    with trio.move_on_after(min(LOOK_TIME, settings.tcp_timeout)) as scope:
+        async with trio.open_nursery() as nursery:
+            for target in targets[:TARGETS_MAX]:
+                nursery.start_soon(look, target, scope)
+    return found
+
+
+async def is_region_foreign(
+    region: str, neighbours: Neighbours, servers: Sequence[Server]
+) -> bool | None:
+    """Whether real Nomad servers with a Raft configuration hold a region; None if nobody knows."""
+    with trio.move_on_after(LOOK_TIME):
+        for server in servers[:SERVERS_MAX]:
+            with suppress(OperationError):
+                if await identify(neighbours, server.address, region) != NOMAD:
+                    return False
+                request = StatusPeers(region=region, stale=True)
+                if await neighbours.ask(server.address, region, request):
+                    return True
+    return None
+
+
+async def _servers_at(target: Address, codec: StreamCodec) -> list[Server]:
+    """The live servers that the agent at an address knows; none if it does not answer."""
+    try:
+        async with await trio.open_tcp_stream(target.host, target.port) as stream:
+            await stream.send_all(codec.pack(PushPull(False, ()), dialer=True))
+            reader = codec.reader(dialer=True)
+            while data := await stream.receive_some(_READ_BYTES):
+                message = reader.feed(data)
+                if message is not None:
+                    return _servers_of(message) if isinstance(message, PushPull) else []
+    except (OSError, trio.BrokenResourceError, MalformedMessage):
+        pass
+    return []
+
+
+def _servers_of(state: PushPull) -> list[Server]:
+    found = [
+        parse_server(
+            Member(
+                record.name,
+                record.ip or b"",
+                record.port,
+                decode_tags(record.meta),
+                Status.ALIVE,
+                record.versions or b"",
+            )
+        )
+        for record in state.nodes
+        if record.state == NodeState.ALIVE
+    ]
+    return [server for server in found if server is not None]

@@ -1,0 +1,182 @@
+"""An agent as a program: banner, signals, exit status."""
+
+from __future__ import annotations
+
+import gc
+import logging
+import resource
+import signal
+import sys
+from collections.abc import AsyncIterator, Callable
+from contextlib import suppress
+
+import trio
+
+from swimnomad.errors import OperationError, SwimnomadError, UsageError
+from swimnomad.live.agent.agent import LiveAgent, open_agent
+from swimnomad.live.agent.console import Console
+from swimnomad.live.logs.log import AgentLog, Level, level_of
+from swimnomad.live.logs.log_file import log_file_of
+from swimnomad.live.logs.log_output import writing_to
+from swimnomad.live.logs.syslog import syslog_of
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.schema import idle_keys
+
+LEAVE_BUDGET = 5.0
+"""Seconds that a graceful leave may take before the agent stops all the same."""
+
+GC_THRESHOLDS = (20_000, 5, 2_500)
+"""A young collection examines at most 120,000 objects, and a full one is very rare."""
+SWITCH_INTERVAL = 0.001
+"""Seconds that a thread waits for the GIL; the event loop does so after every system call."""
+
+GO_NAMES = {
+    signal.SIGINT: "interrupt",
+    signal.SIGTERM: "terminated",
+    signal.SIGHUP: "hangup",
+}
+
+
+def run_agent(config: AgentConfig, reload: Callable[[], AgentConfig] | None = None) -> int:
+    """Run one agent until it is stopped; print what Nomad prints.
+
+    Args:
+        config: Checked and merged.
+        reload: Reads the configuration again on SIGHUP; what counts of the result
+                `LiveAgent.reload` says.
+
+    Returns:
+        Exit status: 0 after a graceful leave, 1 after anything else (a signal without a leave, a
+        leave that took too long or was cut short by a second signal, a failed start or join).
+    """
+    # A full garbage collection can pause a large agent long enough to be suspected.
+    gc.set_threshold(*GC_THRESHOLDS)
+    gc.freeze()  # Modules never become garbage.
+    sys.setswitchinterval(SWITCH_INTERVAL)
+    lift_file_limit()
+    console = Console(sys.stdout, sys.stderr, as_json=config.log_json)
+    program = _Program(config, console, reload)
+    return trio.run(program.run)
+
+
+def lift_file_limit() -> None:
+    """Let this process open as many files as its hard limit allows.
+
+    Each client node keeps a connection to a server. Where the soft limit is the usual 1,024, a
+    thousand nodes would use up what the server needs for all else.
+    """
+    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    with suppress(ValueError, OSError):  # some systems allow less than they say
+        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+
+
+class _Program:
+    """One run of one agent."""
+
+    def __init__(
+        self, config: AgentConfig, console: Console, reload: Callable[[], AgentConfig] | None
+    ) -> None:
+        self._config = config
+        self._console = console
+        self._reload = reload
+        self._log = AgentLog(level_of(config.log_level), console.log)
+        self._status = 1
+        self._agent: LiveAgent | None = None
+        self._leaving = False
+
+    async def run(self) -> int:
+        """Run to the end; return the exit status."""
+        bridge = _LoggingBridge(self._log)
+        logging.getLogger("swimnomad").addHandler(bridge)
+        logging.getLogger("swimnomad").setLevel(logging.DEBUG)
+        targets = [each for each in (log_file_of(self._config), syslog_of(self._config)) if each]
+        try:
+            # SIGPIPE stays ignored, as Python has it: sockets raise it for every broken stream.
+            with writing_to(targets, self._log), trio.open_signal_receiver(*GO_NAMES) as signals:
+                async with trio.open_nursery() as nursery:
+                    nursery.start_soon(self._console.out.serve)
+                    nursery.start_soon(self._handle_signals, signals, nursery)
+                    await self._live()
+                    nursery.cancel_scope.cancel()
+        finally:
+            logging.getLogger("swimnomad").removeHandler(bridge)
+        self._console.release()
+        self._console.out.close()
+        return self._status
+
+    async def _live(self) -> None:
+        self._console.announce_start(self._config)
+        if idle := ", ".join(idle_keys(self._config.foreign)):
+            text = "these keys of the configuration have no effect in this program"
+            self._log.write(Level.WARN, "agent", text, keys=idle)
+        try:
+            async with open_agent(self._config, self._log) as agent:
+                self._agent = agent
+                self._console.announce_started(agent.config, agent.http)
+                await agent.stop.wait()
+                self._status = agent.stop.status
+                if agent.stop.leave:
+                    self._leaving = True
+                    if not await agent.leave(LEAVE_BUDGET):
+                        self._status = 1
+        except OperationError as error:
+            self._console.complain(str(error))
+        except UsageError as error:
+            self._console.complain(f"Error starting agent: {error}")
+
+    async def _handle_signals(self, signals: AsyncIterator[int], everything: trio.Nursery) -> None:
+        async for number in signals:
+            name = GO_NAMES[signal.Signals(number)]
+            self._console.say(f"Caught signal: {name}")
+            if self._leaving or self._agent is None:
+                self._status = 1
+                everything.cancel_scope.cancel()
+            elif number == signal.SIGHUP:
+                everything.start_soon(self._reread)
+            elif self._leaves_on(number):
+                self._console.say("Gracefully shutting down agent...")
+                self._leaving = True
+                self._agent.stop.request(leave=True, status=0)
+            else:
+                self._agent.stop.request(leave=False, status=1)
+
+    def _leaves_on(self, number: int) -> bool:
+        if number == signal.SIGINT:
+            return self._config.leave_on_interrupt
+        return self._config.leave_on_terminate
+
+    async def _reread(self) -> None:
+        self._console.say("Reloading configuration...")
+        if self._reload is None or self._agent is None:
+            return
+        try:
+            # A file may be on a disk that does not answer.
+            config = await trio.to_thread.run_sync(self._reload, abandon_on_cancel=True)
+            self._agent.reload(config)
+            self._config = config
+        except SwimnomadError as error:
+            self._log.write(Level.ERROR, "agent", "failed to reload the configuration", error=error)
+
+
+class _LoggingBridge(logging.Handler):
+    """Brings what other rooms write to the standard library's logging into the agent's log."""
+
+    def __init__(self, log: AgentLog) -> None:
+        super().__init__()
+        self._log = log
+
+    def emit(self, record: logging.LogRecord) -> None:
+        """Write one record; the module is the logger's name without the package.
+
+        What stands in its `pairs` follows the message.
+        """
+        level = Level.ERROR
+        if record.levelno < logging.ERROR:
+            level = Level.WARN if record.levelno >= logging.WARNING else Level.INFO
+        if record.levelno < logging.INFO:
+            level = Level.DEBUG
+        module = record.name.removeprefix("swimnomad.")
+        text = record.getMessage()
+        if record.exc_info:
+            text += " " + logging.Formatter().formatException(record.exc_info)
+        self._log.write(level, module, text, **getattr(record, "pairs", {}))

@@ -1,0 +1,495 @@
+"""Agents as processes on this machine: up, down, and what may happen to one of them.
+
+Whatever happens while a cluster comes up or is used, `down` leaves no process behind. A cluster is
+remembered in a file, so that another command finds it (or what an earlier run left).
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+import signal
+from collections.abc import Collection, Mapping
+from contextlib import suppress
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+import trio
+
+from swimnomad.base.names import Value
+from swimnomad.errors import OperationError, UsageError, error_text
+from swimnomad.live.cluster.agent_addresses import AgentAddresses, check_free
+from swimnomad.live.cluster.http_probe import (
+    NoAnswer,
+    alive_members,
+    ask,
+    introduce,
+    node_statuses,
+    registration,
+)
+from swimnomad.live.cluster.spec import REGION_FILE, ClusterSpec, plan_nodes
+from swimnomad.live.cluster.starting import wait_for_answer, wait_until_complete, wait_until_ready
+from swimnomad.live.cluster.state import (
+    STATE_VERSION,
+    AgentRecord,
+    ClusterState,
+    Role,
+    forget_state,
+    read_state,
+    state_lock,
+    write_state,
+)
+from swimnomad.live.logs.log_tail import last_lines
+from swimnomad.live.runtime.processes import OwnProcess, ProcessMark, mark_of
+
+JOIN_TARGETS_MAX = 3
+STOP_TIME = 5.0
+"""Seconds that an agent may take to stop before it is killed."""
+_ANSWER_TIME = 2.0
+_WATCH_INTERVAL = 0.5
+_LAST_WORDS = 20
+"""Lines of a log that are searched for the last one that says something."""
+
+Condition = Literal["running", "paused", "stopped"]
+
+
+class NodeStatus(Value, frozen=True):
+    """One node as it is now.
+
+    `alive_seen` is None if it does not answer, and for clients. `registered` is what the servers
+    say of a client: ready, initializing, down; None if they do not know it, and for servers.
+    """
+
+    name: str
+    place: AgentAddresses
+    condition: Condition
+    pid: int | None
+    alive_seen: int | None
+    role: Role = Role.SERVER
+    registered: str | None = None
+
+
+class LocalCluster:
+    """A cluster of agent processes.
+
+    Attributes:
+        directory: Its state file, and for each node its log and data.
+        nodes: The records by name; only the cluster changes them.
+    """
+
+    def __init__(
+        self,
+        directory: Path,
+        profile: str,
+        nodes: Mapping[str, AgentRecord],
+        owner: ProcessMark | None = None,
+    ) -> None:
+        """See `up`, `find` and `ClusterState`."""
+        self.directory = directory
+        self.profile = profile
+        self.nodes = dict(nodes)
+        self._owner = owner
+        self._processes: dict[str, OwnProcess] = {
+            name: OwnProcess(record.process)
+            for name, record in self.nodes.items()
+            if record.process is not None
+        }
+
+    # Making and finding clusters.
+
+    @classmethod
+    async def up(cls, spec: ClusterSpec, directory: Path, *, timeout: float = 60.0) -> LocalCluster:
+        """Start a cluster and wait until all of it is ready.
+
+        Every server answers and sees all others of its label, and every client is registered.
+
+        Args:
+            spec: What to start.
+            directory: Where it is remembered.
+            timeout: Seconds until the servers must be ready, and the same again for the clients.
+
+        Raises:
+            UsageError: If the specification is impossible, an address or port is in use, or a
+                cluster is up already. Nothing was started.
+            OperationError: If an agent stopped or did not get ready; everything was taken down.
+        """
+        cls._check_nothing_left(directory)
+        cluster = cls._plan(spec, directory)
+        cluster.check_free()
+        _make_room(directory / "nodes")
+        if spec.elects:
+            _write_region(directory / "nodes")
+        try:
+            for name in cluster._named(Role.SERVER):
+                cluster._spawn(name)
+            await cluster.wait_ready(timeout)
+            # A client that finds no server tries again only after a quarter of a minute.
+            for name in cluster._named(Role.CLIENT):
+                cluster._spawn(name)
+            await cluster.wait_registered(timeout)
+        except BaseException:
+            with trio.CancelScope(shield=True):
+                await cluster.down()
+            raise
+        return cluster
+
+    @classmethod
+    def find(cls, directory: Path) -> LocalCluster:
+        """The cluster remembered in a directory.
+
+        Raises:
+            UsageError: If there is none.
+        """
+        cluster = cls.load(directory)
+        if cluster is None:
+            raise UsageError("no cluster is up: start one with `swimnomad cluster up`")
+        return cluster
+
+    @classmethod
+    def load(cls, directory: Path) -> LocalCluster | None:
+        """The cluster remembered in a directory; None if there is none.
+
+        Raises:
+            UsageError: Its state cannot be understood.
+        """
+        state = read_state(directory)
+        if state is None or not state.nodes:
+            return None
+        nodes = {record.name: record for record in state.nodes}
+        return cls(directory, state.profile, nodes, state.owner)
+
+    @classmethod
+    def _check_nothing_left(cls, directory: Path) -> None:
+        left = cls.load(directory)
+        if left is not None and (running := left.running()):
+            raise UsageError(
+                f"a cluster is up already, with {', '.join(running)} running: "
+                "take it down with `swimnomad cluster down`"
+            )
+
+    @classmethod
+    def _plan(cls, spec: ClusterSpec, directory: Path) -> LocalCluster:
+        """What would be started; remembered nowhere yet."""
+        nodes = plan_nodes(spec, directory / "nodes")
+        return cls(directory, spec.profile, nodes, mark_of(os.getpid()))
+
+    # The whole.
+
+    async def wait_ready(self, timeout: float) -> None:
+        """Wait until every running server answers and sees all running ones of its label alive.
+
+        Raises:
+            OperationError: If one stops meanwhile, or the time is over; says which ones, and why.
+        """
+        names = [name for name in self._named(Role.SERVER) if self.condition(name) == "running"]
+        labels = {name: self.nodes[name].label for name in names}
+        await wait_until_complete(labels, self._count_alive, self._introduce, timeout)
+
+    async def _count_alive(self, name: str) -> int:
+        await self._check_running(name)
+        return await alive_members(self.nodes[name].place.http)
+
+    async def _introduce(self, name: str, to: str) -> None:
+        await introduce(self.nodes[name].place.http, self.nodes[to].place.serf)
+
+    async def wait_registered(self, timeout: float, names: Collection[str] | None = None) -> None:
+        """Wait until the servers call clients ready: all clients, or those that are named.
+
+        Raises:
+            OperationError: If one stops meanwhile, or the time is over; says what is missing.
+        """
+        missing = dict.fromkeys(self._named(Role.CLIENT) if names is None else names, "no answer")
+
+        async def look() -> dict[str, str]:
+            for name in list(missing):
+                await self._check_running(name)
+                with suppress(NoAnswer):
+                    missing[name] = await registration(self.nodes[name].place.http, name)
+                if missing[name] == "ready":
+                    del missing[name]
+            return missing
+
+        await wait_until_ready(look, "client nodes were not ready", timeout)
+
+    async def _registered(self) -> dict[str, str]:
+        """What the servers say of client nodes, by name: the leader, or else the first one."""
+        running = [name for name in self._named(Role.SERVER) if self.condition(name) == "running"]
+        # Without a leader, stale answers are all that there is.
+        tries = [*((name, False) for name in running[:1]), *((name, True) for name in running)]
+        for name, stale in tries:
+            with suppress(NoAnswer), trio.move_on_after(_ANSWER_TIME):
+                return await node_statuses(self.nodes[name].place.http, stale=stale)
+        return {}
+
+    async def down(self) -> None:
+        """End every process and forget the cluster; shielded from cancellation, bounded in time.
+
+        Raises:
+            OperationError: If the system could not end one of them; it stays remembered.
+        """
+        with suppress(UsageError):  # what we know ourselves is ended in any case
+            self._refresh()
+        with trio.CancelScope(shield=True):
+            async with trio.open_nursery() as nursery:
+                for process in self._processes.values():
+                    nursery.start_soon(process.end, STOP_TIME)
+        left = [name for name, process in self._processes.items() if process.is_running]
+        if left:
+            raise OperationError(f"could not end {', '.join(left)}", may_have_happened=True)
+        if self.is_remembered():
+            forget_state(self.directory)
+
+    def is_remembered(self) -> bool:
+        """Whether nobody has taken this cluster down, or started another one in its place."""
+        state = read_state(self.directory)
+        return state is not None and state.owner == self._owner
+
+    async def wait_until_forgotten(self) -> None:
+        """Return when another command has taken this cluster down."""
+        while self.is_remembered():  # noqa: ASYNC110 - other processes have no events
+            await trio.sleep(_WATCH_INTERVAL)
+
+    def running(self) -> list[str]:
+        """The names of all nodes that are not stopped."""
+        return [name for name in self.nodes if self.condition(name) != "stopped"]
+
+    def is_up(self) -> bool:
+        """Whether an agent is running, or the command that started them all."""
+        owner = self._owner
+        return bool(self.running()) or (owner is not None and mark_of(owner.pid) == owner)
+
+    async def status(self) -> list[NodeStatus]:
+        """Every node as it is now."""
+        registered = await self._registered() if self._named(Role.CLIENT) else {}
+        return [await self._status(name, registered.get(name)) for name in self.nodes]
+
+    async def _status(self, name: str, registered: str | None) -> NodeStatus:
+        record, condition = self.nodes[name], self.condition(name)
+        seen: int | None = None
+        if condition == "running" and record.role is Role.SERVER:
+            with suppress(NoAnswer), trio.move_on_after(_ANSWER_TIME):
+                seen = await alive_members(record.place.http)
+        pid = None if condition == "stopped" else self.pid(name)
+        if record.role is Role.SERVER:
+            registered = None
+        return NodeStatus(name, record.place, condition, pid, seen, record.role, registered)
+
+    # One node.
+
+    def condition(self, name: str) -> Condition:
+        """What a node's process is doing.
+
+        Raises:
+            UsageError: If there is no such node.
+        """
+        record = self._record(name)
+        process = self._processes.get(name)
+        if process is None or not process.is_running:
+            return "stopped"
+        return "paused" if record.paused else "running"
+
+    async def start(
+        self, name: str, *, timeout: float = 30.0, wipe: bool = False, label: str | None = None
+    ) -> None:
+        """Start a node that is stopped and wait until it answers.
+
+        Args:
+            name: Of the node.
+            timeout: Seconds until it must answer.
+            wipe: Forget its data first, so that it comes back as a stranger of the same name.
+            label: Its label from now on, which also decides which nodes it joins; None: as before.
+
+        Raises:
+            UsageError: If there is no such node, it is running, or its address is in use.
+            OperationError: If it does not get ready.
+        """
+        self._check_stopped(name)
+        self.check_free([name])
+        if wipe:
+            shutil.rmtree(self._node_directory(name) / "data", ignore_errors=True)
+        self._spawn(name, label)
+        await wait_for_answer(name, self.nodes[name].place.http, self._check_running, timeout)
+
+    async def restart(self, name: str, *, timeout: float = 30.0, wipe: bool = False) -> None:
+        """Kill a node if it runs, then start it; see `start`."""
+        if self.condition(name) != "stopped":
+            await self.kill(name)
+        await self.start(name, timeout=timeout, wipe=wipe)
+
+    async def kill(self, name: str) -> None:
+        """End a node as a crash would: the others find out by themselves."""
+        await self._running_process(name).kill()
+        self._remember(name, paused=False)
+
+    async def stop(self, name: str) -> None:
+        """Ask a node to stop by SIGTERM; without leave_on_terminate that is no leave."""
+        await self._running_process(name).end(STOP_TIME)
+        self._remember(name, paused=False)
+
+    async def leave(self, name: str, timeout: float = 20.0) -> None:
+        """Make a node leave the pool and stop.
+
+        Raises:
+            UsageError: If there is no such node or it is not running.
+            OperationError: If it did not leave in time.
+        """
+        process = self._running_process(name)
+        try:
+            with trio.fail_after(timeout):
+                await ask(self.nodes[name].place.http, "/v1/swimnomad/leave", "PUT")
+        except (NoAnswer, trio.TooSlowError) as error:
+            raise OperationError(
+                f"node {name} did not confirm that it left: {error}", may_have_happened=True
+            ) from None
+        if not await process.wait(STOP_TIME):
+            raise OperationError(f"node {name} left but did not stop", may_have_happened=True)
+
+    def pause(self, name: str) -> None:
+        """Stop a node's process by a signal: it keeps its sockets and answers nobody."""
+        self._running_process(name).signal(signal.SIGSTOP)
+        self._remember(name, paused=True)
+
+    def resume(self, name: str) -> None:
+        """Let a paused node go on."""
+        self._running_process(name).signal(signal.SIGCONT)
+        self._remember(name, paused=False)
+
+    def pid(self, name: str) -> int:
+        """The process number that a node has or had last; it was started once."""
+        return self._processes[name].mark.pid
+
+    def log_path(self, name: str) -> Path:
+        """The file that a node prints to."""
+        self._record(name)
+        return self._node_directory(name) / "log"
+
+    # Inside.
+
+    def _record(self, name: str) -> AgentRecord:
+        try:
+            return self.nodes[name]
+        except KeyError:
+            known = ", ".join(self.nodes)
+            raise UsageError(f"no node is called {name!r}: there are {known}") from None
+
+    def _named(self, role: Role) -> list[str]:
+        return [name for name, record in self.nodes.items() if record.role is role]
+
+    def _check_stopped(self, name: str) -> None:
+        if self.condition(name) != "stopped":
+            raise UsageError(f"node {name} is {self.condition(name)}: it must be stopped first")
+
+    def check_free(self, names: Collection[str] | None = None) -> None:
+        """Check that nodes can have their addresses: all of them, or those that are named.
+
+        Raises:
+            UsageError: Naming a node and the address that it cannot have.
+        """
+        for name in self.nodes if names is None else names:
+            record = self.nodes[name]
+            if not record.enter:  # nobody else is on another host
+                check_free(record.place, name)
+
+    def _running_process(self, name: str) -> OwnProcess:
+        if self.condition(name) == "stopped":
+            raise UsageError(f"node {name} is not running")
+        return self._processes[name]
+
+    def _node_directory(self, name: str) -> Path:
+        return self.directory / "nodes" / name
+
+    @trio.lowlevel.enable_ki_protection  # Ctrl-C must not fall between starting and noting it
+    def _spawn(self, name: str, label: str | None = None) -> None:
+        with state_lock(self.directory):
+            self._refresh()
+            self._check_stopped(name)  # another command may have been faster
+            record = self.nodes[name]
+            if label is not None:
+                record = self.nodes[name] = msgspec.structs.replace(record, label=label)
+            self._node_directory(name).mkdir(parents=True, exist_ok=True)
+            command = [*record.enter, *record.command, *self._flags_of_others(record)]
+            process = OwnProcess.spawn(command, self.log_path(name))
+            self._processes[name] = process
+            self.nodes[name] = msgspec.structs.replace(record, process=process.mark, paused=False)
+            self._save()
+
+    def _flags_of_others(self, record: AgentRecord) -> list[str]:
+        """What tells a node its label and its servers; both may change between two starts."""
+        label = record.label
+        servers = [self.nodes[name] for name in self._named(Role.SERVER)]
+        if record.role is Role.CLIENT:
+            return ["--servers", ",".join(str(server.place.rpc) for server in servers)]
+        others = [one for one in servers if one.label == label and one.name != record.name]
+        flags: list[str] = []
+        for other in others[:JOIN_TARGETS_MAX]:
+            flags += ["--retry-join", str(other.place.serf)]
+        if others:
+            flags += ["--retry-interval", "1s"]
+        if label:
+            config = self._node_directory(record.name) / "label.json"
+            config.write_bytes(msgspec.json.encode({"gossip": {"label": label}}))
+            flags += ["--config", str(config.absolute())]
+        return flags
+
+    def _remember(self, name: str, *, paused: bool) -> None:
+        with state_lock(self.directory):
+            self._refresh()
+            self.nodes[name] = msgspec.structs.replace(self.nodes[name], paused=paused)
+            self._save()
+
+    def _refresh(self) -> None:
+        """Learn which nodes other commands have started, paused or resumed meanwhile."""
+        state = read_state(self.directory)
+        if state is None or state.owner != self._owner:
+            return
+        for record in state.nodes:
+            mark, process = record.process, self._processes.get(record.name)
+            if mark is not None and (process is None or process.mark != mark):
+                self._processes[record.name] = OwnProcess(mark)
+            self.nodes[record.name] = record
+
+    def _save(self) -> None:
+        """Remember the cluster as it is."""
+        nodes = tuple(self.nodes.values())
+        write_state(self.directory, ClusterState(STATE_VERSION, self.profile, nodes, self._owner))
+
+    async def _check_running(self, name: str) -> None:
+        process = self._processes[name]
+        if process.is_running:
+            return
+        status = process.exit_status
+        how = "" if status is None else f" with status {status}"
+        raise OperationError(
+            f"node {name} stopped{how}: {self._last_words(name)}", may_have_happened=True
+        )
+
+    def _last_words(self, name: str) -> str:
+        """The end of a node's log, for an error message."""
+        try:
+            lines = last_lines(self.log_path(name), _LAST_WORDS)
+        except OSError:
+            return "it has no log"
+        said = [line.strip() for line in lines if line.strip()]
+        return said[-1] if said else "its log is empty"
+
+
+def _make_room(directory: Path) -> None:
+    """An empty folder for the nodes of a cluster.
+
+    Raises:
+        OperationError: There can be none, as in a home that is not there or not ours.
+    """
+    shutil.rmtree(directory, ignore_errors=True)
+    try:
+        directory.mkdir(parents=True, exist_ok=True)
+    except OSError as error:
+        text = f"cannot make {directory} for the cluster's logs and data: {error_text(error)}"
+        raise OperationError(text, may_have_happened=False) from None
+
+
+def _write_region(directory: Path) -> None:
+    """Write the settings for a region's leader to a file that all nodes use."""
+    # Else the leader would remove a server within seconds that a user has killed to inspect it.
+    settings = {"autopilot": {"cleanup_dead_servers": False}}
+    (directory / REGION_FILE).write_bytes(msgspec.json.encode(settings))

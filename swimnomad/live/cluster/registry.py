@@ -1,0 +1,186 @@
+"""The clusters of one user, side by side on this machine.
+
+The first one is remembered in `cluster`, where older versions kept the only one, and those beside
+it in `clusters`, by the address of their first agent. Logs and data stay after a cluster is taken
+down, until the next one starts.
+"""
+
+from __future__ import annotations
+
+import ipaddress
+import os
+import shutil
+from collections.abc import Mapping
+from pathlib import Path
+
+from swimnomad.base.names import Address
+from swimnomad.errors import SwimnomadError, UsageError
+from swimnomad.live.cluster.agent_addresses import check_free
+from swimnomad.live.cluster.local import LocalCluster
+from swimnomad.live.cluster.spec import ClusterSpec, plan_nodes
+from swimnomad.live.cluster.state import (
+    STATE_VERSION,
+    AgentRecord,
+    ClusterState,
+    forget_state,
+    read_state,
+    state_home,
+    state_lock,
+    write_state,
+)
+from swimnomad.live.runtime.processes import mark_of
+
+Nodes = Mapping[str, AgentRecord]
+
+
+class ClusterRefusal(SwimnomadError):
+    """A cluster on this machine could not do what was asked; the text says why."""
+
+
+async def bring_up(spec: ClusterSpec) -> LocalCluster:
+    """Start a cluster beside those that are up; see `LocalCluster.up`.
+
+    Raises:
+        ClusterRefusal: Another cluster has some of the addresses.
+        UsageError, OperationError: As `LocalCluster.up`.
+    """
+    directory = _reserve(spec)
+    try:
+        return await LocalCluster.up(spec, directory)
+    except BaseException:
+        left = LocalCluster.load(directory)
+        if left is not None and not left.running():
+            forget_state(directory)
+        raise
+
+
+def find(base: str | None = None) -> LocalCluster:
+    """The cluster whose first agent has this address; without one the only one that is up.
+
+    Raises:
+        ClusterRefusal: If there is none, or several without a base.
+        UsageError: If `base` is no IP address, or a state file cannot be understood.
+    """
+    clusters = _remembered()
+    if not clusters:
+        raise ClusterRefusal("no cluster is up: start one with `swimnomad cluster up --detach`")
+    if base is not None:
+        wanted = _address(base)
+        for cluster in clusters:
+            if _address(base_of(cluster)) == wanted:
+                return cluster
+        raise ClusterRefusal(f"no cluster is up at {base}, only at {_listed(clusters)}")
+    # One that has ended, as by a restart of the machine, is in nobody's way.
+    choice = [cluster for cluster in clusters if cluster.is_up()] or clusters
+    if len(choice) > 1:
+        count, listed = len(choice), _listed(choice)
+        raise ClusterRefusal(f"there are {count} clusters, at {listed}: say which by --base")
+    return choice[0]
+
+
+def base_of(cluster: LocalCluster) -> str:
+    """The address of the first agent."""
+    return next(iter(cluster.nodes.values())).place.host
+
+
+def size_of(cluster: LocalCluster) -> str:
+    """How many agents it has: `5 agents`."""
+    count = len(cluster.nodes)
+    return f"{count} agent{'s' if count > 1 else ''}"
+
+
+def _reserve(spec: ClusterSpec) -> Path:
+    """The directory for a new cluster, which is remembered there from now on.
+
+    Raises:
+        ClusterRefusal: Another cluster has some of the addresses.
+        UsageError: They cannot be had for another reason.
+    """
+    home = state_home()
+    nodes = plan_nodes(spec, home)
+    with state_lock(home):
+        clusters = _remembered()
+        others = [other for other in clusters if _overlap(nodes, other.nodes)]
+        for other in others:
+            if other.is_up():
+                raise ClusterRefusal(_refusal(nodes, other, clusters))
+        for name, record in nodes.items():
+            check_free(record.place, name)
+        for other in others:  # of which nothing runs any more
+            forget_state(other.directory)
+        _remove_ended()
+        directory = home / "cluster"
+        if read_state(directory) is not None:
+            directory = home / "clusters" / str(_address(spec.base))
+        owner = mark_of(os.getpid())
+        records = tuple(plan_nodes(spec, directory / "nodes").values())
+        write_state(directory, ClusterState(STATE_VERSION, spec.profile, records, owner))
+        return directory
+
+
+def _remembered() -> list[LocalCluster]:
+    """Every cluster that was started and not taken down, in the order of their addresses."""
+    places = [state_home() / "cluster", *(state_home() / "clusters").glob("*")]
+    clusters = [cluster for place in places if (cluster := LocalCluster.load(place)) is not None]
+    return sorted(clusters, key=lambda cluster: _sort_key(base_of(cluster)))
+
+
+def _remove_ended() -> None:
+    """Remove the files of clusters beside the first one that were taken down."""
+    for place in (state_home() / "clusters").glob("*"):
+        if read_state(place) is None:
+            shutil.rmtree(place, ignore_errors=True)
+
+
+def _overlap(one: Nodes, other: Nodes) -> bool:
+    return not _addresses(one).isdisjoint(_addresses(other))
+
+
+def _addresses(nodes: Nodes) -> set[Address]:
+    places = [record.place for record in nodes.values()]
+    return {address for place in places for address in (place.http, place.rpc, place.serf)}
+
+
+def _refusal(wanted: Nodes, other: LocalCluster, clusters: list[LocalCluster]) -> str:
+    base = base_of(other)
+    begin = f"{_range(wanted)} overlaps the cluster at {_range(other.nodes)}"
+    if next(iter(wanted.values())).place.host == base:
+        begin = f"a cluster is up already at {base}"
+    return (
+        f"{begin}: take it down with `swimnomad cluster down --base {base}`,"
+        f" or start this one beside it with --base {_free_base(clusters)}"
+    )
+
+
+def _free_base(clusters: list[LocalCluster]) -> str:
+    """A loopback address with room behind it that no cluster has."""
+    hosts = [record.place.host for cluster in clusters for record in cluster.nodes.values()]
+    networks = (f"127.0.{number}." for number in range(1, 255))
+    free = (one for one in networks if not any(host.startswith(one) for host in hosts))
+    return f"{next(free, '127.1.0.')}1"
+
+
+def _range(nodes: Nodes) -> str:
+    """The addresses of a cluster: `127.0.0.1 to 127.0.0.5`."""
+    hosts = [record.place.host for record in nodes.values()]
+    first, last = hosts[0], hosts[-1]
+    return first if first == last else f"{first} to {last}"
+
+
+def _listed(clusters: list[LocalCluster]) -> str:
+    """`127.0.0.1 (5 agents), 127.0.1.1 (stopped)`."""
+    return ", ".join(
+        f"{base_of(one)} ({size_of(one) if one.is_up() else 'stopped'})" for one in clusters
+    )
+
+
+def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
+    try:
+        return ipaddress.ip_address(text)
+    except ValueError:
+        raise UsageError(f"the base address must be an IP address, not {text!r}") from None
+
+
+def _sort_key(host: str) -> tuple[int, int]:
+    address = _address(host)
+    return address.version, int(address)

@@ -1,0 +1,4 @@
+"""Drives a gossip core on UDP and TCP sockets.
+
+Start with `endpoint.py`.
+"""

@@ -1,0 +1,243 @@
+"""The HTTP API of one agent as an ASGI application.
+
+Every request takes the same way: the path is cleaned, the method checked, parameters checked where
+the endpoint does so, the handler asked, its value encoded, compressed if welcome, and sent with the
+headers that belong on every answer.
+"""
+
+from __future__ import annotations
+
+import logging
+from functools import lru_cache, partial
+from typing import TYPE_CHECKING
+
+import msgspec
+import trio
+from starlette.applications import Starlette
+from starlette.convertors import PathConvertor, register_url_convertor
+from starlette.datastructures import Headers
+from starlette.requests import ClientDisconnect
+from starlette.routing import Route
+
+from swimnomad.base.durations import Duration
+from swimnomad.errors import SwimnomadError
+from swimnomad.live.http.bodies import read_body
+from swimnomad.live.http.calls import (
+    JSON,
+    Call,
+    HttpAnswer,
+    QueryParameters,
+    failure_answer,
+    token_of,
+)
+from swimnomad.live.http.chunks import CHUNK_BYTES
+from swimnomad.live.http.cors import cors_headers, preflight
+from swimnomad.live.http.dialect import encode_json
+from swimnomad.live.http.endpoint import GET, HttpEndpoint
+from swimnomad.live.http.foreign_pages import check_origin_of
+from swimnomad.live.http.page import page_answer
+from swimnomad.live.http.paths import clean_path, quoted, redirect
+from swimnomad.live.http.routes import ENDPOINTS, FOR_DEBUGGING, REFUSED, SUBTREES
+from swimnomad.live.http.sending import (
+    GONE,
+    UPGRADE,
+    close_websocket,
+    send_answer,
+    send_long_answer,
+    send_stream,
+    unless_gone,
+)
+from swimnomad.live.http.streams import AnswerStream
+from swimnomad.nomad.interfaces.failures import RequestFailed
+
+if TYPE_CHECKING:
+    from starlette.types import ASGIApp, Message, Receive, Scope, Send
+
+    from swimnomad.nomad.agent import Agent
+
+logger = logging.getLogger("swimnomad.http")
+_JOB = "/v1/job/{name}"
+
+
+class _JobId(PathConvertor):
+    """The ID of a job may hold any character, also slashes."""
+
+    regex = r"[^/][\s\S]*"
+
+
+register_url_convertor("job_id", _JobId())
+
+
+def create_app(agent: Agent) -> Starlette:
+    """The application that serves one agent's HTTP API."""
+    routes = [Route("/", _Root()), Route("/ui/{name:path}", _Page())]
+    endpoints = [*ENDPOINTS, *REFUSED, *(FOR_DEBUGGING if agent.config.enable_debug else ())]
+    by_path: dict[str, list[HttpEndpoint]] = {}
+    for endpoint in endpoints:
+        by_path.setdefault(endpoint.path, []).append(endpoint)
+    for path in sorted(by_path, key=lambda path: path == _JOB):  # which matches all below it, too
+        pattern = path.replace(_JOB, "/v1/job/{name:job_id}")
+        routes.append(Route(pattern, _ByMethod(agent, by_path[path])))
+    app = Starlette(routes=routes)
+    app.router.redirect_slashes = False
+    app.router.default = _elsewhere
+    # Starlette would put two layers around the routes that turn exceptions into answers, at a tenth
+    # of the time of a short request. `EndpointApp` does that in Nomad's words; what gets past it is
+    # logged by Hypercorn and answered with status 500.
+    app.middleware_stack = _with_names_of_go(app.router)
+    return app
+
+
+def _with_names_of_go(app: ASGIApp) -> ASGIApp:
+    """Write the names of headers as Go does: scripts look for `X-Nomad-Index`."""
+
+    async def serve(scope: Scope, receive: Receive, send: Send) -> None:
+        async def send_renamed(message: Message) -> None:
+            if message["type"] == "http.response.start":
+                named = [(_as_go_writes(name), value) for name, value in message["headers"]]
+                message = {**message, "headers": named}
+            await send(message)
+
+        await app(scope, receive, send_renamed)
+
+    return serve
+
+
+@lru_cache(maxsize=256)
+def _as_go_writes(name: bytes) -> bytes:
+    return b"-".join(part.capitalize() for part in name.split(b"-"))
+
+
+class _ByMethod:
+    """The endpoints of one path: the first that takes a method gets it."""
+
+    def __init__(self, agent: Agent, endpoints: list[HttpEndpoint]) -> None:
+        self._apps = [(one.methods, EndpointApp(agent, one)) for one in endpoints]
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        fitting = (app for methods, app in self._apps if scope["method"] in methods)
+        await next(fitting, self._apps[0][1])(scope, receive, send)
+
+
+async def _elsewhere(scope: Scope, receive: Receive, send: Send) -> None:
+    """A path that is not in the table: to its cleaned form, or not found."""
+    path = clean_path(scope["path"])
+    path += "/" * (path in SUBTREES)
+    answer = HttpAnswer(404)
+    if path != scope["path"]:
+        answer = redirect(301, quoted(path, scope["query_string"]), scope["method"])
+    await send_answer(scope, send, answer, {})
+
+
+class _Root:
+    """`/`: to the page for people."""
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await send_answer(scope, send, redirect(307, "/ui/", scope["method"]), {})
+
+
+class _Page:
+    """Below `/ui/`."""
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        await send_answer(scope, send, page_answer(scope["path_params"]["name"]), {})
+
+
+class EndpointApp:
+    """One endpoint as an ASGI application."""
+
+    def __init__(self, agent: Agent, endpoint: HttpEndpoint) -> None:
+        self._agent = agent
+        self._endpoint = endpoint
+        # Go's own profiles are no part of the API.
+        is_own = endpoint in FOR_DEBUGGING
+        self._headers = {} if is_own else agent.config.http_api_response_headers
+        self._uploading = trio.Lock()
+
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+        """Answer one request."""
+        started, headers = trio.current_time(), self._headers
+        if self._endpoint.is_for_pages:
+            if answer := preflight(scope["method"], Headers(scope=scope)):
+                await send_answer(scope, send, answer, {})
+                return
+            headers = {**cors_headers(scope["method"], Headers(scope=scope)), **headers}
+        query = QueryParameters(scope["query_string"])
+        try:
+            outcome = await self._outcome(scope, receive, query)
+        except ClientDisconnect:
+            return
+        except SwimnomadError as error:
+            outcome = failure_answer(error)
+            _log_failure(scope, outcome.status, str(error))
+        except Exception as error:
+            # Ours, but one request must not take the agent down with it.
+            logger.exception("request raised: method=%s path=%s", scope["method"], scope["path"])
+            outcome = failure_answer(error)
+        if isinstance(outcome, AnswerStream):
+            failure = await send_stream(scope, receive, send, outcome, headers)
+            if failure is not None and failure.code is not None:
+                _log_failure(scope, failure.code, str(failure))
+        elif self._endpoint.is_websocket and UPGRADE in scope:
+            await close_websocket(receive, send, outcome)
+        elif len(outcome.body) >= CHUNK_BYTES:
+            await send_long_answer(scope, receive, send, outcome, headers)
+        else:
+            await send_answer(scope, send, outcome, headers)
+        if logger.isEnabledFor(logging.DEBUG):
+            took = Duration(trio.current_time() - started)
+            _log(logging.DEBUG, "request complete", scope, duration=took)
+
+    async def _outcome(
+        self, scope: Scope, receive: Receive, query: QueryParameters
+    ) -> HttpAnswer | AnswerStream:
+        method = scope["method"]
+        check_origin_of(method, scope["headers"], self._agent.config.http.allowed_origins)
+        if method not in self._endpoint.methods:
+            raise RequestFailed("Invalid method", status=405)
+        if self._endpoint.checks_blocking:
+            query.check_blocking()
+        name = scope["path_params"].get("name", "")
+        call = Call(method, query, name=name, token=token_of(Headers(scope=scope)))
+        if method not in (*GET, "HEAD"):
+            # Most endpoints ignore a body, as Nomad does. It is read all the same: a connection
+            # with half a request left on it cannot be kept.
+            body = await self._read_body(scope, receive, call)
+            call = msgspec.structs.replace(call, body=body)
+        if self._endpoint.for_servers:
+            self._agent.require_server()
+        if self._endpoint.right is not None:
+            await self._agent.access.require(call.token, self._endpoint.right)
+        waits = self._endpoint.checks_blocking and query.first("index").strip("0")
+        if waits or self._endpoint.takes_time:
+            value = await unless_gone(receive, partial(self._endpoint.handler, self._agent, call))
+        else:
+            value = await self._endpoint.handler(self._agent, call)
+        if value is GONE:
+            return HttpAnswer()
+        if isinstance(value, HttpAnswer | AnswerStream):
+            return value
+        return HttpAnswer(200, encode_json(value, pretty=query.pretty), JSON)
+
+    async def _read_body(self, scope: Scope, receive: Receive, call: Call) -> bytes:
+        upload = self._endpoint.upload
+        if upload is None:
+            return await read_body(scope, receive)
+        await upload.admit(self._agent, call)
+        async with self._uploading:  # one at a time: each may take much memory
+            return await read_body(scope, receive, upload.bytes_max)
+
+
+def _log_failure(scope: Scope, status: int, text: str) -> None:
+    level = logging.ERROR if status >= 500 else logging.DEBUG
+    _log(level, "request failed", scope, error=text, code=status)
+
+
+def _log(level: int, message: str, scope: Scope, **pairs: object) -> None:
+    """Write a line about a request; the agent's log shows `pairs` as it shows its own."""
+    about = {
+        "method": scope["method"],
+        "path": quoted(scope["path"], scope["query_string"]),
+        **pairs,
+    }
+    logger.log(level, message, extra={"pairs": about})

@@ -1,0 +1,88 @@
+"""`/v1/agent/keyring/`: gossip keys, in the whole pool.
+
+Source: nomad v1.0.4, command/agent/agent_endpoint.go, KeyringOperationRequest.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from swimnomad.errors import KeyringError
+from swimnomad.live.http.calls import Call
+from swimnomad.nomad.api.answers import Keys
+from swimnomad.nomad.config.gossip_keys import decode_base64
+from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.protocol.serf.inputs import KeyAction
+
+if TYPE_CHECKING:
+    from swimnomad.nomad.agent import Agent
+
+_ACTIONS = {
+    "list": KeyAction.LIST,
+    "install": KeyAction.INSTALL,
+    "use": KeyAction.USE,
+    "remove": KeyAction.REMOVE,
+}
+_GO_NAMES: dict[type, str] = {
+    list: "array",
+    str: "string",
+    int: "number",
+    float: "number",
+    bool: "bool",
+    dict: "object",
+}
+_VALUES_BEGIN_WITH = b'{["-0123456789tfn'
+
+
+async def keyring(agent: Agent, call: Call) -> object:
+    """List, install, use or remove a key; the method does not matter."""
+    action = _ACTIONS.get(call.name)
+    if action is None:
+        raise RequestFailed("resource not found", status=404)
+    key = b"" if action is KeyAction.LIST else _read_key(call.body)
+    found = await agent.change_keys(action, key)
+    return Keys(dict(found.keys), dict(found.messages), found.nodes)
+
+
+def _read_key(body: bytes) -> bytes:
+    """The key in the body of a request.
+
+    Raises:
+        RequestFailed: In Go's words, if there is none.
+    """
+    if not body:
+        raise RequestFailed("Request body is empty")
+    try:
+        found = msgspec.json.decode(body)
+    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
+        raise RequestFailed(_why_unreadable(body, error)) from None
+    text = ""
+    if isinstance(found, dict):
+        # Go takes a field's name in any case, and of several the last.
+        text = next((found[name] for name in reversed(found) if name.lower() == "key"), "") or ""
+    elif found is not None:
+        kind = _GO_NAMES[type(found)]
+        raise RequestFailed(
+            f"json: cannot unmarshal {kind} into Go value of type structs.KeyringRequest"
+        )
+    if not isinstance(text, str):
+        kind = _GO_NAMES[type(text)]
+        raise RequestFailed(
+            f"json: cannot unmarshal {kind} into Go struct field KeyringRequest.Key of type string"
+        )
+    try:
+        return decode_base64(text)
+    except KeyringError as error:
+        raise RequestFailed(str(error)) from None
+
+
+def _why_unreadable(body: bytes, error: Exception) -> str:
+    """Go's words where the body does not even begin as JSON does, else those of our decoder."""
+    first = body.lstrip(b" \t\r\n")[:1]
+    if not first:
+        return "EOF"
+    if first not in _VALUES_BEGIN_WITH:
+        return f"invalid character {chr(first[0])!r} looking for beginning of value"
+    return str(error)

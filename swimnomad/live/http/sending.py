@@ -1,0 +1,198 @@
+"""Answers as ASGI messages: compressed if the client welcomes it, with the headers of all."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from itertools import chain
+from typing import TYPE_CHECKING, Final
+
+import trio
+from starlette.datastructures import Headers
+
+from swimnomad.base.incremental import collect
+from swimnomad.live.http.calls import GZIP, HttpAnswer, text_answer
+from swimnomad.live.http.chunks import CHUNK_BYTES, next_chunk, small_parts
+from swimnomad.live.http.dialect import Gzip, accepts_gzip, gzip, gzip_parts
+from swimnomad.live.runtime.timeslices import run_sliced
+from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
+
+if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable, Mapping
+
+    from starlette.types import Receive, Scope, Send
+
+    from swimnomad.live.http.streams import AnswerStream
+
+
+ANSWER_SECONDS_MAX = 300.0
+"""For a client to take a whole answer. Readers of streams have no limit, as with Nomad."""
+UPGRADE: Final = "swimnomad.upgrade"
+"""A key in the scope of a request that asks for a WebSocket."""
+_REASON_BYTES_MAX: Final = 123
+_FIRST_FRAME_SECONDS: Final = 1.0
+
+
+async def send_answer(
+    scope: Scope, send: Send, answer: HttpAnswer, extra: Mapping[str, str]
+) -> None:
+    """Send a short response; `extra` are additional headers."""
+    body, headers = answer.body, _headers(answer, extra)
+    if body and answer.content_type != GZIP and _accepts_gzip(scope):
+        body = gzip(body)
+        headers.append((b"content-encoding", b"gzip"))
+    if answer.status != 204:  # no content has no length either (RFC 9110, 8.6)
+        headers.append((b"content-length", str(len(body)).encode()))
+    content = b"" if scope["method"] == "HEAD" else body
+    with trio.move_on_after(ANSWER_SECONDS_MAX):
+        await send({"type": "http.response.start", "status": answer.status, "headers": headers})
+        await send({"type": "http.response.body", "body": content})
+
+
+async def send_long_answer(
+    scope: Scope, receive: Receive, send: Send, answer: HttpAnswer, extra: Mapping[str, str]
+) -> None:
+    """Produce, compress and send a body one chunk at a time, until the client disconnects."""
+    headers = _headers(answer, extra)
+    parts = small_parts(chain((answer.body,), answer.rest or ()))
+    if answer.content_type != GZIP and _accepts_gzip(scope):
+        parts = gzip_parts(parts)
+        headers.append((b"content-encoding", b"gzip"))
+    elif answer.rest is None:
+        headers.append((b"content-length", str(len(answer.body)).encode()))
+
+    seconds_left = ANSWER_SECONDS_MAX
+
+    async def send_in_time(chunk: bytes, *, has_more: bool) -> bool:
+        # Only the time spent waiting for the client counts against it.
+        nonlocal seconds_left
+        with trio.move_on_after(max(seconds_left, 0.0)) as waiting:
+            await send({"type": "http.response.body", "body": chunk, "more_body": has_more})
+            seconds_left = waiting.deadline - trio.current_time()
+        return not waiting.cancelled_caught
+
+    async def send_all_but_last() -> object:
+        while len(chunk := await run_sliced(next_chunk(parts))) >= CHUNK_BYTES:
+            if not await send_in_time(chunk, has_more=True):
+                return GONE
+        return chunk
+
+    await send({"type": "http.response.start", "status": answer.status, "headers": headers})
+    last = b"" if scope["method"] == "HEAD" else await unless_gone(receive, send_all_but_last)
+    # Outside `unless_gone`: ASGI reports the end of a response as a disconnect, too.
+    if isinstance(last, bytes):
+        await send_in_time(last, has_more=False)
+
+
+async def close_websocket(receive: Receive, send: Send, failure: HttpAnswer) -> None:
+    """Accept a WebSocket and close it with a failure as the reason.
+
+    Source: nomad v1.0.4, command/agent/alloc_endpoint.go, execStreamImpl, toWsCode.
+    """
+    code = 1011 if failure.status >= 500 else 1008  # RFC 6455: internal error, policy violation
+    reason = failure.body[:_REASON_BYTES_MAX].decode("utf-8", "ignore")
+    await receive()  # the request for the upgrade
+    await send({"type": "websocket.accept"})
+    # Nomad's client garbles a reason that arrives before it has begun to send.
+    with trio.move_on_after(_FIRST_FRAME_SECONDS):
+        await receive()
+    await send({"type": "websocket.close", "code": code, "reason": reason})
+
+
+async def send_stream(
+    scope: Scope, receive: Receive, send: Send, stream: AnswerStream, extra: Mapping[str, str]
+) -> RemoteStreamFailed | None:
+    """Send a stream until it ends or the reader is gone; return how it failed, if it did.
+
+    A failure before the first piece is the answer; later ones can only be added to the body, for
+    the status is out. One without a number is passed over: the stream just ends.
+    """
+    reply = _Reply(scope, send, stream.content_type, extra)
+    outcome, failure = None, None
+    try:
+        outcome = await unless_gone(receive, partial(stream.run, reply.send))
+    except RemoteStreamFailed as error:
+        failure = error
+    if outcome is not GONE:
+        await reply.end(failure)
+    return failure
+
+
+GONE: Final = object()
+"""What comes of a request whose client has gone away."""
+
+
+async def unless_gone(receive: Receive, run: Callable[[], Awaitable[object]]) -> object:
+    """What `run` gives, which may take minutes; `GONE` if the client goes away first."""
+    outcome = GONE
+    failure: Exception | None = None
+
+    async def watch_client() -> None:
+        while (await receive())["type"] != "http.disconnect":
+            pass
+        nursery.cancel_scope.cancel()
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(watch_client)
+        try:
+            outcome = await run()
+        except Exception as error:  # to be raised outside of the nursery, which would wrap it
+            failure = error
+        nursery.cancel_scope.cancel()
+    if failure is not None:
+        raise failure
+    return outcome
+
+
+@dataclass
+class _Reply:
+    """A reply in pieces; its head is sent with the first."""
+
+    scope: Scope
+    deliver: Send
+    content_type: str
+    extra: Mapping[str, str]
+    has_begun: bool = False
+
+    def __post_init__(self) -> None:
+        self._compression = Gzip() if _accepts_gzip(self.scope) else None
+
+    async def send(self, data: bytes) -> None:
+        """Send a piece at once."""
+        if not self.has_begun:
+            self.has_begun = True
+            headers = _headers(HttpAnswer(content_type=self.content_type), self.extra)
+            if self._compression:
+                headers.append((b"content-encoding", b"gzip"))
+            await self.deliver({"type": "http.response.start", "status": 200, "headers": headers})
+        if self._compression:
+            data = b"".join(
+                await run_sliced(collect(small_parts((data,)), self._compression.piece))
+            )
+        await self.deliver({"type": "http.response.body", "body": data, "more_body": True})
+
+    async def end(self, failure: RemoteStreamFailed | None) -> None:
+        """Send what is left to say."""
+        text = "" if failure is None or failure.code is None else str(failure)
+        if not self.has_begun:
+            status = 200 if failure is None or failure.code is None else failure.code
+            answer = HttpAnswer(status, text_answer(status, text).body, self.content_type)
+            await send_answer(self.scope, self.deliver, answer, self.extra)
+            return
+        if text:
+            await self.send(text_answer(200, text).body)
+        end = self._compression.end() if self._compression else b""
+        await self.deliver({"type": "http.response.body", "body": end})
+
+
+def _accepts_gzip(scope: Scope) -> bool:
+    return accepts_gzip(",".join(Headers(scope=scope).getlist("accept-encoding")))
+
+
+def _headers(answer: HttpAnswer, extra: Mapping[str, str]) -> list[tuple[bytes, bytes]]:
+    headers = {"vary": "Accept-Encoding"}
+    headers |= {name.lower(): value for name, value in extra.items()}
+    headers |= answer.headers
+    if answer.content_type:
+        headers["content-type"] = answer.content_type
+    return [(name.encode("latin-1"), value.encode("latin-1")) for name, value in headers.items()]

@@ -1,0 +1,323 @@
+"""Endpoints on the replicated state: nodes, Raft and autopilot, ACL policies and tokens.
+
+Source: nomad v1.0.4, command/agent/node_endpoint.go, operator_endpoint.go, acl_endpoint.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import msgspec
+
+from swimnomad.live.http.calls import JSON, Call, HttpAnswer, parse_bool, read_index
+from swimnomad.live.http.declared import (
+    Asked,
+    fields_in,
+    found_answer,
+    json_object,
+    make_request,
+    missing_answer,
+    whole_answer,
+    written_answer,
+)
+from swimnomad.live.http.dialect import encode_json
+from swimnomad.live.http.endpoint import WRITE
+from swimnomad.live.http.rules_json import rules_json
+from swimnomad.live.http.state_json import read_autopilot, read_policy, read_token
+from swimnomad.live.http.unsupported import reject_fields
+from swimnomad.live.runtime.timeslices import offload
+from swimnomad.nomad.acl.policies import PARSE_COST
+from swimnomad.nomad.api.acl import (
+    ACLBootstrap,
+    ACLDeletePolicies,
+    ACLDeleteTokens,
+    ACLGetPolicy,
+    ACLGetToken,
+    ACLListPolicies,
+    ACLResolveToken,
+    ACLUpsertPolicies,
+    ACLUpsertTokens,
+    TokenFound,
+)
+from swimnomad.nomad.api.fields import NANOSECONDS, ApiRecord, to_json
+from swimnomad.nomad.api.nodes import (
+    DEFAULT_POOL,
+    DrainStrategy,
+    NodeDeregister,
+    NodeGetNode,
+    NodeUpdateDrain,
+)
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.api.operators import (
+    OperatorAutopilotGetConfiguration,
+    OperatorAutopilotSetConfiguration,
+    OperatorRaftGetConfiguration,
+    OperatorRaftRemovePeerByAddress,
+    OperatorRaftRemovePeerByID,
+    OperatorSchedulerSetConfiguration,
+    OperatorServerHealth,
+    OperatorTransferLeadershipToPeer,
+    SchedulerConfig,
+)
+from swimnomad.nomad.interfaces.failures import RequestFailed, UnsupportedFeature, token_expired
+
+if TYPE_CHECKING:
+    from swimnomad.nomad.agent import Agent
+
+Reply = TypeVar("Reply")
+
+
+def request_to_one(kind: type[Asked], agent: Agent, call: Call, /, **fields: Any) -> Asked:  # noqa: ANN401
+    """A request to the one agent that `node_id` or `server_id` names, if any does."""
+    node_id, server_id = call.query.first("node_id"), call.query.first("server_id")
+    if node_id and server_id:
+        raise RequestFailed("Cannot target node and server simultaneously", status=400)
+    return make_request(kind, agent, call, node_id=node_id, server_id=server_id, **fields)
+
+
+async def _ask(kind: type[Request[Reply]], agent: Agent, call: Call, /, **fields: Any) -> Reply:  # noqa: ANN401
+    return await agent.ask(make_request(kind, agent, call, **fields))
+
+
+def _ordered(call: Call, value: ApiRecord, status: int = 200) -> HttpAnswer:
+    """JSON whose keys stand in Nomad's own order."""
+    pretty = call.query.pretty
+    return HttpAnswer(status, encode_json(to_json(value), pretty=pretty, keep_order=True), JSON)
+
+
+def _invalid(status: int) -> RequestFailed:
+    return RequestFailed("Invalid method", status=status)
+
+
+# --- nodes ----------------------------------------------------------------------------------------
+
+
+async def node(agent: Agent, call: Call) -> object:
+    """GET /v1/node/<id>: one node. PUT /v1/node/<id>/purge: forget it."""
+    if call.name.endswith("/purge"):
+        if call.method not in ("PUT", "POST"):
+            raise _invalid(405)
+        node_id = call.name.removesuffix("/purge")
+        return whole_answer(call, await _ask(NodeDeregister, agent, call, node_id=node_id))
+    if call.method != "GET":
+        raise _invalid(405)
+    found = await _ask(NodeGetNode, agent, call, node_id=call.name)
+    if found.node is None:
+        return missing_answer("node not found", found)
+    return found_answer(call, to_json(found.node) | {"NodePool": DEFAULT_POOL}, found)
+
+
+class _Drain(ApiRecord, frozen=True):
+    """A drain to begin, or none to end it."""
+
+    drain_spec: DrainStrategy | None = None
+    mark_eligible: bool = False
+    meta: Mapping[str, str] | None = None
+
+
+async def drain(agent: Agent, call: Call) -> object:
+    """PUT /v1/node/<id>/drain: begin or end a drain; the older `enable` needs no body."""
+    if text := call.query.first("enable"):
+        if (is_enabled := parse_bool(text)) is None:
+            raise RequestFailed("invalid enable value", status=400)
+        body = _Drain(DrainStrategy(deadline=-NANOSECONDS) if is_enabled else None, not is_enabled)
+    else:
+        body = _Drain(**fields_in(_Drain, json_object(call.body)))
+    fields = {
+        "drain_strategy": body.drain_spec,
+        "mark_eligible": body.mark_eligible,
+        "meta": body.meta,
+    }
+    return whole_answer(call, await _ask(NodeUpdateDrain, agent, call, node_id=call.name, **fields))
+
+
+# --- operators ------------------------------------------------------------------------------------
+
+
+async def raft(agent: Agent, call: Call) -> object:
+    """GET configuration, DELETE peer, PUT transfer-leadership, under /v1/operator/raft/."""
+    if call.name.startswith("configuration"):
+        if call.method != "GET":
+            return HttpAnswer(405)
+        return to_json(await _ask(OperatorRaftGetConfiguration, agent, call))
+    if call.name.startswith("peer") and call.method == "DELETE":
+        server = _one_server(call)
+        by_id = "id" in server
+        kind = OperatorRaftRemovePeerByID if by_id else OperatorRaftRemovePeerByAddress
+        await _ask(kind, agent, call, **server)
+        return HttpAnswer()
+    if call.name == "transfer-leadership" and call.method in ("PUT", "POST"):
+        await _ask(OperatorTransferLeadershipToPeer, agent, call, **_one_server(call))
+        return HttpAnswer()
+    raise _invalid(404)
+
+
+def _one_server(call: Call) -> dict[str, str]:
+    """The `id` or the `address` that a request names."""
+    named = {name: call.query.first(name) for name in ("id", "address") if call.query.has(name)}
+    if any(named.values()):
+        # Scripts pass both parameters and leave one empty.
+        named = {name: value for name, value in named.items() if value}
+    if not named or (call.method != "DELETE" and not any(named.values())):
+        what = "peer to remove" if call.method == "DELETE" else "target peer"
+        raise RequestFailed(
+            f"Must specify either ?id with the server's ID or ?address with IP:port of {what}",
+            status=400,
+        )
+    if len(named) > 1:
+        raise RequestFailed("Must specify only one of ?id or ?address", status=400)
+    return named
+
+
+async def autopilot(agent: Agent, call: Call) -> object:
+    """GET /v1/operator/autopilot/configuration; PUT it, on condition with `cas`."""
+    if call.method == "GET":
+        config = await _ask(OperatorAutopilotGetConfiguration, agent, call)
+        return _ordered(call, config)
+    # Nomad rejects POST and an empty `cas`, but version 0.1.0 accepted both.
+    if call.method not in WRITE:
+        raise _invalid(404)
+    config, cas = read_autopilot(call.body), bool(call.query.first("cas"))
+    config = msgspec.structs.replace(config, modify_index=_cas(call) if cas else 0)
+    return await _ask(OperatorAutopilotSetConfiguration, agent, call, config=config, cas=cas)
+
+
+_SCHEDULER_FEATURES = {
+    "PauseEvalBroker": "pausing the evaluation broker",
+    "RejectJobRegistration": "disabling job registration",
+}
+
+
+async def set_scheduler(agent: Agent, call: Call) -> object:
+    """PUT /v1/operator/scheduler/configuration: store it, on condition with `cas`."""
+    try:
+        body = json_object(call.body)
+        fields = fields_in(SchedulerConfig, body)
+    except RequestFailed as error:
+        raise RequestFailed(f"Error parsing scheduler config: {error}", status=400) from None
+    reject_fields(body, _SCHEDULER_FEATURES)
+    config = SchedulerConfig(**fields | {"modify_index": _cas(call)})
+    if (algorithm := config.scheduler_algorithm) not in ("", "binpack", "spread"):
+        raise RequestFailed(f"invalid scheduler algorithm: {algorithm}", status=400)
+    kind = OperatorSchedulerSetConfiguration
+    return whole_answer(
+        call, await _ask(kind, agent, call, config=config, cas=call.query.has("cas"))
+    )
+
+
+def _cas(call: Call) -> int:
+    """The index that a conditional write names; 0 if there is no condition."""
+    text = call.query.first("cas")
+    index = read_index(text) if call.query.has("cas") else 0
+    if index is None:
+        why = f'strconv.ParseUint: parsing "{text}": invalid syntax'
+        raise RequestFailed(f"Error parsing cas value: {why}", status=400)
+    return index
+
+
+async def server_health(agent: Agent, call: Call) -> object:
+    """GET /v1/operator/autopilot/health: 429 with the same body if somebody is not well."""
+    if call.method != "GET":
+        raise _invalid(404)
+    health = await _ask(OperatorServerHealth, agent, call)
+    # Derived here, so that the RPC reply stays that of Nomad 1.0.4.
+    health = msgspec.structs.replace(
+        health,
+        leader=next((one.id for one in health.servers or () if one.leader), ""),
+        voters=tuple(one.id for one in health.servers or () if one.voter),
+    )
+    return _ordered(call, health, 200 if health.healthy else 429)
+
+
+# --- ACL ------------------------------------------------------------------------------------------
+
+
+async def acl_bootstrap(agent: Agent, call: Call) -> object:
+    """PUT /v1/acl/bootstrap: the first token."""
+    # Nomad 1.0.4 ignores the body. A malformed object may hide a secret, so that is an error.
+    body = json_object(call.body) if b"{" in call.body else {}
+    secret = fields_in(ACLBootstrap, {"bootstrapsecret": body.get("bootstrapsecret")})
+    reply = await _ask(ACLBootstrap, agent, call, **secret)
+    return written_answer(reply.index, call, to_json((reply.tokens or ())[0]))
+
+
+async def acl_policy(agent: Agent, call: Call) -> object:
+    """GET, PUT, DELETE /v1/acl/policy/<name>."""
+    name = call.name
+    if not name:
+        raise RequestFailed("Missing Policy Name", status=400)
+    if call.method == "GET" and name == "self":
+        # Later versions list the caller's policies here. A policy of that name takes precedence.
+        own = await _ask(ACLListPolicies, agent, call)
+        if all(policy.name != name for policy in own.policies):
+            return found_answer(call, [to_json(policy) for policy in own.policies], own)
+    if call.method == "GET":
+        found = await _ask(ACLGetPolicy, agent, call, name=name)
+        if found.policy is None:
+            return missing_answer("ACL policy not found", found)
+        policy = found.policy
+        rules = await offload(partial(rules_json, policy.rules), policy.rules, PARSE_COST)
+        shown = to_json(policy) | {"RulesJSON": rules}
+        return found_answer(call, shown, found)
+    if call.method == "DELETE":
+        reply = await _ask(ACLDeletePolicies, agent, call, names=(name,))
+        return written_answer(reply.index, call)
+    policy = read_policy(call.body)
+    reject_fields(json_object(call.body), {"JobACL": "policies for workload identities"})
+    if policy.name != name:
+        raise RequestFailed("ACL policy name does not match request path", status=400)
+    reply = await _ask(ACLUpsertPolicies, agent, call, policies=(policy,))
+    return written_answer(reply.index, call)
+
+
+async def new_acl_token(agent: Agent, call: Call) -> object:
+    """PUT /v1/acl/token: make one."""
+    return await _put_token(agent, call, "")
+
+
+async def acl_token(agent: Agent, call: Call) -> object:
+    """GET, PUT, DELETE /v1/acl/token/<accessor>; `self` is the caller's own, to be read."""
+    accessor_id = call.name
+    if accessor_id == "self":
+        if call.method != "GET":
+            raise _invalid(405)
+        return _token_found(call, await _ask(ACLResolveToken, agent, call, secret_id=call.token))
+    if accessor_id in ("onetime", "onetime/exchange"):
+        raise UnsupportedFeature("one-time tokens")
+    if not accessor_id:
+        raise RequestFailed("Missing Token Accessor", status=400)
+    if call.method == "GET":
+        return _token_found(call, await _ask(ACLGetToken, agent, call, accessor_id=accessor_id))
+    if call.method == "DELETE":
+        reply = await _ask(ACLDeleteTokens, agent, call, accessor_ids=(accessor_id,))
+        return written_answer(reply.index, call)
+    return await _put_token(agent, call, accessor_id)
+
+
+def _token_found(call: Call, found: TokenFound) -> HttpAnswer:
+    if found.is_expired:
+        raise token_expired()
+    if found.token is None:
+        return missing_answer("ACL token not found", found)
+    return found_answer(call, to_json(found.token), found)
+
+
+async def _put_token(agent: Agent, call: Call, accessor_id: str) -> HttpAnswer:
+    token = read_token(call.body)
+    reject_fields(json_object(call.body), {"Roles": "ACL roles"})
+    if token.accessor_id != accessor_id:
+        text = "Token accessor ID does not match request path"
+        if not accessor_id:
+            text = "Accessor ID must not be given for a new token"
+        raise RequestFailed(text, status=400)
+    reply = await _ask(ACLUpsertTokens, agent, call, tokens=(token,))
+    (written,) = reply.tokens or ()
+    if (token.expiration_ttl or token.expiration_time_ns) and not written.expiration_time_ns:
+        # An older leader has dropped the fields, and must not be left with a permanent token.
+        if not accessor_id:
+            await _ask(ACLDeleteTokens, agent, call, accessor_ids=(written.accessor_id,))
+        text = "the leader does not support token expiry: upgrade all servers first"
+        raise RequestFailed(text, status=501)
+    return written_answer(reply.index, call, to_json(written))

@@ -1,0 +1,94 @@
+"""Bodies of requests about the replicated state: policies, tokens, autopilot."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import msgspec
+
+from swimnomad.base.durations import parse_duration
+from swimnomad.errors import UsageError
+from swimnomad.live.http.dialect import decode_json
+from swimnomad.nomad.api.acl import Policy, Token
+from swimnomad.nomad.api.fields import parse_time
+from swimnomad.nomad.api.operators import AutopilotConfig
+from swimnomad.nomad.api.reading import body_type
+from swimnomad.nomad.interfaces.failures import RequestFailed
+
+_ALL_OFF = AutopilotConfig(
+    cleanup_dead_servers=False, max_trailing_logs=0, server_stabilization_time=0.0
+)
+
+_TokenBody = msgspec.defstruct(
+    "TokenBody",
+    [("expiration_ttl", str | int, msgspec.field(name="ExpirationTTL", default=0))],
+    bases=(body_type(Token),),
+)
+"""The body of a token request. Go clients send the TTL in nanoseconds, others as text."""
+
+
+def read_policy(body: bytes) -> Policy:
+    """A policy from the body of a request.
+
+    Raises:
+        RequestFailed: It holds none.
+    """
+    return msgspec.convert(_given(body, body_type(Policy), 500), Policy)
+
+
+def read_token(body: bytes) -> Token:
+    """A token from the body of a request; nobody may give a secret.
+
+    Raises:
+        RequestFailed: It holds none.
+    """
+    given = _given(body, _TokenBody, 500)
+    time, ttl = given.pop("expiration_time_ns", ""), given.pop("expiration_ttl", 0)
+    try:
+        given["expiration_time_ns"] = (parse_time(time) if time else 0) or None
+    except ValueError as error:
+        raise RequestFailed(f"ExpirationTime: {error}", status=400) from None
+    try:
+        text = (ttl or "0s") if isinstance(ttl, str) else f"{ttl}ns"
+        given["expiration_ttl"] = parse_duration(text) or None
+    except UsageError as error:
+        raise RequestFailed(f"ExpirationTTL: {error}", status=400) from None
+    return msgspec.convert(given, Token)
+
+
+def read_autopilot(body: bytes) -> AutopilotConfig:
+    """Autopilot's configuration, from the body of a request; what that leaves out is off, or 0.
+
+    Raises:
+        RequestFailed: With status 400, if the body holds none.
+    """
+    try:
+        given = _given(body, body_type(AutopilotConfig), 400)
+        for name in ("last_contact_threshold", "server_stabilization_time"):
+            given[name] = parse_duration(given.get(name, "0s"))
+    except (RequestFailed, UsageError) as error:
+        raise RequestFailed(f"Error parsing autopilot config: {error}", status=400) from None
+    config = msgspec.structs.replace(_ALL_OFF, **given)
+    if min(config.max_trailing_logs, config.min_quorum) < 0:
+        raise RequestFailed("Error parsing autopilot config: a count is negative", status=400)
+    stable_after = max(0.0, config.server_stabilization_time)
+    return msgspec.structs.replace(config, server_stabilization_time=stable_after)
+
+
+def _given(body: bytes, kind: type[msgspec.Struct], status: int) -> dict[str, Any]:
+    """What a body says of a record, by the names of attributes.
+
+    Raises:
+        RequestFailed: With this status, if it is none of a record.
+    """
+    if not body:
+        raise RequestFailed("Request body is empty", status=status)
+    try:
+        found = decode_json(body, kind)
+    except (msgspec.MsgspecError, ValueError, RecursionError) as error:
+        text = str(error)
+        # Go's words for the commonest mistake.
+        is_cut = text == "Input data was truncated"
+        raise RequestFailed("unexpected EOF" if is_cut else text, status=status) from None
+    said = msgspec.structs.asdict(found).items()
+    return {name: value for name, value in said if value is not msgspec.UNSET}

@@ -1,0 +1,92 @@
+"""The end of a log file, and what is added to it later; safe to print in a terminal."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterator
+from pathlib import Path
+from types import TracebackType
+from typing import Self
+
+from swimnomad.base.texts import printable
+
+_BLOCK_BYTES = 64 * 1024
+_LINE_BYTES_MAX = 1024 * 1024
+"""A longer line is shown in pieces."""
+
+
+class LogReader:
+    """Reads a log from its last lines on. Control characters are escaped, but for tabs."""
+
+    def __init__(self, path: Path, count: int) -> None:
+        """Begin `count` lines before the end.
+
+        Raises:
+            OSError: The file cannot be read.
+        """
+        self._file = path.open("rb")
+        self._file.seek(self._start_of_last(count))
+        self._unfinished = b""
+
+    def __enter__(self) -> Self:
+        """Itself."""
+        return self
+
+    def __exit__(
+        self,
+        kind: type[BaseException] | None,
+        error: BaseException | None,
+        traceback: TracebackType | None,
+    ) -> None:
+        """Close the file."""
+        self._file.close()
+
+    def new_lines(self) -> Iterator[str]:
+        """Every line that was finished since the last call."""
+        while block := self._file.read(_BLOCK_BYTES):
+            *lines, self._unfinished = (self._unfinished + block).split(b"\n")
+            yield from map(_readable, lines)
+            if len(self._unfinished) > _LINE_BYTES_MAX:
+                yield from self.last_line()
+
+    def last_line(self) -> Iterator[str]:
+        """What is there of a line that is not finished."""
+        if self._unfinished:
+            yield _readable(self._unfinished)
+        self._unfinished = b""
+
+    def _start_of_last(self, count: int) -> int:
+        """Where the last lines begin."""
+        position = self._file.seek(0, os.SEEK_END)
+        if count == 0 or position == 0:
+            return position
+        self._file.seek(-1, os.SEEK_END)
+        # The newline at the very end begins no line.
+        wanted = count + (self._file.read() == b"\n")
+        while position > 0:
+            size = min(position, _BLOCK_BYTES)
+            position -= size
+            self._file.seek(position)
+            block = self._file.read(size)
+            if (found := block.count(b"\n")) < wanted:
+                wanted -= found
+                continue
+            index = size
+            for _ in range(wanted):
+                index = block.rindex(b"\n", 0, index)
+            return position + index + 1
+        return 0
+
+
+def last_lines(path: Path, count: int) -> list[str]:
+    """The last lines of a file, without their ends.
+
+    Raises:
+        OSError: It cannot be read.
+    """
+    with LogReader(path, count) as reader:
+        return [*reader.new_lines(), *reader.last_line()]
+
+
+def _readable(line: bytes) -> str:
+    return printable(line.removesuffix(b"\r").decode("utf-8", "backslashreplace"), keep="\t")

@@ -1,0 +1,154 @@
+"""What an agent's log says about Raft.
+
+The wording is that of HashiCorp's raft where it has one.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Any, Final
+
+from swimnomad.live.logs.log import Level, LogWriter
+from swimnomad.live.runtime.hostile import HostileLog
+from swimnomad.protocol.raft.effects import Event
+from swimnomad.protocol.raft.events import (
+    BecameLeader,
+    CaughtUp,
+    ConfigurationChanged,
+    ElectionAborted,
+    ElectionStarted,
+    EntriesLost,
+    LeaderChanged,
+    LostLeadership,
+    PeerFailed,
+    PeerForgot,
+    PeerRecovered,
+    ReplyRefused,
+    RequestRefused,
+    StateReplaced,
+    VoteDenied,
+    VoteFailed,
+)
+
+MODULE = "nomad.raft"
+NOMAD = "nomad"
+REMINDER: Final = 300.0
+"""Seconds after which a cause that keeps the region without a leader is named again."""
+CAUSES_MAX: Final = 256
+
+
+class RaftEventLog:
+    """Turns events into log lines; requests of unknown senders cannot fill the disk."""
+
+    def __init__(self, write: LogWriter, now: Callable[[], float]) -> None:
+        """Make it; `now` reads the clock."""
+        self._write = write
+        self._now = now
+        self._hostile = HostileLog()
+        self._causes: dict[tuple[str, object], float] = {}
+        self._writers: dict[type[Event], Callable[[Any], None]] = {
+            ElectionStarted: self._election,
+            ElectionAborted: lambda event: self._say_cause(
+                Level.WARN, f"{event.reason}, aborting election"
+            ),
+            VoteFailed: lambda event: self._say_cause(
+                Level.ERROR,
+                "failed to make requestVote RPC",
+                target=event.voter,
+                error=event.reason,
+            ),
+            BecameLeader: self._became_leader,
+            LostLeadership: self._lost_leadership,
+            LeaderChanged: self._leader,
+            VoteDenied: self._vote_denied,
+            ConfigurationChanged: self._configuration,
+            RequestRefused: lambda event: self._refused(
+                event.sender, f"{event.request}: {event.reason}"
+            ),
+            ReplyRefused: lambda event: self._refused(event.sender, f"an answer: {event.reason}"),
+            StateReplaced: lambda event: self._say(
+                Level.INFO, "restored user snapshot", index=event.index
+            ),
+            PeerFailed: lambda event: self._say(
+                Level.ERROR, "failed to appendEntries to", peer=event.address, error=event.reason
+            ),
+            PeerRecovered: lambda event: self._say(
+                Level.INFO, "pipelining replication", peer=event.address
+            ),
+            EntriesLost: lambda event: self._say(
+                Level.WARN,
+                "this server lacks entries that it had acknowledged: until a leader has sent them,"
+                " it does not stand for election, and votes only for a server that has them, if all"
+                " others do",
+                acknowledged=event.acknowledged_index,
+                last_index=event.last_index,
+            ),
+            CaughtUp: lambda event: self._say(
+                Level.INFO, "the lost entries are back, this server votes again", index=event.index
+            ),
+            PeerForgot: lambda event: self._say(
+                Level.ERROR,
+                "a server has lost entries that it acknowledged; was its disk emptied?",
+                peer=event.address,
+                acknowledged=event.acknowledged_index,
+            ),
+        }
+
+    def note(self, event: Event) -> None:
+        """Log an event if there is something to say about it."""
+        writer = self._writers.get(type(event))
+        if writer is not None:
+            writer(event)
+
+    def _say(self, level: Level, text: str, **pairs: object) -> None:
+        self._write(level, MODULE, text, **pairs)
+
+    def _say_cause(self, level: Level, text: str, **pairs: object) -> None:
+        """Say why no election is won: once, and again if that lasts."""
+        key, now = (text, pairs.get("target")), self._now()
+        said = self._causes.get(key)
+        if said is not None and now < said + REMINDER:
+            return
+        if said is None and len(self._causes) >= CAUSES_MAX:
+            self._causes.clear()
+        self._causes[key] = now
+        self._say(level, text, **pairs)
+
+    def _election(self, event: ElectionStarted) -> None:
+        if event.is_pre_vote:
+            self._say(Level.DEBUG, "asking whether an election could be won", term=event.term)
+        else:
+            self._say(Level.INFO, "entering candidate state", term=event.term)
+
+    def _became_leader(self, event: BecameLeader) -> None:
+        self._say(Level.INFO, "election won", term=event.term)
+        self._write(Level.INFO, NOMAD, "cluster leadership acquired")
+
+    def _lost_leadership(self, event: LostLeadership) -> None:
+        self._say(Level.INFO, "entering follower state", term=event.term, reason=event.reason)
+        self._write(Level.INFO, NOMAD, "cluster leadership lost")
+
+    def _leader(self, event: LeaderChanged) -> None:
+        if event.leader is None:
+            self._say(Level.WARN, "no leader is heard", term=event.term)
+        else:
+            self._causes.clear()
+            self._say(Level.INFO, "following a leader", leader=event.leader, term=event.term)
+
+    def _vote_denied(self, event: VoteDenied) -> None:
+        self._say(
+            Level.DEBUG,
+            "rejecting vote request",
+            candidate=event.candidate,
+            term=event.term,
+            reason=event.reason,
+        )
+
+    def _configuration(self, event: ConfigurationChanged) -> None:
+        text = "configuration is committed" if event.is_committed else "updating configuration"
+        self._say(Level.INFO, text, servers=event.configuration, index=event.index)
+
+    def _refused(self, sender: str, reason: str) -> None:
+        line = self._hostile.note(sender, reason, self._now())
+        if line is not None:
+            self._say(Level.WARN, line)

@@ -1,0 +1,4 @@
+"""Samples the running agent for the pprof endpoints.
+
+Start with `profiler.py`.
+"""

@@ -1,0 +1,48 @@
+"""The call stacks of this process's tasks and threads, for profiles and traces."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from types import CodeType, FrameType
+
+from trio.lowlevel import Task, current_root_task
+
+from swimnomad.nomad.telemetry.pprof import CodeFrame, Stack
+
+DEPTH_MAX = 200
+"""Frames of one stack; what called them is cut off."""
+
+
+def all_tasks() -> Iterator[Task]:
+    """Every task of the event loop, the root first."""
+    pending = [root] if (root := current_root_task()) else []
+    while pending:
+        task = pending.pop()
+        yield task
+        for nursery in task.child_nurseries:
+            pending += nursery.child_tasks
+
+
+def await_stack(task: Task) -> Stack:
+    """Where a task that is not running is suspended."""
+    return tuple(frame_of(frame, line or 0) for frame, line in task.iter_await_frames())[::-1]
+
+
+def frame_of(frame: FrameType, line: int) -> CodeFrame:
+    """A frame of the interpreter at that line."""
+    return frame_of_code(frame.f_code, line, frame.f_globals.get("__name__", ""))
+
+
+def frame_of_code(code: CodeType, line: int, module: str) -> CodeFrame:
+    """A line of some code; its function is named with the module, as tracebacks leave out."""
+    name = f"{module}.{code.co_qualname}" if module else code.co_qualname
+    return CodeFrame(name, code.co_filename, line, code.co_firstlineno)
+
+
+def stack_of(frame: FrameType | None, until: FrameType | None = None) -> Stack:
+    """A frame and those that called it, up to and with `until`."""
+    found: list[CodeFrame] = []
+    while frame is not None and len(found) < DEPTH_MAX:
+        found.append(frame_of(frame, frame.f_lineno or 0))
+        frame = None if frame is until else frame.f_back
+    return tuple(found)

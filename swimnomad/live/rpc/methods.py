@@ -1,0 +1,184 @@
+"""The methods an agent offers on the RPC port, and the agent's answers to them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from contextlib import AbstractAsyncContextManager
+from functools import partial
+from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar
+
+from swimnomad.errors import MalformedMessage, OperationError
+from swimnomad.live.rpc.failures import BadArguments, RpcFailed, unknown_method
+from swimnomad.live.rpc.long_replies import decode_rpc_reply_untrusted, encode_rpc_reply
+from swimnomad.live.rpc.snapshots import SnapshotMethods
+from swimnomad.live.runtime.timeslices import offload
+from swimnomad.nomad.api.agents import AgentMonitor
+from swimnomad.nomad.api.events import EventStream, Streamed
+from swimnomad.nomad.api.operations import OPERATIONS, Operation, Request, Targeted
+from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
+
+if TYPE_CHECKING:
+    from swimnomad.base.names import Address
+    from swimnomad.live.rpc.service import Peer, StreamingHandler, StreamWriter, TransferHandler
+    from swimnomad.nomad.api.fields import Codec
+    from swimnomad.nomad.interfaces.node_links import NodeLink
+    from swimnomad.nomad.interfaces.remote import Pieces
+
+Reply = TypeVar("Reply")
+
+
+METHODS: Final[Mapping[str, Operation]] = {
+    each.name: each for each in OPERATIONS.values() if not each.is_stream
+}
+"""Methods of one request and one reply, by name."""
+
+OF_CLIENTS: Final[Mapping[str, Operation]] = {
+    name: each for name, each in METHODS.items() if issubclass(each.request, Targeted)
+}
+"""The methods that servers call on the nodes connected to them."""
+
+MONITOR: Final = "Agent.Monitor"
+"""The streaming method for logs; those of `snapshots` move files."""
+_STREAMED: Final[Mapping[str, type[Streamed]]] = {
+    MONITOR: AgentMonitor,
+    "Event.Stream": EventStream,
+}
+
+NO_RECORD: Final = "only encoded map or array can be decoded into a struct"
+
+
+class Answerer(Protocol):
+    """Who answers: an agent, or what of it servers may call back."""
+
+    async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
+        """Answer, or have it answered. Raises `OperationError`."""
+
+    def monitor(self, request: Streamed) -> AbstractAsyncContextManager[Pieces]:
+        """The log, piece by piece. Entry and pieces raise `RemoteStreamFailed`."""
+
+
+class AgentMethods:
+    """One agent as the RPC port serves it.
+
+    The agent asks for the rights of the token in each request; certificates were checked by the
+    transport.
+    """
+
+    def __init__(
+        self,
+        agent: Answerer,
+        link_of: Callable[[Peer], NodeLink | None] = lambda peer: None,
+        methods: Mapping[str, Operation] = METHODS,
+        on_call: Callable[[], None] = lambda: None,
+    ) -> None:
+        """Serve an agent.
+
+        Args:
+            agent: Who answers.
+            link_of: The connection of a peer as one that a client node can be called back on.
+            methods: Those that are offered, by name.
+            on_call: Called for every call that comes.
+        """
+        self._agent = agent
+        self._link_of = link_of
+        self._methods = methods
+        self._on_call = on_call
+        self._services = frozenset(name.partition(".")[0] for name in methods)
+        self._snapshots = SnapshotMethods(agent)
+
+    async def answer(self, method: str, arguments: bytes, peer: Peer) -> bytes:
+        """Carry out a call.
+
+        Args:
+            method: `Service.Method` as the peer wrote it.
+            arguments: One MessagePack object.
+            peer: Who asks.
+
+        Returns:
+            The reply as one MessagePack object.
+
+        Raises:
+            UnknownMethod: There is no such method; the conversation ends.
+            BadArguments: They are not those of the method; the conversation ends.
+            RpcFailed: The agent refused, or could not; the conversation goes on.
+        """
+        self._on_call()
+        entry = self._methods.get(method)
+        if entry is None:
+            raise unknown_method(method, self._services)
+        request = await offload(partial(decode_arguments, entry.arguments, arguments), arguments)
+        try:
+            reply = await self._agent.ask(request, self._link_of(peer))
+        except OperationError as error:
+            raise as_rpc_failure(error) from None
+        return await encode_rpc_reply(entry, reply)
+
+    def streaming(self, method: str) -> StreamingHandler | None:
+        """What serves a streaming method; None if there is no such method."""
+        kind = _STREAMED.get(method)
+        return None if kind is None else partial(self._stream, kind)
+
+    def transfer(self, method: str) -> TransferHandler | None:
+        """What serves a method that moves files; only servers have such."""
+        return self._snapshots.handler(method) if "Operator" in self._services else None
+
+    async def _stream(
+        self, kind: type[Streamed], request: bytes, writer: StreamWriter, peer: Peer
+    ) -> None:
+        try:
+            decode = partial(OPERATIONS[kind].arguments.decode_untrusted, request)
+            asked: Streamed = await offload(decode, request)
+        except MalformedMessage as error:
+            await writer.fail(500, f"msgpack decode error [pos 1]: {error}")
+            return
+        try:
+            async with self._agent.monitor(asked) as pieces:
+                async for piece in pieces:
+                    await (writer.send_event if kind is EventStream else writer.send)(piece)
+        except RemoteStreamFailed as error:
+            await writer.fail(error.code, str(error))
+        except RequestFailed as error:  # this agent has no log to offer
+            await writer.fail(error.status, str(error))
+
+
+def encode_request(request: Request[Any]) -> tuple[str, bytes]:
+    """The method that a request asks for, and its arguments."""
+    method = OPERATIONS[type(request)]
+    return method.name, method.arguments.encode(request)
+
+
+async def decode_reply(request: Request[Reply], body: bytes, peer: Address) -> Reply:
+    """The reply to a request, which `peer` wrote.
+
+    Raises:
+        RpcFailed: It is none.
+    """
+    method = OPERATIONS[type(request)]
+    try:
+        reply: Reply = await decode_rpc_reply_untrusted(method, body)
+    except MalformedMessage as error:
+        text = f"rpc error: {peer} answered {method.name} with nonsense: {error}"
+        raise RpcFailed(text, may_have_happened=True) from None
+    return reply
+
+
+def decode_arguments(codec: Codec[Any], arguments: bytes) -> Request[Any]:
+    """The request in the arguments of a call.
+
+    Raises:
+        BadArguments: They are not those of the method.
+    """
+    try:
+        request: Request[Any] = codec.decode_untrusted(arguments)
+    except MalformedMessage as error:
+        text = str(error)
+        raise BadArguments(NO_RECORD if text == "expected a record" else text) from None
+    return request
+
+
+def as_rpc_failure(error: OperationError) -> RpcFailed:
+    """An error of the agent as it travels."""
+    if isinstance(error, RpcFailed):
+        return error
+    return RpcFailed(str(error), may_have_happened=error.may_have_happened)

@@ -1,0 +1,4 @@
+"""Raft's messages over the RPC port.
+
+Start with `transport.py`.
+"""

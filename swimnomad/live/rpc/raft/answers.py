@@ -1,0 +1,145 @@
+"""Raft's answers as HashiCorp's transport writes them: an error text and a map.
+
+The map is nil if the text is not empty. An answer does not say what it answers: answers come in the
+order of requests. Whatever the bytes, decoding raises nothing but `MalformedMessage`.
+
+Source: hashicorp/raft v1.1.3, net_transport.go, commands.go.
+"""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+from msgspec.structs import astuple
+
+from swimnomad.errors import MalformedMessage
+from swimnomad.live.rpc.raft.entries import (
+    Data,
+    Protocol,
+    RaftWireLimits,
+    WireMark,
+    WireProtocol,
+    marks_from_wire,
+    marks_to_wire,
+)
+from swimnomad.nomad.api.fields import ApiRecord, Named, codec_of
+from swimnomad.protocol.raft.messages import (
+    AppendEntries,
+    AppendEntriesReply,
+    InstallSnapshot,
+    InstallSnapshotReply,
+    PreVote,
+    PreVoteReply,
+    Recall,
+    RecallReply,
+    Refusal,
+    Reply,
+    Request,
+    RequestVote,
+    RequestVoteReply,
+    TimeoutNow,
+    TimeoutNowReply,
+)
+from swimnomad.protocol.wire.dialect import TEXT, load_untrusted, pack
+from swimnomad.protocol.wire.go_dialect import NIL
+
+
+class _WireAppended(ApiRecord, frozen=True):
+    protocol: Protocol
+    term: int
+    last_index: Annotated[int, Named("LastLog")]
+    success: bool
+    retry_at_once: Annotated[bool, Named("NoRetryBackoff")]
+
+
+class _WireVoted(ApiRecord, frozen=True):
+    protocol: Protocol
+    term: int
+    peers: Data
+    granted: bool
+
+
+class _WirePreVoted(ApiRecord, frozen=True):
+    protocol: Protocol
+    term: int
+    granted: bool
+
+
+class _WireInstalled(ApiRecord, frozen=True):
+    protocol: Protocol
+    term: int
+    success: bool
+
+
+class _WireRecalled(ApiRecord, frozen=True):
+    protocol: Protocol
+    marks: tuple[WireMark, ...] | None
+
+
+_APPENDED: Final = codec_of(_WireAppended)
+_VOTED: Final = codec_of(_WireVoted)
+_PRE_VOTED: Final = codec_of(_WirePreVoted)
+_INSTALLED: Final = codec_of(_WireInstalled)
+_RECALLED: Final = codec_of(_WireRecalled)
+_PROTOCOL_ALONE: Final = codec_of(WireProtocol)
+_IF_UNANIMOUS: Final = b"if unanimous"
+"""In `Peers` of a vote not granted. HashiCorp's raft has no use for that field any more."""
+_NO_ERROR: Final = b"\xa0"
+REFUSAL_CHARS_MAX: Final = 1024
+
+
+def encode_reply(reply: Reply, protocol: int) -> bytes:
+    """An answer: the error text, then the map, or nil behind a text."""
+    match reply:
+        case AppendEntriesReply(term, last_index, success, retry_at_once):
+            body = _APPENDED.encode(
+                _WireAppended(protocol, term, last_index, success, retry_at_once)
+            )
+        case RequestVoteReply(term, granted, if_unanimous):
+            peers = _IF_UNANIMOUS if if_unanimous else b""
+            body = _VOTED.encode(_WireVoted(protocol, term, peers, granted))
+        case PreVoteReply(term, granted):
+            body = _PRE_VOTED.encode(_WirePreVoted(protocol, term, granted))
+        case InstallSnapshotReply(term, success):
+            body = _INSTALLED.encode(_WireInstalled(protocol, term, success))
+        case TimeoutNowReply():
+            body = _PROTOCOL_ALONE.encode(WireProtocol(protocol))
+        case RecallReply(marks):
+            body = _RECALLED.encode(_WireRecalled(protocol, marks_to_wire(marks)))
+        case Refusal(text):
+            return pack(text[:REFUSAL_CHARS_MAX]) + NIL
+    return _NO_ERROR + body
+
+
+def decode_reply_untrusted(asked: Request, error: bytes, body: bytes) -> Reply:
+    """The answer to a request out of its two objects.
+
+    Args:
+        asked: What it answers.
+        error: The error text as MessagePack.
+        body: The map as MessagePack; of no interest if there is a text.
+
+    Raises:
+        MalformedMessage: It is no answer to such a request.
+    """
+    text: str = TEXT.read(load_untrusted(error))
+    if text:
+        return Refusal(text[:REFUSAL_CHARS_MAX].encode("utf-8", "replace").decode())
+    if body.startswith(NIL):  # which would read as a record of zero values
+        raise MalformedMessage("expected a record")
+    match asked:
+        case AppendEntries():
+            return AppendEntriesReply(*astuple(_APPENDED.decode_untrusted(body))[1:])
+        case RequestVote():
+            voted = _VOTED.decode_untrusted(body)
+            if_unanimous = not voted.granted and voted.peers == _IF_UNANIMOUS
+            return RequestVoteReply(voted.term, voted.granted, if_unanimous)
+        case PreVote():
+            return PreVoteReply(*astuple(_PRE_VOTED.decode_untrusted(body))[1:])
+        case InstallSnapshot():
+            return InstallSnapshotReply(*astuple(_INSTALLED.decode_untrusted(body))[1:])
+        case TimeoutNow():
+            return TimeoutNowReply()
+        case Recall():
+            marks = _RECALLED.decode_untrusted(body).marks
+            return RecallReply(marks_from_wire(marks, RaftWireLimits().servers_max))

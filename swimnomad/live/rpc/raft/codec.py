@@ -1,0 +1,266 @@
+"""Raft's requests as HashiCorp's transport writes them on a connection that began with 0x02.
+
+A request is a type byte and a map; for answers see `raft_answers`. The contents of a snapshot
+follow their request as they are. Type 4 asks for a pre-vote; servers of
+Nomad 1.0.4 do not know it and close the connection, later ones of HashiCorp give it the same
+number. Type 83 (`S`) asks what a server remembers, and only this program knows it.
+
+Whatever the bytes, decoding raises nothing but `MalformedMessage`.
+
+Source: hashicorp/raft v1.1.3, net_transport.go, commands.go, configuration.go.
+"""
+
+from __future__ import annotations
+
+from enum import IntEnum
+from typing import Annotated, Final, NamedTuple
+
+from msgspec.structs import astuple
+
+from swimnomad.errors import MalformedMessage
+from swimnomad.live.rpc.raft.entries import (
+    PROTOCOL_MAX,
+    Data,
+    Name,
+    Protocol,
+    RaftWireLimits,
+    WireEntry,
+    WireMark,
+    WireProtocol,
+    decode_configuration_untrusted,
+    decode_peers_untrusted,
+    encode_configuration,
+    encode_peers,
+    entry_from_data_untrusted,
+    entry_to_wire,
+    marks_from_wire,
+    marks_to_wire,
+)
+from swimnomad.nomad.api.fields import ApiRecord, As, Named, codec_of
+from swimnomad.protocol.raft.messages import (
+    AppendEntries,
+    InstallSnapshot,
+    PreVote,
+    Recall,
+    Refusal,
+    Request,
+    RequestVote,
+    TimeoutNow,
+)
+from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.protocol.wire.dialect import U8
+
+WRONG_PROTOCOL: Final = "operation not supported with current protocol version"
+SNAPSHOT_VERSION: Final = 1
+
+
+class RequestType(IntEnum):
+    """The byte before a request."""
+
+    APPEND_ENTRIES = 0
+    REQUEST_VOTE = 1
+    INSTALL_SNAPSHOT = 2
+    TIMEOUT_NOW = 3
+    PRE_VOTE = 4
+    RECALL = 83
+
+
+def protocol_refusal(protocol: int, own: int) -> Refusal | None:
+    """What a server that speaks `own` answers to a request of that version; None: it is fine.
+
+    Source: hashicorp/raft v1.1.3, raft.go, checkRPCHeader.
+    """
+    return None if own - 1 <= protocol <= PROTOCOL_MAX else Refusal(WRONG_PROTOCOL)
+
+
+class _WireAppend(ApiRecord, frozen=True):
+    protocol: Protocol
+    term: int
+    leader: Name
+    previous_index: Annotated[int, Named("PrevLogEntry")]
+    previous_term: Annotated[int, Named("PrevLogTerm")]
+    entries: tuple[WireEntry, ...] | None
+    commit_index: Annotated[int, Named("LeaderCommitIndex")]
+
+
+class _WirePreVote(ApiRecord, frozen=True):
+    protocol: Protocol
+    term: int
+    candidate: Name
+    last_index: Annotated[int, Named("LastLogIndex")]
+    last_term: Annotated[int, Named("LastLogTerm")]
+
+
+class _WireVote(ApiRecord, frozen=True):
+    protocol: Protocol
+    term: int
+    candidate: Name
+    last_index: Annotated[int, Named("LastLogIndex")]
+    last_term: Annotated[int, Named("LastLogTerm")]
+    is_transfer: Annotated[bool, Named("LeadershipTransfer")]
+
+
+class _WireSnapshot(ApiRecord, frozen=True):
+    protocol: Protocol
+    version: Annotated[int, Named("SnapshotVersion"), As(U8)]
+    term: int
+    leader: Name
+    last_index: Annotated[int, Named("LastLogIndex")]
+    last_term: Annotated[int, Named("LastLogTerm")]
+    peers: Data
+    configuration: Data
+    configuration_index: int
+    size: int
+
+
+class _WireRecall(ApiRecord, frozen=True):
+    protocol: Protocol
+    server: Name
+    marks: tuple[WireMark, ...] | None
+
+
+_APPEND: Final = codec_of(_WireAppend)
+_VOTE: Final = codec_of(_WireVote)
+_PRE_VOTE: Final = codec_of(_WirePreVote)
+_SNAPSHOT: Final = codec_of(_WireSnapshot)
+_RECALL: Final = codec_of(_WireRecall)
+_PROTOCOL_ALONE: Final = codec_of(WireProtocol)
+
+
+def encode_request(request: Request, protocol: int) -> bytes:
+    """A request with its type byte.
+
+    Args:
+        request: What to ask. The contents of a snapshot have to follow.
+        protocol: The version that the sender speaks, 2 or 3.
+    """
+    match request:
+        case AppendEntries(term, leader, previous_index, previous_term, entries, commit_index):
+            kind = RequestType.APPEND_ENTRIES
+            encoded = None
+            if entries is not None:
+                encoded = tuple(entry_to_wire(entry, protocol) for entry in entries)
+            body = _APPEND.encode(
+                _WireAppend(
+                    protocol, term, leader, previous_index, previous_term, encoded, commit_index
+                )
+            )
+        case RequestVote(term, candidate, last_index, last_term, is_transfer):
+            kind = RequestType.REQUEST_VOTE
+            body = _VOTE.encode(
+                _WireVote(protocol, term, candidate, last_index, last_term, is_transfer)
+            )
+        case PreVote(term, candidate, last_index, last_term):
+            kind = RequestType.PRE_VOTE
+            body = _PRE_VOTE.encode(_WirePreVote(protocol, term, candidate, last_index, last_term))
+        case InstallSnapshot(term, leader, snapshot):
+            kind = RequestType.INSTALL_SNAPSHOT
+            body = _SNAPSHOT.encode(_snapshot_to_wire(protocol, term, leader, snapshot))
+        case TimeoutNow():
+            kind = RequestType.TIMEOUT_NOW
+            body = _PROTOCOL_ALONE.encode(WireProtocol(protocol))
+        case Recall(server, marks):
+            kind = RequestType.RECALL
+            body = _RECALL.encode(_WireRecall(protocol, server, marks_to_wire(marks)))
+    return bytes((kind,)) + body
+
+
+def _snapshot_to_wire(protocol: int, term: int, leader: str, snapshot: Snapshot) -> _WireSnapshot:
+    configuration = snapshot.configuration
+    return _WireSnapshot(
+        protocol,
+        SNAPSHOT_VERSION,
+        term,
+        leader,
+        snapshot.last_index,
+        snapshot.last_term,
+        encode_peers(configuration),
+        encode_configuration(configuration),
+        snapshot.configuration_index,
+        snapshot.size,
+    )
+
+
+class Asked(NamedTuple):
+    """A request that arrived, and the version of the protocol that its sender speaks."""
+
+    request: Request
+    protocol: int
+
+
+def decode_request_untrusted(
+    kind: RequestType, data: bytes, limits: RaftWireLimits | None = None
+) -> Asked:
+    """A request out of its map.
+
+    Args:
+        kind: The byte that stood before it.
+        data: The map; bytes behind it are ignored.
+        limits: Bounds.
+
+    Raises:
+        MalformedMessage: It is no such request, or too large.
+    """
+    limits = limits or RaftWireLimits()
+    if len(data) > limits.message_bytes_max:
+        raise MalformedMessage(f"a message of {len(data)} bytes")
+    match kind:
+        case RequestType.APPEND_ENTRIES:
+            return _append_from_wire(_APPEND.decode_untrusted(data), limits)
+        case RequestType.REQUEST_VOTE:
+            vote = _VOTE.decode_untrusted(data)
+            return Asked(RequestVote(*astuple(vote)[1:]), vote.protocol)
+        case RequestType.PRE_VOTE:
+            pre_vote = _PRE_VOTE.decode_untrusted(data)
+            return Asked(PreVote(*astuple(pre_vote)[1:]), pre_vote.protocol)
+        case RequestType.TIMEOUT_NOW:
+            return Asked(TimeoutNow(), _PROTOCOL_ALONE.decode_untrusted(data).protocol)
+        case RequestType.RECALL:
+            recall = _RECALL.decode_untrusted(data)
+            marks = marks_from_wire(recall.marks, limits.servers_max)
+            return Asked(Recall(recall.server, marks), recall.protocol)
+        case RequestType.INSTALL_SNAPSHOT:
+            return _snapshot_from_wire(_SNAPSHOT.decode_untrusted(data), limits)
+
+
+def _append_from_wire(found: _WireAppend, limits: RaftWireLimits) -> Asked:
+    entries = None
+    if found.entries is not None:
+        if len(found.entries) > limits.entries_max:
+            raise MalformedMessage(
+                f"{len(found.entries)} entries, at most {limits.entries_max} are allowed"
+            )
+        entries = tuple(
+            entry_from_data_untrusted(
+                entry.index, entry.term, entry.kind, entry.data, limits.servers_max
+            )
+            for entry in found.entries
+        )
+    elif found.previous_index or found.previous_term or found.commit_index:
+        entries = ()  # a nil list means a heartbeat only where all these are 0
+    request = AppendEntries(
+        found.term,
+        found.leader,
+        found.previous_index,
+        found.previous_term,
+        entries,
+        found.commit_index,
+    )
+    return Asked(request, found.protocol)
+
+
+def _snapshot_from_wire(found: _WireSnapshot, limits: RaftWireLimits) -> Asked:
+    if found.size > limits.snapshot_bytes_max:
+        raise MalformedMessage(
+            f"a snapshot of {found.size} bytes, at most {limits.snapshot_bytes_max} are allowed"
+        )
+    if found.version > SNAPSHOT_VERSION:
+        raise MalformedMessage(f"a snapshot of version {found.version}")
+    if found.version:
+        configuration = decode_configuration_untrusted(found.configuration, limits.servers_max)
+    else:
+        configuration = decode_peers_untrusted(found.peers, limits.servers_max)
+    snapshot = Snapshot(
+        found.last_index, found.last_term, configuration, found.configuration_index, found.size
+    )
+    return Asked(InstallSnapshot(found.term, found.leader, snapshot), found.protocol)

@@ -1,0 +1,218 @@
+"""`Operator.SnapshotSave` and `Operator.SnapshotRestore`: backups of the replicated state.
+
+Both are streaming calls, and neither sends the usual wrappers all the way. One reply stands behind
+the request, and ends the call if it holds an error:
+
+    save      request →   ← reply, then the bytes of the archive until the callee closes
+    restore   request, wrappers with the archive, an error "EOF" →   ← reply
+
+Source: nomad v1.0.4, nomad/operator_endpoint.go, snapshotSave, snapshotRestore.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+from collections.abc import Callable
+from contextlib import AbstractAsyncContextManager
+from typing import Final, Protocol, TypeVar
+
+import msgspec
+import trio
+
+from swimnomad.errors import MalformedMessage, OperationError
+from swimnomad.live.rpc.caller import was_refused
+from swimnomad.live.rpc.failures import CONNECTION_LOST, RpcFailed
+from swimnomad.live.rpc.service import FileTransfer, Peer, TransferHandler
+from swimnomad.live.rpc.streaming import StreamFailure, StreamPayload, WrapperReader, encode_wrapper
+from swimnomad.nomad.api.fields import codec_of
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.api.operators import (
+    OperatorSnapshotRestore,
+    OperatorSnapshotSave,
+    SnapshotRestored,
+    SnapshotSaved,
+)
+from swimnomad.nomad.interfaces.failures import ACL_REFUSALS, RequestFailed
+from swimnomad.nomad.state.archive import ARCHIVE_BYTES_MAX
+from swimnomad.protocol.wire.objects import ObjectSplitter
+
+SAVE: Final = "Operator.SnapshotSave"
+RESTORE: Final = "Operator.SnapshotRestore"
+END: Final = "EOF"
+"""The error that is none: the archive is whole."""
+PIECE_BYTES: Final = 65_536
+_GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError)
+
+Reply = TypeVar("Reply")
+Told = TypeVar("Told", bound=SnapshotRestored)
+OpenTransfer = Callable[[str, bytes], AbstractAsyncContextManager[FileTransfer]]
+
+
+class SnapshotAnswerer(Protocol):
+    """Who answers: an agent."""
+
+    async def ask(self, request: Request[Reply]) -> Reply:
+        """Answer, or have it answered. Raises `OperationError`."""
+
+
+# --- asking ---------------------------------------------------------------------------------------
+
+
+async def ask_about_snapshot(
+    open_transfer: OpenTransfer, request: OperatorSnapshotSave | OperatorSnapshotRestore
+) -> SnapshotSaved | SnapshotRestored:
+    """Have a server save its state or restore a backup.
+
+    Args:
+        open_transfer: Opens a call; takes its method and its request.
+        request: Sent as it is.
+
+    Raises:
+        OperationError: It was refused, or the archive did not arrive as it was sent.
+    """
+    if isinstance(request, OperatorSnapshotSave):
+        return await _save(open_transfer, request)
+    return await _restore(open_transfer, request)
+
+
+async def _save(open_transfer: OpenTransfer, request: OperatorSnapshotSave) -> SnapshotSaved:
+    body = codec_of(OperatorSnapshotSave).encode(request)
+    async with open_transfer(SAVE, body) as call:
+        try:
+            reply, data = await _read_reply(call, SnapshotSaved)
+            pieces, size, found = [], 0, hashlib.sha256()
+            while data:
+                pieces.append(data)
+                found.update(data)
+                size += len(data)
+                if size > ARCHIVE_BYTES_MAX:
+                    raise RpcFailed(f"the snapshot has more than {ARCHIVE_BYTES_MAX} bytes")
+                data = await call.receive()
+        except _GONE:
+            raise RpcFailed(CONNECTION_LOST) from None
+    if reply.digest != "sha-256=" + base64.b64encode(found.digest()).decode():
+        raise RpcFailed("the snapshot was damaged on its way: its checksum does not match")
+    archive = await trio.to_thread.run_sync(b"".join, pieces)
+    return msgspec.structs.replace(reply, archive=archive)
+
+
+async def _restore(
+    open_transfer: OpenTransfer, request: OperatorSnapshotRestore
+) -> SnapshotRestored:
+    body = codec_of(OperatorSnapshotRestore).encode(request)
+    async with open_transfer(RESTORE, body) as call:
+        answer: SnapshotRestored | Exception = RpcFailed(CONNECTION_LOST, may_have_happened=True)
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(_send_archive, call, request.archive)
+            # A refusal may come before all was sent, which then breaks.
+            try:
+                answer, _ = await _read_reply(call, SnapshotRestored)
+            except OperationError as error:  # to be raised outside, or it comes in a group
+                answer = error
+            except _GONE:
+                pass
+            nursery.cancel_scope.cancel()
+    if isinstance(answer, Exception):
+        raise answer
+    return answer
+
+
+async def _send_archive(call: FileTransfer, archive: bytes) -> None:
+    try:
+        for start in range(0, len(archive), PIECE_BYTES):
+            await call.send(encode_wrapper(StreamPayload(archive[start : start + PIECE_BYTES])))
+        await call.send(encode_wrapper(StreamFailure(None, END)))
+    except _GONE:
+        pass  # the reader of the answer learns why
+
+
+async def _read_reply(call: FileTransfer, kind: type[Told]) -> tuple[Told, bytes]:
+    """The reply, and the bytes behind it that came with it.
+
+    Raises:
+        OperationError: It is a refusal, or none.
+    """
+    objects = ObjectSplitter()
+    try:
+        while True:
+            data = await call.receive()
+            if not data:
+                raise RpcFailed(CONNECTION_LOST, may_have_happened=True)
+            if found := objects.receive_first(data):
+                reply = codec_of(kind).decode_untrusted(found[0])
+                break
+    except MalformedMessage as error:
+        raise RpcFailed(f"rpc error: bad answer: {error}", may_have_happened=True) from None
+    if reply.error:
+        status = reply.code if 400 <= reply.code < 600 else 500
+        happened = status >= 500 and not was_refused(reply.error)
+        raise RequestFailed(reply.error, status=status, may_have_happened=happened)
+    return reply, found[1] or await call.receive()
+
+
+# --- answering ------------------------------------------------------------------------------------
+
+
+class SnapshotMethods:
+    """The two methods of one agent."""
+
+    def __init__(self, agent: SnapshotAnswerer) -> None:
+        self._agent = agent
+
+    def handler(self, method: str) -> TransferHandler | None:
+        """Who serves a method; None if it is neither."""
+        return {SAVE: self._save, RESTORE: self._restore}.get(method)
+
+    async def _save(self, request: bytes, call: FileTransfer, peer: Peer) -> None:
+        try:
+            asked = codec_of(OperatorSnapshotSave).decode_untrusted(request)
+            saved = await self._agent.ask(asked)
+        except (MalformedMessage, OperationError) as error:
+            saved = _refusal(SnapshotSaved, error)
+        await call.send(codec_of(SnapshotSaved).encode(saved))
+        if saved.archive:
+            await call.send(saved.archive)
+
+    async def _restore(self, request: bytes, call: FileTransfer, peer: Peer) -> None:
+        try:
+            asked = codec_of(OperatorSnapshotRestore).decode_untrusted(request)
+            archive = await _receive_archive(call)
+            reply = await self._agent.ask(msgspec.structs.replace(asked, archive=archive))
+        except (MalformedMessage, OperationError) as error:
+            reply = _refusal(SnapshotRestored, error)
+        await call.send(codec_of(SnapshotRestored).encode(reply))
+
+
+async def _receive_archive(call: FileTransfer) -> bytes:
+    """All payloads up to the end.
+
+    Raises:
+        RequestFailed: They end too early, or are too many.
+        MalformedMessage: They are none.
+    """
+    reader, size = WrapperReader(), 0
+    pieces: list[bytes] = []
+    while data := await call.receive():
+        for wrapper in reader.receive(data):
+            if isinstance(wrapper, StreamPayload):
+                pieces.append(wrapper.data or b"")
+                size += len(pieces[-1])
+            elif wrapper.message == END:
+                return await trio.to_thread.run_sync(b"".join, pieces)
+            else:
+                raise RequestFailed(f"failed to read stream: {wrapper.message}", status=400)
+        if size > ARCHIVE_BYTES_MAX:
+            text = f"a snapshot must not exceed {ARCHIVE_BYTES_MAX} bytes"
+            raise RequestFailed(text, status=413)
+    raise RequestFailed("failed to read stream: unexpected EOF", status=400)
+
+
+def _refusal(kind: type[Told], error: Exception) -> Told:
+    """The reply that tells an error."""
+    text = str(error)
+    status = error.status if isinstance(error, RequestFailed) else 500
+    for refusal in ACL_REFUSALS:
+        if text.endswith(refusal):
+            text, status = refusal, 403
+    return kind(code=status, error=text or "unknown error")

@@ -1,0 +1,4 @@
+"""The yamux stream multiplexer, which carries RPC calls.
+
+Start with `session.py`.
+"""

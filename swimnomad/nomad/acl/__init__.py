@@ -1,0 +1,4 @@
+"""ACL policies, and the permissions that a token grants.
+
+Start with `policies.py`.
+"""

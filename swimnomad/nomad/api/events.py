@@ -1,0 +1,24 @@
+"""The stream of changes to the replicated state.
+
+Facts: nomad v1.0.4, nomad/event_endpoint.go, nomad/structs/event.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from swimnomad.nomad.api.agents import AgentMonitor
+from swimnomad.nomad.api.fields import Int
+from swimnomad.nomad.api.operations import Done, Read, operation
+
+
+@operation("Event.Stream", None, is_stream=True)
+class EventStream(Read[Done], frozen=True, kw_only=True):
+    """Follow changes from `index` on; `topics` has the wanted keys of each topic, `*` for all."""
+
+    topics: Mapping[str, tuple[str, ...]] | None = None
+    index: Int = 0
+
+
+Streamed = AgentMonitor | EventStream
+"""Requests whose answer has no end."""

@@ -1,0 +1,457 @@
+"""How declared records travel: as MessagePack on the RPC port and as JSON on the HTTP port.
+
+A record is a subclass of `ApiRecord`. Its fields have Nomad's order and Nomad's names in
+snake_case: `last_contact` is `LastContact`. Their types say the rest:
+
+    tuple[X, ...], Mapping[str, X]    nil reads as empty
+    X | None                          nil is None
+    Annotated[int, As(…)]             whatever the Python type alone does not tell
+
+Fields of base classes stand behind a record's own, as Nomad embeds its envelopes.
+"""
+
+from __future__ import annotations
+
+import base64
+import datetime
+import inspect
+import re
+import types
+import typing
+from collections.abc import Callable, Mapping, Sequence
+from functools import cache
+from operator import attrgetter
+from typing import Annotated, Any, Final, NamedTuple, Protocol, Self, TypeVar
+
+import msgspec
+
+from swimnomad.base.durations import duration_text
+from swimnomad.base.names import Redacted
+from swimnomad.errors import MalformedMessage
+from swimnomad.protocol.serf.events import Status
+from swimnomad.protocol.wire import go_dialect as go
+from swimnomad.protocol.wire.dialect import (
+    BOOL,
+    BYTES,
+    FLOAT,
+    TEXT,
+    U64,
+    Field,
+    Kind,
+    load_untrusted,
+    pack,
+)
+
+T = TypeVar("T")
+Json = dict[str, Any]
+NANOSECONDS: Final = 1_000_000_000
+
+
+class ApiRecord(Redacted, frozen=True, gc=False):
+    """Base of all records, requests and replies."""
+
+    # `gc=False`: immutable records form no cycles, and a server holds hundreds of thousands, which
+    # would make each garbage collection a long pause.
+
+    @classmethod
+    def further_fields(cls) -> Mapping[str, Any]:
+        """Types of fields that are no attributes of their own, by Nomad's names; see `Node`."""
+        return {}
+
+    @classmethod
+    def from_fields(cls, fields: dict[str, Any]) -> Self:
+        """The record with these fields, the further ones among them."""
+        return cls(**fields)
+
+
+class As(NamedTuple):
+    """How values travel: in MessagePack, in JSON (None: as they are), and the type of that."""
+
+    wire: Kind
+    json: Callable[[Any], object] | None = None
+    shown: Any = object
+
+
+def one_of(wire: Kind, words: Sequence[str]) -> As:
+    """Text that should be one of these words; the description of the API names them."""
+    return As(wire, shown=Annotated[str, msgspec.Meta(extra_json_schema={"enum": [*words]})])
+
+
+class Named(str):
+    """Nomad's name of a field where it is not that of the attribute."""
+
+    __slots__ = ()
+
+
+UNSENT: Final = Named("")
+"""Marks a field that is not part of the record: it travels by other means."""
+
+
+class Codec(Protocol[T]):
+    """Bytes of one object to a value and back."""
+
+    def encode(self, value: T) -> bytes:
+        """The value as one MessagePack object."""
+
+    def decode_untrusted(self, data: bytes) -> T:
+        """The value of one object.
+
+        Raises:
+            MalformedMessage: If the bytes hold no such value.
+        """
+
+
+OPTIONAL: Final = "optional"
+"""Marks a field that JSON leaves out if it is None."""
+LATER: Final = "later"
+"""Marks a field added after Nomad 1.0.4. MessagePack omits its zero value, so that a record which
+does not use the field has the same bytes as in that version."""
+
+
+# --- types of fields ------------------------------------------------------------------------------
+
+
+def time_text(time_ns: int) -> str:
+    """A time as Go prints it; 0 is no time at all."""
+    if not time_ns:
+        return "0001-01-01T00:00:00Z"
+    seconds, nanosecond = divmod(time_ns, NANOSECONDS)
+    epoch = datetime.datetime(1970, 1, 1, tzinfo=datetime.UTC)
+    try:
+        date = (epoch + datetime.timedelta(seconds=seconds)).isoformat().removesuffix("+00:00")
+    except OverflowError:
+        date = "9999-12-31T23:59:59"
+    return date + (f".{nanosecond:09d}".rstrip("0") if nanosecond else "") + "Z"
+
+
+def parse_time(text: str) -> int:
+    """Return the nanoseconds since the epoch of an RFC 3339 time; the inverse of `time_text`.
+
+    Raises:
+        ValueError: The text is not such a time, or is outside the range of `TimeNs`.
+    """
+    found = re.fullmatch(r"(.{10}T.{8})(?:\.([0-9]+))?(Z|[+-][0-9]{2}:[0-9]{2})", text)
+    if found is None:
+        raise ValueError("expected an RFC 3339 time such as 2030-01-31T12:00:00Z")
+    if text == time_text(0):
+        return 0
+    seconds = int(datetime.datetime.fromisoformat(found[1] + found[3]).timestamp())
+    time_ns = seconds * NANOSECONDS + int((found[2] or "")[:9].ljust(9, "0"))
+    if not 0 < time_ns < 2**63:
+        raise ValueError("expected a time between 1970 and 2262")
+    return time_ns
+
+
+def _read_unix(value: object) -> float:
+    time: go.GoTime = go.TIME.read(value)
+    return 0.0 if time.is_zero else time.unix
+
+
+def _pack_unix(seconds: float) -> bytes:
+    return go.pack_time(go.GoTime.from_unix(seconds) if seconds else go.NO_TIME)
+
+
+def _read_clean(value: object) -> str:
+    if type(value) is bytes:
+        return value.decode("utf-8", "replace")
+    return str(TEXT.read(value))
+
+
+def _read_time_ns(value: object) -> int:
+    time: go.GoTime = go.TIME.read(value)
+    found = (time.seconds - go.UNIX_EPOCH) * NANOSECONDS + time.nanosecond
+    return max(0, min(found, 2**63 - 1))
+
+
+def _pack_time_ns(time_ns: int) -> bytes:
+    if not time_ns:  # the state has no other word for "never", and nothing here is of 1970
+        return go.pack_time(go.NO_TIME)
+    seconds, nanosecond = divmod(time_ns, NANOSECONDS)
+    return go.pack_time(go.GoTime(go.UNIX_EPOCH + seconds, nanosecond))
+
+
+_NUMBERS: Final = {status.text: int(status) for status in Status}
+_WORDS: Final = {number: word for word, number in _NUMBERS.items()}
+_SERF_STATUS: Final = Kind(
+    lambda value: _WORDS.get(go.INT.read(value), "none"),
+    None,
+    lambda word: go.pack_signed(_NUMBERS.get(word, 0)),
+)
+
+Index = Annotated[int, msgspec.Meta(ge=0)]
+"""Position of a write in the Raft log; 0 means never."""
+Int = Annotated[int, As(go.INT, shown=int)]
+"""A signed integer; a plain `int` is unsigned."""
+Duration = Annotated[float, As(go.DURATION, duration_text, str)]
+"""Seconds."""
+UnixTime = Annotated[
+    float, As(Kind(_read_unix, None, _pack_unix), lambda at: time_text(int(at) * NANOSECONDS), str)
+]
+"""Seconds since the epoch; 0 is no time at all. JSON shows whole ones."""
+TimeNs = Annotated[
+    int,
+    msgspec.Meta(ge=0, le=2**63 - 1),
+    As(Kind(_read_time_ns, None, _pack_time_ns), time_text, str),
+]
+"""Nanoseconds since the epoch; 0 is no time at all."""
+CLEAN: Final = Kind(_read_clean)
+Clean = Annotated[str, As(CLEAN, shown=str)]
+"""Text of what is kept: what is not UTF-8 becomes U+FFFD."""
+SerfStatus = Annotated[str, As(_SERF_STATUS, shown=str)]
+"""The status of a member: a word here and in JSON, a number on the wire."""
+
+
+def _or_empty(kind: Kind, empty: object) -> Kind:
+    """The kind with `empty` in place of nil when reading."""
+    read = kind.read
+    return kind._replace(read=lambda value: empty if value is None else read(value))
+
+
+_PLAIN: Final = {
+    str: As(TEXT, shown=str),
+    bool: As(BOOL, shown=bool),
+    int: As(U64, shown=int),
+    float: As(FLOAT, shown=float),
+    bytes: As(_or_empty(BYTES, b""), lambda data: base64.b64encode(data).decode(), str),
+    types.NoneType: As(Kind(lambda value: None, None, lambda value: go.NIL), shown=None),
+}
+
+
+def _refuse(value: object) -> typing.NoReturn:
+    raise TypeError("this type has no MessagePack")
+
+
+_JSON_ONLY: Final = Kind(_refuse, None, _refuse)
+
+
+@cache
+def _how(kind: Any) -> As:  # noqa: ANN401  # any type of a field
+    """How values of a type travel."""
+    if isinstance(kind, type) and issubclass(kind, ApiRecord):
+        return As(_record(kind).nested, to_json, _shown_struct(kind))
+    if kind in _PLAIN:
+        return _PLAIN[kind]
+    origin, arguments = typing.get_origin(kind), typing.get_args(kind)
+    if origin is Annotated:
+        return next((one for one in arguments if isinstance(one, As)), None) or _how(arguments[0])
+    if origin in (typing.Union, types.UnionType):
+        return _optional(next(one for one in arguments if one is not types.NoneType))
+    if origin is None:
+        return As(_JSON_ONLY, shown=kind)
+    if origin in (tuple, list):
+        wire, show, shown = _how(arguments[0])
+        return As(
+            _or_empty(go.list_of(wire), ()),
+            show and (lambda found: [show(one) for one in found]),
+            list[shown],  # type: ignore[valid-type]
+        )
+    of_entry, show_entry, shown_entry = _how(arguments[1])
+    return As(
+        _or_empty(go.map_of(of_entry), {}),
+        show_entry and (lambda found: {key: show_entry(one) for key, one in found.items()}),
+        dict[str, shown_entry],  # type: ignore[valid-type]
+    )
+
+
+def _optional(kind: Any) -> As:  # noqa: ANN401
+    wire, show, shown = _how(kind)
+    return As(
+        go.optional(wire),
+        show and (lambda value: None if value is None else show(value)),
+        shown | None,
+    )
+
+
+# --- records --------------------------------------------------------------------------------------
+
+_CAPITALS: Final = frozenset(
+    ["id", "http", "tls", "ttl", "rpc", "os", "dc", "cpu", "gc", "mb", "json", "csi", "cas", "ui"]
+)
+
+
+def _key_of(name: str) -> str:
+    return "".join(
+        word.upper() if word in _CAPITALS else "IDs" if word == "ids" else word.capitalize()
+        for word in name.split("_")
+    )
+
+
+class _Declared(NamedTuple):
+    """One field: its attribute, Nomad's name, how it travels, and its markers."""
+
+    name: str
+    key: str
+    how: As
+    is_optional: bool = False
+    is_later: bool = False
+
+
+@cache
+def _fields(kind: type[ApiRecord]) -> tuple[_Declared, ...]:
+    """The fields in Nomad's order."""
+    hints = typing.get_type_hints(kind, include_extras=True)
+    names = dict.fromkeys(name for each in kind.__mro__ for name in inspect.get_annotations(each))
+    found = []
+    for name in filter(kind.__struct_fields__.__contains__, names):
+        extras = getattr(hints[name], "__metadata__", ())
+        key = next((str(one) for one in extras if isinstance(one, Named)), _key_of(name))
+        if key:
+            how = _how(hints[name])
+            found.append(_Declared(name, key, how, OPTIONAL in extras, LATER in extras))
+    found += [_Declared(key, key, _how(hint)) for key, hint in kind.further_fields().items()]
+    return tuple(found)
+
+
+@cache
+def _record(kind: type[ApiRecord]) -> go.Record[Any]:
+    fields = _fields(kind)
+    names = tuple(field.name for field in fields)
+
+    def by_name(*values: object) -> ApiRecord:
+        return build(dict(zip(names, values)))  # noqa: B905  # one length by construction
+
+    build = kind.from_fields
+    make = kind if kind.__match_args__ == names else by_name  # the faster way where it is open
+    keys = " ".join(field.key for field in fields)
+    on_wire = (Field(one.key, one.name, one.how.wire, one.is_later) for one in fields)
+    return go.Record(make, keys, *on_wire)
+
+
+class _Single:
+    """A codec for what is no record: one value."""
+
+    def __init__(self, kind: Kind) -> None:
+        self._kind = kind
+
+    def encode(self, value: Any) -> bytes:  # noqa: ANN401  # as its kind has it
+        return pack(value) if self._kind.pack is None else self._kind.pack(value)
+
+    def decode_untrusted(self, data: bytes) -> Any:  # noqa: ANN401
+        return self._kind.read(load_untrusted(data))
+
+
+class _Empty:
+    """A codec for a record without fields."""
+
+    def __init__(self, make: Callable[[], Any]) -> None:
+        self._make = make
+
+    def encode(self, value: object) -> bytes:
+        return b"\x80"
+
+    def decode_untrusted(self, data: bytes) -> Any:  # noqa: ANN401
+        if not isinstance(load_untrusted(data), dict | list | None):
+            raise MalformedMessage("expected a record")
+        return self._make()
+
+
+@cache
+def _codec(kind: Any) -> Codec[Any]:  # noqa: ANN401
+    if not (isinstance(kind, type) and issubclass(kind, ApiRecord)):
+        return _Single(_how(kind).wire)
+    return _record(kind) if kind.__struct_fields__ else _Empty(kind)
+
+
+def codec_of(kind: type[T]) -> Codec[T]:
+    """The MessagePack of a record, or of a single value such as `tuple[str, ...]`."""
+    return _codec(typing.cast(Any, kind))
+
+
+def first_field(kind: type[ApiRecord]) -> tuple[str, Any, Callable[[Any], object]]:
+    """A record's first field: its attribute, the type of its JSON, and what makes that."""
+    name, _, how, *_ = _fields(kind)[0]
+    return name, how.shown, how.json or (lambda value: value)
+
+
+def fields_of_json(kind: type[ApiRecord], given: Mapping[str, object]) -> Json:
+    """Attributes of a record from a JSON object with lower-case keys; not those of its bases.
+
+    Raises:
+        MalformedMessage: If a value does not fit.
+    """
+    found, own = {}, inspect.get_annotations(kind)
+    for name, key, how, *_ in _fields(kind):
+        if name in own and (value := given.get(key.lower())) is not None:
+            try:
+                found[name] = how.wire.read(load_untrusted(pack(_with_keys(value, how.shown))))
+            except (MalformedMessage, ValueError, OverflowError) as error:
+                raise MalformedMessage(f"{key}: {error}") from None
+    return found
+
+
+def _with_keys(value: object, shown: Any) -> object:  # noqa: ANN401
+    """JSON with the keys of records spelled as declared: Go reads them in any case."""
+    inner = next(iter(typing.get_args(shown)), None)
+    if isinstance(shown, types.UnionType):
+        return _with_keys(value, inner)
+    if isinstance(value, list) and typing.get_origin(shown) is list:
+        return [_with_keys(one, inner) for one in value]
+    if not (isinstance(value, dict) and hasattr(shown, "__struct_fields__")):
+        return value
+    given = {key.lower(): one for key, one in value.items()}
+    return {
+        key: _with_keys(given.get(key.lower()), shown.__annotations__[name])
+        for name, key in zip(shown.__struct_fields__, shown.__struct_encode_fields__, strict=True)
+    }
+
+
+def to_json(value: ApiRecord) -> Json:
+    """A record as the HTTP API shows it."""
+    keys, values, written, optional = _writers(type(value))
+    shown = dict(zip(keys, values(value)))  # noqa: B905  # one length by construction
+    for key, write in written:
+        shown[key] = write(shown[key])
+    for key in optional:
+        if shown[key] is None:
+            del shown[key]
+    return shown
+
+
+class _Writers(NamedTuple):
+    keys: list[str]
+    values: Callable[[Any], Any]
+    written: list[tuple[str, Callable[[Any], object]]]
+    optional: list[str]
+
+
+@cache
+def _writers(kind: type[ApiRecord]) -> _Writers:
+    """What `to_json` needs to know of a record, which has two fields at least."""
+    fields = _shown(kind)
+    return _Writers(
+        [field.key for field in fields],
+        attrgetter(*(field.name for field in fields)),
+        [(field.key, field.how.json) for field in fields if field.how.json is not None],
+        [field.key for field in fields if field.is_optional],
+    )
+
+
+@cache
+def _shown(kind: type[ApiRecord]) -> tuple[_Declared, ...]:
+    """The fields in the order of Nomad's JSON.
+
+    It is that of the alphabet, but Go's records with durations write themselves: the durations as
+    text, then the rest as declared.
+    """
+    fields = _fields(kind)
+    if not any(field.how.json is duration_text for field in fields):
+        return tuple(sorted(fields, key=lambda field: field.key))
+    return tuple(sorted(fields, key=lambda field: field.how.json is not duration_text))
+
+
+@cache
+def _shown_struct(kind: type[ApiRecord]) -> type[msgspec.Struct]:
+    fields = [
+        (name, how.shown, msgspec.field(name=key, **({"default": None} if is_optional else {})))
+        for name, key, how, is_optional, _ in _shown(kind)
+    ]
+    about = {"__doc__": inspect.cleandoc(kind.__doc__ or "").partition("\n\n")[0]}
+    return msgspec.defstruct(kind.__name__, fields, namespace=about, frozen=True, kw_only=True)
+
+
+def shown_type(kind: type[T]) -> type[T]:
+    """A type as its JSON has it, with the same attributes, but durations and times are texts.
+
+    It describes the API, and reads an agent's answers. Types that are no records stay as they are.
+    """
+    return typing.cast(type[T], _how(typing.cast(Any, kind)).shown)

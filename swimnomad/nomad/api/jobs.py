@@ -1,0 +1,493 @@
+"""Requests about jobs, evaluations, allocations and deployments.
+
+Facts: nomad v1.0.4, nomad/job_endpoint.go, eval_endpoint.go, alloc_endpoint.go,
+deployment_endpoint.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import Annotated
+
+from swimnomad.nomad.api.fields import LATER, ApiRecord, Clean, Int, Named, TimeNs
+from swimnomad.nomad.api.job_records import (
+    Allocation,
+    AllocStub,
+    Deployment,
+    Evaluation,
+    JobCounts,
+    JobStub,
+    NomadJob,
+    ScalingEvent,
+    ScalingPolicy,
+    ScalingPolicyStub,
+)
+from swimnomad.nomad.api.nodes import DETAIL_DEPTH_MAX, Detail, WithResources, detail_within
+from swimnomad.nomad.api.operations import Answered, Done, Read, Right, Write, operation
+
+Diff = Annotated[object, detail_within(2 * DETAIL_DEPTH_MAX + 8)]
+"""The differences of two jobs. Each level of a job takes two here: a list, and an entry of it."""
+
+# --- replies --------------------------------------------------------------------------------------
+
+
+class JobsFound(Answered, frozen=True, kw_only=True):
+    """Jobs in the order of their identifiers."""
+
+    jobs: tuple[JobStub, ...] | None = None
+
+
+class JobFound(Answered, frozen=True, kw_only=True):
+    """A job, if there is one."""
+
+    job: NomadJob | None = None
+
+
+class SummaryFound(Answered, frozen=True, kw_only=True):
+    """The summary of a job, if there is one."""
+
+    job_summary: JobCounts | None = None
+
+
+class VersionsFound(Answered, frozen=True, kw_only=True):
+    """The versions of a job, the newest first; each of `diffs` leads to one from the next."""
+
+    versions: tuple[NomadJob, ...] | None = None
+    diffs: tuple[Diff, ...] | None = None
+
+
+class EvalsFound(Answered, frozen=True, kw_only=True):
+    """Evaluations in the order of their identifiers."""
+
+    evaluations: tuple[Evaluation, ...] | None = None
+
+
+class EvalFound(Answered, frozen=True, kw_only=True):
+    """An evaluation, if there is one."""
+
+    eval: Evaluation | None = None
+
+
+class AllocsFound(Answered, frozen=True, kw_only=True):
+    """Allocations in the order of their identifiers."""
+
+    allocations: tuple[AllocStub, ...] | None = None
+
+
+class NodeAllocsFound(Answered, frozen=True, kw_only=True):
+    """The allocations of a node, in full."""
+
+    allocs: tuple[Allocation, ...] | None = None
+
+
+class AllocFound(Answered, frozen=True, kw_only=True):
+    """An allocation, if there is one."""
+
+    alloc: Allocation | None = None
+
+
+class DeploymentsFound(Answered, frozen=True, kw_only=True):
+    """Deployments in the order of their identifiers."""
+
+    deployments: tuple[Deployment, ...] | None = None
+
+
+class DeploymentFound(Answered, frozen=True, kw_only=True):
+    """A deployment, if there is one."""
+
+    deployment: Deployment | None = None
+
+
+class JobWritten(Answered, frozen=True, kw_only=True):
+    """A change of a job, and the evaluation that it caused."""
+
+    eval_id: str = ""
+    eval_create_index: int = 0
+    job_modify_index: int = 0
+    warnings: str = ""
+
+
+class JobValidated(ApiRecord, frozen=True, kw_only=True):
+    """What is wrong with a job."""
+
+    driver_config_validated: bool = False
+    validation_errors: tuple[str, ...] | None = None
+    error: str = ""
+    warnings: str = ""
+
+
+class JobPlanned(ApiRecord, frozen=True, kw_only=True):
+    """What registering a job would do; `job_modify_index` is that of its present version."""
+
+    annotations: Detail = None
+    failed_allocs: Annotated[Detail, Named("FailedTGAllocs")] = None
+    job_modify_index: int = 0
+    created_evals: tuple[Evaluation, ...] | None = None
+    diff: Diff = None
+    next_periodic_launch: TimeNs = 0
+    warnings: str = ""
+    index: int = 0
+
+
+class PeriodicForced(ApiRecord, frozen=True, kw_only=True):
+    """The evaluation of the job that was launched."""
+
+    eval_id: str = ""
+    eval_create_index: int = 0
+    index: int = 0
+
+
+class AllocStopped(ApiRecord, frozen=True, kw_only=True):
+    """The evaluation that replaces an allocation."""
+
+    eval_id: str = ""
+    index: int = 0
+
+
+class DeploymentWritten(ApiRecord, frozen=True, kw_only=True):
+    """A change of a deployment, and the evaluation that it caused."""
+
+    eval_id: str = ""
+    eval_create_index: int = 0
+    deployment_modify_index: int = 0
+    reverted_job_version: int | None = None
+    index: int = 0
+
+
+# --- jobs -----------------------------------------------------------------------------------------
+
+
+@operation("Job.List", Right.LIST_JOBS, http="GET /v1/jobs")
+class JobList(Read[JobsFound], frozen=True, kw_only=True):
+    """List jobs."""
+
+    meta: Annotated[bool, LATER] = False
+
+
+@operation("Job.GetJob", Right.READ_JOB, http="GET /v1/job/{name}", missing="job not found")
+class JobGetJob(Read[JobFound], frozen=True, kw_only=True):
+    """Read a job."""
+
+    job_id: str = ""
+
+
+@operation(
+    "Job.Summary", Right.READ_JOB, http="GET /v1/job/{name}/summary", missing="job not found"
+)
+class JobSummary(Read[SummaryFound], frozen=True, kw_only=True):
+    """Count a job's allocations by status."""
+
+    job_id: str = ""
+
+
+@operation(
+    "Job.GetJobVersions",
+    Right.READ_JOB,
+    http="GET /v1/job/{name}/versions",
+    missing="job versions not found",
+    is_whole=True,
+)
+class JobGetJobVersions(Read[VersionsFound], frozen=True, kw_only=True):
+    """List a job's versions."""
+
+    job_id: str = ""
+    diffs: bool = False
+
+
+@operation("Job.Evaluations", Right.READ_JOB, http="GET /v1/job/{name}/evaluations")
+class JobEvaluations(Read[EvalsFound], frozen=True, kw_only=True):
+    """List a job's evaluations."""
+
+    job_id: str = ""
+
+
+@operation("Job.Allocations", Right.READ_JOB, http="GET /v1/job/{name}/allocations")
+class JobAllocations(Read[AllocsFound], frozen=True, kw_only=True):
+    """List a job's allocations."""
+
+    job_id: str = ""
+
+
+@operation("Job.Deployments", Right.READ_JOB, http="GET /v1/job/{name}/deployments")
+class JobDeployments(Read[DeploymentsFound], frozen=True, kw_only=True):
+    """List a job's deployments."""
+
+    job_id: str = ""
+
+
+@operation("Job.LatestDeployment", Right.READ_JOB, http="GET /v1/job/{name}/deployment")
+class JobLatestDeployment(Read[DeploymentFound], frozen=True, kw_only=True):
+    """Read a job's latest deployment."""
+
+    job_id: str = ""
+
+
+@operation("Job.Register", Right.SUBMIT_JOB)
+class JobRegister(Write[JobWritten], frozen=True, kw_only=True):
+    """Register a job or a new version of it; with `enforce_index` only if it is unchanged."""
+
+    job: NomadJob | None = None
+    enforce_index: bool = False
+    job_modify_index: int = 0
+    preserve_counts: bool = False
+    preserve_resources: Annotated[bool, LATER] = False
+    eval_priority: Annotated[Int, LATER] = 0
+
+
+@operation("Job.Plan", Right.SUBMIT_JOB)
+class JobPlan(Write[JobPlanned], frozen=True, kw_only=True):
+    """Say what registering a job would do; with `diff` also how the job would change."""
+
+    job: NomadJob | None = None
+    diff: bool = False
+
+
+@operation("Job.Validate", Right.READ_JOB)
+class JobValidate(Write[JobValidated], frozen=True, kw_only=True):
+    """Check a job without registering it."""
+
+    job: NomadJob | None = None
+
+
+@operation("Job.Deregister", Right.SUBMIT_JOB, http="DELETE /v1/job/{name}?eval_priority")
+class JobDeregister(Write[JobWritten], frozen=True, kw_only=True):
+    """Stop a job; with `purge` also forget it."""
+
+    job_id: str = ""
+    purge: bool = False
+    eval_priority: Annotated[Int, LATER] = 0
+
+
+@operation("Job.Evaluate", Right.READ_JOB, http="PUT,POST /v1/job/{name}/evaluate")
+class JobEvaluate(Write[JobWritten], frozen=True, kw_only=True):
+    """Create an evaluation for a job."""
+
+    job_id: str = ""
+
+
+@operation("Periodic.Force", Right.DISPATCH_JOB, http="PUT,POST /v1/job/{name}/periodic/force")
+class PeriodicForce(Write[PeriodicForced], frozen=True, kw_only=True):
+    """Launch a periodic job now."""
+
+    job_id: str = ""
+
+
+@operation("Job.Revert", Right.SUBMIT_JOB, http="PUT,POST /v1/job/{name}/revert")
+class JobRevert(Write[JobWritten], frozen=True, kw_only=True):
+    """Register an earlier version of a job again."""
+
+    job_id: str = ""
+    job_version: int = 0
+    enforce_prior_version: int | None = None
+
+
+@operation("Job.Stable", Right.SUBMIT_JOB, http="PUT,POST /v1/job/{name}/stable")
+class JobStable(Write[JobWritten], frozen=True, kw_only=True):
+    """Mark a version of a job as stable or not."""
+
+    job_id: str = ""
+    job_version: int = 0
+    stable: bool = False
+
+
+@operation(
+    "System.ReconcileJobSummaries", Right.MANAGEMENT, http="PUT /v1/system/reconcile/summaries"
+)
+class SystemReconcileJobSummaries(Write[Done], frozen=True, kw_only=True):
+    """Count the summaries of jobs again."""
+
+
+class GroupScale(ApiRecord, frozen=True, kw_only=True):
+    """Wanted and actual allocations of a task group, and its scaling events, the newest first."""
+
+    desired: Int
+    placed: Int
+    running: Int
+    healthy: Int
+    unhealthy: Int
+    events: tuple[ScalingEvent, ...] | None
+
+
+class ScaleStatus(ApiRecord, frozen=True):
+    """The scale of a job, by task group."""
+
+    job_id: str
+    namespace: str
+    job_create_index: int
+    job_modify_index: int
+    job_stopped: bool
+    task_groups: Mapping[str, GroupScale]
+
+
+class ScaleFound(Answered, frozen=True, kw_only=True):
+    """The scale of a job, if there is one."""
+
+    job_scale_status: ScaleStatus | None = None
+
+
+@operation(
+    "Job.ScaleStatus", Right.READ_SCALING, http="GET /v1/job/{name}/scale", missing="job not found"
+)
+class JobScaleStatus(Read[ScaleFound], frozen=True, kw_only=True):
+    """Read the scale of a job."""
+
+    job_id: str = ""
+
+
+@operation("Job.Scale", Right.SCALE_JOB, http="PUT,POST /v1/job/{name}/scale")
+class JobScale(Write[JobWritten], frozen=True, kw_only=True):
+    """Set the count of the `Group` in `target`; without a count only note an event."""
+
+    job_id: str = ""
+    target: Mapping[str, str] | None = None
+    count: Int | None = None
+    message: Clean = ""
+    error: bool = False
+    meta: Detail = None
+    job_modify_index: Annotated[int, LATER] = 0
+
+
+class ScalingPoliciesFound(Answered, frozen=True, kw_only=True):
+    """Scaling policies."""
+
+    policies: tuple[ScalingPolicyStub, ...] | None = None
+
+
+@operation("Scaling.ListPolicies", Right.LIST_SCALING, http="GET /v1/scaling/policies?job&type")
+class ScalingListPolicies(Read[ScalingPoliciesFound], frozen=True, kw_only=True):
+    """List scaling policies."""
+
+    job: str = ""
+    type: str = ""
+
+
+class ScalingPolicyFound(Answered, frozen=True, kw_only=True):
+    """A scaling policy, if there is one."""
+
+    policy: ScalingPolicy | None = None
+
+
+@operation(
+    "Scaling.GetPolicy",
+    Right.READ_SCALING_POLICY,
+    http="GET /v1/scaling/policy/{name:path}",
+    missing="policy not found",
+)
+class ScalingGetPolicy(Read[ScalingPolicyFound], frozen=True, kw_only=True):
+    """Read a scaling policy."""
+
+    id: str = ""
+
+
+# --- evaluations and allocations ------------------------------------------------------------------
+
+
+@operation("Eval.List", Right.READ_JOB, http="GET /v1/evaluations?job&status")
+class EvalList(Read[EvalsFound], frozen=True, kw_only=True):
+    """List evaluations."""
+
+    job: Annotated[str, Named("FilterJobID"), LATER] = ""
+    status: Annotated[str, Named("FilterEvalStatus"), LATER] = ""
+
+
+@operation(
+    "Eval.GetEval", Right.READ_JOB, http="GET /v1/evaluation/{name}", missing="eval not found"
+)
+class EvalGetEval(Read[EvalFound], frozen=True, kw_only=True):
+    """Read an evaluation."""
+
+    eval_id: str = ""
+    related: Annotated[bool, Named("IncludeRelated"), LATER] = False
+
+
+@operation("Eval.Allocations", Right.READ_JOB, http="GET /v1/evaluation/{name}/allocations")
+class EvalAllocations(Read[AllocsFound], frozen=True, kw_only=True):
+    """List the allocations that an evaluation placed."""
+
+    eval_id: str = ""
+
+
+@operation("Alloc.List", Right.READ_JOB, http="GET /v1/allocations")
+class AllocList(Read[AllocsFound], frozen=True, kw_only=True):
+    """List allocations."""
+
+    resources: WithResources = False
+
+
+@operation(
+    "Alloc.GetAlloc", Right.READ_JOB, http="GET /v1/allocation/{name}", missing="alloc not found"
+)
+class AllocGetAlloc(Read[AllocFound], frozen=True, kw_only=True):
+    """Read an allocation."""
+
+    alloc_id: str = ""
+
+
+@operation("Alloc.Stop", Right.ALLOC_LIFECYCLE, http="PUT,POST /v1/allocation/{name}/stop")
+class AllocStop(Write[AllocStopped], frozen=True, kw_only=True):
+    """Stop an allocation and place another one."""
+
+    alloc_id: str = ""
+
+
+@operation("Node.GetAllocs", Right.NODE_READ, http="GET /v1/node/{name}/allocations")
+class NodeGetAllocs(Read[NodeAllocsFound], frozen=True, kw_only=True):
+    """List a node's allocations."""
+
+    node_id: str = ""
+    secret_id: str = ""
+
+
+# --- deployments ----------------------------------------------------------------------------------
+
+
+@operation("Deployment.List", Right.READ_JOB, http="GET /v1/deployments")
+class DeploymentList(Read[DeploymentsFound], frozen=True, kw_only=True):
+    """List deployments."""
+
+
+@operation(
+    "Deployment.GetDeployment",
+    Right.READ_JOB,
+    http="GET /v1/deployment/{name}",
+    missing="deployment not found",
+)
+class DeploymentGetDeployment(Read[DeploymentFound], frozen=True, kw_only=True):
+    """Read a deployment."""
+
+    deployment_id: str = ""
+
+
+@operation("Deployment.Allocations", Right.READ_JOB, http="GET /v1/deployment/allocations/{name}")
+class DeploymentAllocations(Read[AllocsFound], frozen=True, kw_only=True):
+    """List a deployment's allocations."""
+
+    deployment_id: str = ""
+
+
+@operation("Deployment.Fail", Right.SUBMIT_JOB, http="PUT,POST /v1/deployment/fail/{name}")
+class DeploymentFail(Write[DeploymentWritten], frozen=True, kw_only=True):
+    """Mark a deployment as failed."""
+
+    deployment_id: str = ""
+
+
+@operation("Deployment.Pause", Right.SUBMIT_JOB, http="PUT,POST /v1/deployment/pause/{name}")
+class DeploymentPause(Write[DeploymentWritten], frozen=True, kw_only=True):
+    """Pause or resume a deployment."""
+
+    deployment_id: str = ""
+    pause: bool = False
+
+
+@operation(
+    "Deployment.SetAllocHealth",
+    Right.SUBMIT_JOB,
+    http="PUT,POST /v1/deployment/allocation-health/{name}",
+)
+class DeploymentSetAllocHealth(Write[DeploymentWritten], frozen=True, kw_only=True):
+    """Mark a deployment's allocations as healthy or unhealthy."""
+
+    deployment_id: str = ""
+    healthy_allocation_ids: tuple[str, ...] = ()
+    unhealthy_allocation_ids: tuple[str, ...] = ()

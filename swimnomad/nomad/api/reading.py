@@ -1,0 +1,105 @@
+"""Records as agents of any version answer them over HTTP, and as requests give them."""
+
+from __future__ import annotations
+
+import inspect
+import types
+import typing
+from collections.abc import Iterator
+from functools import cache
+from typing import Annotated, Any, Final, TypeVar
+
+import msgspec
+from msgspec import UNSET
+
+from swimnomad.nomad.api.fields import ApiRecord, shown_type
+
+T = TypeVar("T")
+_EMPTY: Final = (str, bool, int, float, bytes, list, dict)
+_SET_BY_SERVERS: Final = {"secret_id", "hash", "create_time_ns", "create_index", "modify_index"}
+
+
+def read_answer(data: bytes, kind: type[T]) -> T:
+    """An answer with the attributes of `kind`, as `shown_type` has them.
+
+    Agents of other versions may know more fields, which are ignored, or fewer. What is missing or
+    null is empty: `""`, 0, no entries, or None where `kind` allows it.
+
+    Raises:
+        msgspec.DecodeError: It is not JSON, or of another shape. An object with none of the
+            expected fields is that, too.
+    """
+    shown = shown_type(kind)
+    try:
+        return msgspec.json.decode(data, type=shown)
+    except msgspec.ValidationError:
+        return msgspec.convert(_completed(msgspec.json.decode(data), shown), shown)
+
+
+def _completed(found: Any, kind: Any) -> Any:  # noqa: ANN401  # any JSON, and its type
+    """The same JSON with empty values where `kind` needs some; see `read_answer`."""
+    origin, arguments = typing.get_origin(kind), typing.get_args(kind)
+    if origin is Annotated:
+        return _completed(found, arguments[0])
+    if origin in (typing.Union, types.UnionType):
+        return None if found is None else _completed(found, arguments[0])
+    if found is None and (origin or kind) in _EMPTY:
+        return (origin or kind)()
+    if origin is list and isinstance(found, list):
+        return [_completed(one, arguments[0]) for one in found]
+    if origin is dict and isinstance(found, dict):
+        return {key: _completed(one, arguments[1]) for key, one in found.items()}
+    if isinstance(found, dict) and isinstance(kind, type) and issubclass(kind, msgspec.Struct):
+        fields = _fields(kind)
+        if found and fields.keys().isdisjoint(found):
+            raise msgspec.ValidationError(f"Object has none of the fields {', '.join(fields)}")
+        return {
+            key: _completed(found.get(key), of_field)
+            for key, (of_field, is_required) in fields.items()
+            if is_required or found.get(key) is not None
+        }
+    return found
+
+
+@cache
+def _fields(kind: type[msgspec.Struct]) -> dict[str, tuple[Any, bool]]:
+    """JSON's names of the fields of a type, with their types and whether they are needed."""
+    return {one.encode_name: (one.type, one.required) for one in msgspec.structs.fields(kind)}
+
+
+class _LogFrame(msgspec.Struct):
+    """A piece of a log; a sign of life, which comes every second, has no text."""
+
+    text: bytes = msgspec.field(name="Data", default=b"")
+
+
+class LogFrames:
+    """Reads the frames of a log, which stand one behind the other without anything between them."""
+
+    def __init__(self) -> None:
+        self.rest = b""
+        """What came behind the last whole frame."""
+
+    def feed(self, data: bytes) -> Iterator[bytes]:
+        """The texts of the frames that these bytes complete.
+
+        Raises:
+            msgspec.DecodeError: There is something else than a frame.
+        """
+        # A frame holds numbers and base64 only, so the first brace that closes is its own.
+        *frames, self.rest = (self.rest + data).split(b"}")
+        for frame in frames:
+            yield msgspec.json.decode(frame + b"}", type=_LogFrame).text
+
+
+@cache
+def body_type(kind: type[ApiRecord]) -> type[msgspec.Struct]:
+    """What the body of a request may say of a record, as JSON; what it leaves out is `UNSET`."""
+    shown, own = shown_type(kind), inspect.get_annotations(kind)
+    fields = [
+        (one.name, one.type | msgspec.UnsetType, msgspec.field(name=one.encode_name, default=UNSET))
+        for one in msgspec.structs.fields(shown)
+        if one.name in own and one.name not in _SET_BY_SERVERS
+    ]
+    about = {"__doc__": shown.__doc__}
+    return msgspec.defstruct(f"{kind.__name__}Body", fields, namespace=about, frozen=True)

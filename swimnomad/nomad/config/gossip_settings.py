@@ -1,0 +1,134 @@
+"""Settings of the gossip layers by name, for agents and for scenarios.
+
+A profile is one point in a large space; a setting moves one coordinate of it. Every field of
+`SwimConfig` and `SerfConfig` can be named that does not belong to a single node: as a key in the
+`gossip` block of a configuration file, and in `cluster.overrides` of a scenario for every node.
+Those that Consul has in its block `gossip_lan` have the same names there.
+"""
+
+from __future__ import annotations
+
+import typing
+from collections.abc import Mapping
+from types import MappingProxyType
+from typing import TYPE_CHECKING, Any, Final
+
+import msgspec
+
+from swimnomad.base.durations import duration_text
+from swimnomad.base.names import Value
+from swimnomad.errors import UsageError
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.swim.config import SwimConfig, profile_settings
+
+_OF_ONE_NODE = ("name", "versions", "meta", "swim", "tags")
+SET_ELSEWHERE: Mapping[str, str] = MappingProxyType(
+    {
+        "compat": "cluster.compat",
+        "label": "cluster.labels",
+        "leave_timeout": "broadcast_timeout, which the Serf layer takes it from",
+    }
+)
+"""Settings that have a place of their own, and which it is in a scenario."""
+
+SECONDS_MIN: Final = 0.001
+SECONDS_MAX: Final = 365 * 24 * 3600.0
+MULTIPLE_MAX: Final = 1000
+COUNT_MAX: Final = 2**31 - 1
+_MULTIPLES = (
+    *("indirect_checks", "retransmit_mult", "suspicion_mult", "suspicion_max_timeout_mult"),
+    *("awareness_max_multiplier", "gossip_nodes", "suspicion_confirmations", "query_timeout_mult"),
+)
+
+
+def _types(config: type[msgspec.Struct]) -> dict[str, Any]:
+    return {
+        name: kind
+        for name, kind in typing.get_type_hints(config).items()
+        if name not in _OF_ONE_NODE and name not in SET_ELSEWHERE
+    }
+
+
+SWIM_TYPES: Final[Mapping[str, Any]] = MappingProxyType(_types(SwimConfig))
+SERF_TYPES: Final[Mapping[str, Any]] = MappingProxyType(_types(SerfConfig))
+"""Name of each setting of a layer to the type of its value."""
+SHARES: Final = ("nack_fraction",)
+"""Numbers that are no seconds."""
+_OTHER_KEYS = ("coordinates", "name_conflict_vote")
+AGENT_SETTINGS: Final[Mapping[str, Any]] = MappingProxyType(
+    {name: kind for name, kind in {**SWIM_TYPES, **SERF_TYPES}.items() if name not in _OTHER_KEYS}
+)
+"""Those that stand in the `gossip` block for themselves: its other keys are fields there."""
+
+if TYPE_CHECKING:
+
+    class SettingsGiven(Value, frozen=True):
+        """Each of `AGENT_SETTINGS` as a field; None: as the profile has it."""
+
+else:
+    # Not written out: every field of the two layers would stand here once more.
+    SettingsGiven = msgspec.defstruct(
+        "SettingsGiven",
+        [(name, kind | None, None) for name, kind in AGENT_SETTINGS.items()],
+        bases=(Value,),
+        frozen=True,
+        kw_only=True,
+        module=__name__,
+    )
+
+
+def gossip_settings(
+    profile: str, scale: float = 1.0, overrides: Mapping[str, object] = MappingProxyType({})
+) -> SwimConfig:
+    """The settings of every node's gossip layer; overrides are not scaled.
+
+    Raises:
+        UsageError: If the profile is unknown or the scale not above 0.
+    """
+    settings = profile_settings(profile, scale)
+    settings.update({name: overrides[name] for name in overrides if name in SWIM_TYPES})
+    return msgspec.convert({**settings, "name": "any"}, SwimConfig)
+
+
+def serf_settings(overrides: Mapping[str, object], base: SerfConfig) -> SerfConfig:
+    """A configuration with the overrides in both layers."""
+    swim = msgspec.structs.replace(
+        base.swim, **{name: overrides[name] for name in overrides if name in SWIM_TYPES}
+    )
+    return msgspec.structs.replace(
+        base, swim=swim, **{name: overrides[name] for name in overrides if name in SERF_TYPES}
+    )
+
+
+def check_for_agents(settings: Mapping[str, object]) -> None:
+    """Refuse settings that a core would refuse, and those unsuitable for an agent in real time.
+
+    Raises:
+        UsageError: It begins with the name of the setting.
+    """
+    base = SerfConfig(swim=SwimConfig(name="any"))
+    for name, value in settings.items():
+        _check_limits(name, value)
+        try:
+            serf_settings({name: value}, base).validate()
+        except UsageError as error:
+            text = str(error)
+            if not text.startswith(f"{name} "):
+                text = f"{name} cannot be {value!r}: {text.removeprefix(f'{name}: ')}"
+            raise UsageError(text) from None
+
+
+def _check_limits(name: str, value: object) -> None:
+    if isinstance(value, float) and name not in SHARES:
+        if value != 0 and not SECONDS_MIN <= value <= SECONDS_MAX:
+            raise UsageError(f"{name} is {duration_text(value)}; allowed are 0, and 1ms to 8760h")
+    elif isinstance(value, int) and not isinstance(value, bool):
+        most = MULTIPLE_MAX if name in _MULTIPLES else COUNT_MAX
+        if value > most:
+            raise UsageError(f"{name} is {value}; allowed is at most {most}")
+
+
+def given_settings(block: SettingsGiven) -> dict[str, object]:
+    """The settings that a block has, by name."""
+    found = {name: getattr(block, name) for name in AGENT_SETTINGS}
+    return {name: value for name, value in found.items() if value is not None}

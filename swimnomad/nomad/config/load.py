@@ -1,0 +1,210 @@
+"""From files and flags to one checked `AgentConfig`.
+
+Sources in order: built-in defaults, those of dev mode if asked for, files as given, flags. A
+directory stands for its `*.hcl` and `*.json` in alphabetical order; what editors leave behind is
+skipped. Blocks and keys are those of `schema.py`, the merge is that of `settings.py`.
+
+Source: Nomad v1.0.4, command/agent/config.go and config_parse.go.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+
+from swimnomad.base.names import Value
+from swimnomad.base.texts import decode_text
+from swimnomad.errors import ConfigError, UsageError, error_text
+from swimnomad.nomad.config import hcl
+from swimnomad.nomad.config.addresses import NO_ADDRESS, ReadInterfaces, settle_address, this_host
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import CLOUD_MARK
+from swimnomad.nomad.config.rules import check_start, warnings_of
+from swimnomad.nomad.config.settings import (
+    KEYS,
+    Places,
+    Settings,
+    is_given,
+    key_at,
+    merge,
+    read_settings,
+)
+
+FILE_BYTES_MAX = 4 * 1024 * 1024
+
+_DEV: Settings = {
+    "bind_addr": "127.0.0.1",
+    "log_level": "DEBUG",
+    "enable_debug": True,
+    "server.enabled": True,
+    "server.bootstrap_expect": 1,
+    "client.enabled": True,
+}
+"""What dev mode changes before any file is read: both roles, in memory, with debugging open."""
+
+_ADDRESS_KEYS = ("bind_addr", *(f"addresses.{name}" for name in ("http", "rpc", "serf")))
+
+
+class Loaded(Value, frozen=True):
+    """A configuration, and warnings that its user should see before it is used."""
+
+    config: AgentConfig
+    warnings: tuple[str, ...] = ()
+
+
+def load_config(
+    paths: Sequence[str] = (),
+    flags: Mapping[str, object] | None = None,
+    *,
+    dev: bool = False,
+    read_interfaces: ReadInterfaces = this_host,
+) -> Loaded:
+    """Read and merge every source, and check the outcome as an agent does before it starts.
+
+    Args:
+        paths: Files and directories, later ones win.
+        flags: Values from the command line by dotted path of the key (`server.enabled`,
+            `server.server_join.retry_join`); lists as tuples, durations in seconds. They win.
+        dev: Start from the defaults of dev mode.
+        read_interfaces: Tells what templates of addresses look through.
+
+    Raises:
+        ConfigError: Naming the file, line and key where they are known, what was found and what is
+            allowed.
+    """
+    settings: Settings = dict(_DEV) if dev else {}
+    places: Places = {}
+    files: list[str] = []
+    warnings: list[str] = []
+    for path in paths:
+        found = list(_files_of(Path(path)))
+        for file in found:
+            read, read_places = _read_file(file)
+            settings = merge(settings, read)
+            places |= read_places
+            files.append(str(file))
+            if not read:
+                warnings.append(f"No configuration loaded from {file}")
+        if not found:
+            warnings.append(f"No configuration loaded from {path}")
+    flags = flags or {}
+    unknown = [path for path in flags if path not in KEYS]
+    assert not unknown, f"flags for keys that do not exist: {unknown}"
+    merged = merge(settings, flags)
+    settings = {path: value for path, value in merged.items() if is_given(path, value)}
+    try:
+        config = build_config(settings, tuple(files), dev=dev, read_interfaces=read_interfaces)
+        check_start(config, settings, flags)
+    except ConfigError as error:
+        placed = _with_place(error, {path: places[path] for path in places if path not in flags})
+        if warnings:  # a file without content may be all that is wrong
+            placed = ConfigError(f"{placed} ({'; '.join(warnings)})")
+        raise placed from None
+    warnings += (*_without_address(config, settings), *_cloud_joins(config))
+    return Loaded(config, (*warnings, *warnings_of(config, settings)))
+
+
+def _without_address(config: AgentConfig, settings: Settings) -> Iterator[str]:
+    """Name the templates that found nothing to advertise."""
+    for service in config.advertise.__struct_fields__:
+        text = settings.get(f"advertise.{service}")
+        if text and not getattr(config.advertise, service):
+            yield f"advertise.{service} is {text!r}: {NO_ADDRESS} The bind address is advertised."
+
+
+def _cloud_joins(config: AgentConfig) -> Iterator[str]:
+    """Name the servers that Nomad would find through the API of a cloud (go-discover)."""
+    joins = (config.server.joining, config.client.server_join)
+    for text in dict.fromkeys(text for join in joins if join for text in join.retry_join):
+        if text.startswith(CLOUD_MARK):
+            provider = text.split()[0]  # keys of the cloud may follow
+            yield (
+                f'retry_join has "{provider} …": this version asks no cloud for servers; give '
+                "their addresses, or a host name that stands for all of them"
+            )
+
+
+def _with_place(error: ConfigError, places: Places) -> ConfigError:
+    """The same error with the file and line of the key it begins with, if a file gave that.
+
+    Nomad's own words name a key without its block, and some as their flag is written.
+    """
+    text = str(error)
+    named = text.partition(" ")[0].replace("-", "_")
+    named = "log_level" if text.startswith("Invalid log level") else named
+    found = [path for path in places if path == named or path.endswith(f".{named}")]
+    place = places[found[0]] if len(found) == 1 else ""
+    return ConfigError(f"{place}: {text}") if place else error
+
+
+def build_config(
+    settings: Mapping[str, object],
+    files: tuple[str, ...] = (),
+    *,
+    dev: bool = False,
+    read_interfaces: ReadInterfaces = this_host,
+) -> AgentConfig:
+    """The values that checked settings stand for.
+
+    Raises:
+        ConfigError: A value is out of range, or an address or its template gives no address.
+    """
+    ours: dict[str, object] = {"dev_mode": dev, "files": files}
+    foreign: dict[str, object] = {}
+    for path, value in settings.items():
+        if not key_at(path).ours:
+            foreign[path] = value
+            continue
+        if path == "advertise.serf" and not settings.get("server.enabled"):
+            pass  # only servers gossip: a client's setting has no effect
+        elif path in _ADDRESS_KEYS or path.startswith("advertise."):
+            value = settle_address(str(value), path, read_interfaces)
+        *blocks, name = path.split(".")
+        block = ours
+        for part in blocks:
+            inner = block.setdefault(part, {})
+            assert isinstance(inner, dict)
+            block = inner
+        block[name] = value
+    config = msgspec.convert({**ours, "foreign": foreign}, AgentConfig)
+    config.validate()
+    return config
+
+
+def _files_of(path: Path) -> Iterator[Path]:
+    try:
+        if not path.is_dir():
+            path.stat()
+            yield path
+            return
+        for file in sorted(path.iterdir()):
+            if file.suffix in (".hcl", ".json") and not _is_temporary(file.name):
+                yield file
+    except OSError as error:
+        raise ConfigError(f"{path}: {error_text(error)}") from None
+
+
+def _is_temporary(name: str) -> bool:
+    return name.endswith("~") or name.startswith(".#") or re.fullmatch("#.*#", name) is not None
+
+
+def _read_file(path: Path) -> tuple[Settings, Places]:
+    try:
+        with path.open("rb") as file:
+            data = file.read(FILE_BYTES_MAX + 1)
+    except OSError as error:
+        raise ConfigError(f"{path}: {error_text(error)}") from None
+    if len(data) > FILE_BYTES_MAX:
+        raise ConfigError(f"{path}: more than {FILE_BYTES_MAX} bytes")
+    try:
+        text = decode_text(data, path)
+    except UsageError as error:
+        raise ConfigError(str(error)) from None
+    try:
+        tree = hcl.parse(text)
+    except ConfigError as error:
+        raise ConfigError(f"{path}: {error}") from None
+    return read_settings(tree, str(path))

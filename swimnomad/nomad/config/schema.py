@@ -1,0 +1,136 @@
+"""Every key of an agent's configuration file: its type, its default, what becomes of it.
+
+One table serves three purposes: the loader accepts nothing else and checks types by it; sources are
+merged by it; and `/v1/agent/self` shows the configuration by it, under the names Nomad uses there.
+
+Two kinds of keys:
+
+*   Ours (`ours`): the fields of `AgentConfig` and its blocks. A new one is declared there and
+    nowhere else; `typing.Annotated` says its kind where the type leaves it open.
+*   Foreign: most belong to parts of Nomad that this program does not have (scheduling, Consul,
+    Vault, …). Ignoring them does no harm, so existing files load; they are kept and shown. A few
+    are read where they are needed (`READ_HERE`); the others are named in the log.
+"""
+
+from __future__ import annotations
+
+import typing
+from collections.abc import Iterable, Iterator, Mapping
+from typing import Any, Literal
+
+import msgspec
+
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.foreign_keys import FOREIGN, UNSHOWN
+from swimnomad.nomad.config.gossip_settings import AGENT_SETTINGS, SHARES
+from swimnomad.nomad.config.keys import Block, Key, KeyKind, nomad_name
+
+_SHOWN_AS = {
+    "server.fake_jobs": "",
+    "name": "NodeName",
+    "leave_on_interrupt": "LeaveOnInt",
+    "leave_on_terminate": "LeaveOnTerm",
+    "advertise": "AdvertiseAddrs",
+    "server.retry_max": "RetryMaxAttempts",
+    "server.server_join.retry_max": "RetryMaxAttempts",
+    "client.server_join.retry_max": "RetryMaxAttempts",
+    "client.template": "TemplateConfig",
+    "tls": "TLSConfig",
+    "tls.http": "EnableHTTP",
+    "tls.rpc": "EnableRPC",
+    # Nomad does not show its gossip key; the others are our own.
+    **dict.fromkeys(("server.encrypt", "acl.enforced", "limits.monitors_max"), ""),
+    **dict.fromkeys(("gossip", "http", "rpc"), ""),
+    # Added after Nomad 1.0.4.
+    **dict.fromkeys(("acl.token_min_expiration_ttl", "acl.token_max_expiration_ttl"), ""),
+}
+"""Names in `/v1/agent/self` that are not what `nomad_name` says; empty for what is not there."""
+_NO_KEYS = ("dev_mode", "foreign", "files", "checksum")
+"""Fields that the loader sets."""
+_KINDS = {str: KeyKind.TEXT, int: KeyKind.INT, float: KeyKind.DURATION, Mapping: KeyKind.MAP}
+
+
+def _keys_of(path: str, config: type[msgspec.Struct] | None) -> dict[str, Key | Block]:
+    """The keys of a block: our fields, then what only Nomad reads, and the blocks within."""
+    prefix = f"{path}." if path else ""
+    found: dict[str, Key | Block] = {}
+    types = typing.get_type_hints(config, include_extras=True) if config else {}
+    for field in msgspec.structs.fields(config) if config else ():
+        name, type_ = field.name, types[field.name]
+        shown = _SHOWN_AS.get(prefix + name, nomad_name(name))
+        block = next((t for t in (type_, *typing.get_args(type_)) if _is_block(t)), None)
+        if block:
+            found[name] = Block(shown, _keys_of(prefix + name, block))
+        elif name not in _NO_KEYS:
+            is_own_block = path in _SHOWN_AS and not _SHOWN_AS[path]
+            found[name] = _own_key(path, name, type_, field.default, "" if is_own_block else shown)
+    found |= {name: key for name, key in FOREIGN.get(path, {}).items() if name not in found}
+    for other in FOREIGN:
+        parent, _, name = other.rpartition(".")
+        if other and parent == path and name not in found:
+            found[name] = Block(_SHOWN_AS.get(other, nomad_name(name)), _keys_of(other, None))
+    for name, key in UNSHOWN.get(path, {}).items():
+        found.setdefault(name, msgspec.structs.replace(key, shown=""))
+    return found
+
+
+def _is_block(type_: object) -> bool:
+    return isinstance(type_, type) and issubclass(type_, msgspec.Struct)
+
+
+def _own_key(path: str, name: str, type_: Any, default: object, shown: str) -> Key:  # noqa: ANN401
+    """The key that a field of ours is."""
+    parts = typing.get_args(type_)
+    said = next((part for part in parts if isinstance(part, KeyKind)), None)
+    if type(None) in parts:
+        type_ = parts[0]
+    origin = typing.get_origin(type_) or type_
+    allowed = typing.get_args(type_) if origin is Literal else ()
+    is_setting = path == "gossip" and name in AGENT_SETTINGS
+    if said or allowed:
+        kind = said or KeyKind.TEXT
+    elif origin is bool:
+        # What is on by default could never be turned off by a switch.
+        kind = KeyKind.FLAG if default is True or path == "gossip" else KeyKind.SWITCH
+    elif origin is tuple:
+        kind = KeyKind.REPLACED if is_setting else KeyKind.APPENDED
+    else:
+        kind = KeyKind.FLOAT if name in SHARES else _KINDS[origin]
+    has_zero = is_setting and kind in (KeyKind.INT, KeyKind.FLOAT, KeyKind.DURATION)
+    return Key(kind, shown, ours=True, allowed=allowed, has_zero=has_zero)
+
+
+SCHEMA: Mapping[str, Key | Block] = _keys_of("", AgentConfig)
+"""Every key at the top of a file."""
+
+OPEN_BLOCKS = ("client.template", "consul", "sentinel", "vault")
+"""Blocks in which any key is accepted and listed as having no effect.
+
+Nomad 1.11 ignores unknown keys in them, so working files have some. It does the same in `limits`
+and `rpc`, but those have an effect here, and a misspelled key would lose a setting.
+"""
+
+READ_HERE = (
+    "autopilot.",
+    *("client.meta", "client.node_class"),
+    *("server.heartbeat_grace", "server.min_heartbeat_ttl", "server.failover_heartbeat_ttl"),
+    *("server.max_heartbeats_per_second", "server.node_gc_threshold", "server.raft_multiplier"),
+    "server.rejoin_after_leave",
+    *("telemetry.collection_interval", "telemetry.disable_hostname", "telemetry.filter_default"),
+    *("telemetry.prefix_filter", "telemetry.publish_node_metrics", "telemetry.use_node_name"),
+)
+"""Foreign keys, or the beginnings of their names, that some part reads all the same."""
+
+
+def idle_keys(foreign: Iterable[str]) -> Iterator[str]:
+    """Those of some foreign keys that have no effect here."""
+    return (path for path in foreign if not path.startswith(READ_HERE))
+
+
+def walk(keys: Mapping[str, Key | Block] = SCHEMA, prefix: str = "") -> Iterator[tuple[str, Key]]:
+    """Every key with its dotted path, in the order of the table."""
+    for name, item in keys.items():
+        if isinstance(item, Block):
+            yield from walk(item.keys, f"{prefix}{name}.")
+        else:
+            yield f"{prefix}{name}", item

@@ -1,0 +1,263 @@
+"""One source of configuration as checked values by dotted path, and the merge of several.
+
+A tree from a file is held against the table of keys: what is not in it, or has another type than
+it says, is refused with the place. Later sources win by Nomad's rules, which depend on the kind.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping
+
+from swimnomad.base.durations import parse_duration
+from swimnomad.base.suggestions import choices, did_you_mean
+from swimnomad.errors import ConfigError, UsageError
+from swimnomad.nomad.config.hcl import Items, Leaf, Object, Tree, plain_object
+from swimnomad.nomad.config.keys import Block, Key, KeyKind
+from swimnomad.nomad.config.schema import OPEN_BLOCKS, SCHEMA, walk
+
+Settings = dict[str, object]
+"""Dotted path of a key to its value; keys that were not given are not there."""
+
+Places = dict[str, str]
+"""Dotted path of a key to where it stands, as `<file>:<line>`."""
+
+KEYS: Mapping[str, Key] = dict(walk())
+_UNKNOWN = Key(KeyKind.FLAG)
+"""A key in one of the `OPEN_BLOCKS` that is not in the table. Only its presence is kept."""
+
+
+def key_at(path: str) -> Key:
+    """Return the key for a path in `Settings`."""
+    return KEYS.get(path, _UNKNOWN)
+
+
+def read_settings(tree: Object, file: str) -> tuple[Settings, Places]:
+    """Check a file's tree; return its values and where each stands.
+
+    Args:
+        tree: As `hcl.parse` made it.
+        file: Its name, for messages.
+
+    Raises:
+        ConfigError: `<file>:<line>: <block> <key> …`, with what is allowed.
+    """
+    settings: Settings = {}
+    places: Places = {}
+    _read_block(settings, places, tree, SCHEMA, "", file)
+    return settings, places
+
+
+def _read_block(
+    settings: Settings,
+    places: Places,
+    tree: Object,
+    keys: Mapping[str, Key | Block],
+    prefix: str,
+    file: str,
+) -> None:
+    if prefix.removesuffix(".") not in OPEN_BLOCKS:
+        _refuse_unknown(tree, keys, prefix, file)
+    for entry in tree.entries:
+        name = entry.key.lower()  # `Region` is `region`, as for Nomad
+        item, path, where = keys.get(name), prefix + name, f"{file}:{entry.line}"
+        if item is None:
+            settings[path], places[path] = True, where
+            continue
+        if isinstance(item, Block):
+            for block in _blocks_of(entry.value, path, where):
+                _read_block(settings, places, block, item.keys, f"{path}.", file)
+            continue
+        value = _read_value(item, entry.value, path, where)
+        # A key that comes twice in one file is merged like one from two files.
+        settings[path] = merge_value(item, settings.get(path), value)
+        places[path] = where
+
+
+def _refuse_unknown(tree: Object, keys: Mapping[str, Key | Block], prefix: str, file: str) -> None:
+    unknown = [entry for entry in tree.entries if entry.key.lower() not in keys]
+    if unknown:
+        block = f"{prefix.rstrip('.')} " if prefix else ""
+        found = dict.fromkeys(entry.key for entry in unknown)
+        close = next(filter(None, (did_you_mean(name, keys) for name in found)), "")
+        raise ConfigError(
+            f"{file}:{unknown[0].line}: {block}unexpected keys {', '.join(found)}; "
+            f"allowed are {', '.join(keys)}{close}"
+        )
+
+
+def _blocks_of(tree: Tree, path: str, where: str) -> Iterator[Object]:
+    """A block, or in JSON a list of them."""
+    items = tree.items if isinstance(tree, Items) else (tree,)
+    for item in items:
+        if not isinstance(item, Object):
+            raise ConfigError(f"{where}: {path} is {_shown(item)}; allowed is a block")
+        yield item
+
+
+def _read_value(key: Key, tree: Tree, path: str, where: str) -> object:
+    match key.kind:
+        case KeyKind.OPAQUE:
+            return _read_fields(key, tree, path, where)
+        case KeyKind.NAMED:
+            return {
+                entry.key: _read_fields(key, entry.value, f"{path}.{entry.key}", where)
+                for block in _blocks_of(tree, path, where)
+                for entry in block.entries
+            }
+        case KeyKind.MAP:
+            return _read_map(tree, path, where)
+        case KeyKind.APPENDED | KeyKind.REPLACED:
+            if isinstance(tree, Object) and not tree.entries:
+                return ()  # `tags = {}`, which Nomad takes for a list without members
+            if isinstance(tree, Items):
+                texts = [_scalar_text(item) for item in tree.items]
+                if None not in texts:
+                    return tuple(texts)
+        case KeyKind.DURATION | KeyKind.DURATION_TEXT:
+            return _read_duration(key, tree, path, where)
+        case _:
+            if isinstance(tree, Leaf) and (value := _read_scalar(key, tree)) is not None:
+                return _checked_range(key, value, path, where)
+    raise ConfigError(f"{where}: {path} is {_shown(tree)}; allowed is {key.kind.words}")
+
+
+def _read_fields(key: Key, tree: Tree, path: str, where: str) -> dict[str, object]:
+    """A block as it is, but for the keys that are known."""
+    found: dict[str, object] = {}
+    file = where.rpartition(":")[0]
+    for block in _blocks_of(tree, path, where):
+        others = [entry for entry in block.entries if entry.key.lower() not in key.fields]
+        found.update(plain_object(others))
+        for entry in block.entries:
+            name, place = entry.key.lower(), f"{file}:{entry.line}"
+            if field := key.fields.get(name):
+                found[name] = _read_value(field, entry.value, f"{path}.{name}", place)
+    return found
+
+
+def _read_scalar(key: Key, leaf: Leaf) -> object:
+    """A value of that kind, or None. Numbers and booleans may stand in quotes, as in Nomad."""
+    value = leaf.value
+    match key.kind:
+        case KeyKind.SWITCH | KeyKind.FLAG:
+            return _BOOLEANS.get(str(value).lower())
+        case KeyKind.INT | KeyKind.FLOAT:
+            return _number_of(value, whole=key.kind is KeyKind.INT)
+        case _ if isinstance(value, bool) and not key.ours:
+            # Nomad takes them for texts everywhere, and documents some texts as booleans. Where a
+            # text means something here, one is a mistake.
+            return str(value).lower()
+        case _:
+            return _scalar_text(leaf)
+
+
+_BOOLEANS = {"true": True, "1": True, "false": False, "0": False}
+
+
+def _number_of(value: object, *, whole: bool) -> int | float | None:
+    if isinstance(value, bool) or not isinstance(value, int | float | str):
+        return None
+    try:
+        number = int(value) if whole else float(value)
+    except (ValueError, OverflowError):
+        return None
+    if isinstance(value, float) and number != value:  # 1.5 is no whole number
+        return None
+    return number if math.isfinite(number) else None
+
+
+def _scalar_text(tree: Tree) -> str | None:
+    """A string, or a number as it was written; None for anything else."""
+    if isinstance(tree, Leaf) and not isinstance(tree.value, bool | None):
+        return tree.text or str(tree.value)
+    return None
+
+
+def _read_map(tree: Tree, path: str, where: str) -> dict[str, str]:
+    found: dict[str, str] = {}
+    for item in tree.items if isinstance(tree, Items) else (tree,):
+        if not isinstance(item, Object):
+            raise ConfigError(f"{where}: {path} is {_shown(item)}; allowed is {KeyKind.MAP.words}")
+        for entry in item.entries:
+            leaf = entry.value
+            if not isinstance(leaf, Leaf) or leaf.value is None:
+                raise ConfigError(f"{where}: {path}.{entry.key} is no string")
+            is_switch = isinstance(leaf.value, bool)
+            found[entry.key] = str(leaf.value).lower() if is_switch else _scalar_text(leaf) or ""
+    return found
+
+
+def _read_duration(key: Key, tree: Tree, path: str, where: str) -> object:
+    text = _scalar_text(tree)
+    if text == "":
+        return text
+    try:
+        seconds = parse_duration(text or "")
+    except UsageError:
+        problem = f"{path} can't parse time duration {_shown(tree).strip(chr(34))}"
+        if path.startswith("limits."):  # Nomad reads these later than the others
+            name = path.removeprefix("limits.")
+            problem = f"error parsing {name}: time: invalid duration {_shown(tree)}"
+        raise ConfigError(f"{where}: {problem}; allowed is {key.kind.words}") from None
+    # Where Nomad keeps the text, foreign values are shown as written; ours are used as seconds.
+    return text if key.kind is KeyKind.DURATION_TEXT and not key.ours else seconds
+
+
+def _checked_range(key: Key, value: object, path: str, where: str) -> object:
+    if key.allowed and value not in key.allowed:
+        allowed = choices(str(value), key.allowed)
+        raise ConfigError(f"{where}: {path} is {value!r}; allowed are {allowed}")
+    return value
+
+
+def _shown(tree: Tree) -> str:
+    match tree:
+        case Leaf(value=str(value)):
+            return f'"{value}"'
+        case Leaf(value=bool(value)):
+            return str(value).lower()
+        case Leaf(value=value):
+            return "null" if value is None else str(value)
+        case Items():
+            return "a list"
+        case Object():
+            return "a block"
+
+
+def merge(earlier: Settings, later: Mapping[str, object]) -> Settings:
+    """Two sources as one; the later one wins by the rules of each key's kind."""
+    merged = dict(earlier)
+    for path, value in later.items():
+        merged[path] = merge_value(key_at(path), merged.get(path), value)
+    return merged
+
+
+def is_given(path: str, value: object) -> bool:
+    """Whether a value says anything: templates leave empty texts behind, which mean the default.
+
+    So does a duration of 0, except for `limits`, where it means none, and for the settings of
+    gossip.
+    """
+    key = key_at(path)
+    return value != "" and (value != 0 or key.kind is not KeyKind.DURATION or key.has_zero)
+
+
+def merge_value(key: Key, earlier: object, later: object) -> object:
+    """One value of two sources; `earlier` is None if that source did not give it."""
+    match key.kind:
+        case KeyKind.APPENDED if isinstance(earlier, tuple) and isinstance(later, tuple):
+            return earlier + later
+        case KeyKind.MAP | KeyKind.OPAQUE | KeyKind.NAMED if isinstance(
+            earlier, dict
+        ) and isinstance(later, dict):
+            return {**earlier, **later}
+        case KeyKind.SWITCH:
+            return bool(earlier) or bool(later)
+        case KeyKind.FLAG:
+            return later
+        case _ if key.has_zero:
+            return earlier if later == "" and earlier is not None else later
+        case _:
+            # What is empty counts as not given, as in Nomad: it cannot take anything back.
+            return later if later or earlier is None else earlier

@@ -1,0 +1,238 @@
+"""From the tokens of a template to its nodes.
+
+What is read is text/template without named templates (`define`, `template`, `block`).
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection
+
+from swimnomad.base.suggestions import did_you_mean
+from swimnomad.nomad.config.sockaddr.errors import TemplateError
+from swimnomad.nomad.config.sockaddr.lexer import TemplateToken, place, tokens_of
+from swimnomad.nomad.config.sockaddr.syntax import (
+    Constant,
+    Dot,
+    Function,
+    Node,
+    Operand,
+    Pipeline,
+    TemplateAction,
+    TemplateBlock,
+    TemplateCommand,
+    TemplateField,
+    Text,
+    Variable,
+)
+
+TEMPLATE_CHARACTERS_MAX = 8192
+INT_MAX = 2**63 - 1
+DEPTH_MAX = 50
+"""How deep blocks and parentheses may lie in each other."""
+
+_BLOCKS = ("if", "with", "range")
+_CONSTANTS = {"true": True, "false": False, "nil": None}
+_NOT_HERE = ("define", "template", "block", "break", "continue")
+_ESCAPE = re.compile(
+    r"\\(?:(?P<one>[abfnrtv\\\"])|x(?P<x>[0-9a-fA-F]{2})|u(?P<u>[0-9a-fA-F]{4})"
+    r"|U(?P<U>[0-9a-fA-F]{8})|(?P<octal>[0-7]{3})|(?P<bad>.))"
+)
+_ESCAPED = dict(zip('abfnrtv\\"', '\a\b\f\n\r\t\v\\"', strict=True))
+
+
+def parse(template: str, functions: Collection[str]) -> tuple[Node, ...]:
+    """The nodes of a template.
+
+    Args:
+        template: Its text.
+        functions: The names that a function can have.
+
+    Raises:
+        TemplateError: It is none; the text names the place.
+    """
+    if len(template) > TEMPLATE_CHARACTERS_MAX:
+        raise TemplateError(f"longer than {TEMPLATE_CHARACTERS_MAX} characters")
+    return _Parser(template, functions).read()
+
+
+class _Parser:
+    def __init__(self, template: str, functions: Collection[str]) -> None:
+        self._template = template
+        self._functions = functions
+        self._tokens = list(tokens_of(template))
+        self._next = 0
+        self._variables = ["$"]
+        self._depth = 0
+
+    def read(self) -> tuple[Node, ...]:
+        nodes, ending = self._nodes()
+        if ending is not None:
+            raise self._error(ending, f"unexpected {{{{{ending.text}}}}}")
+        return nodes
+
+    def _error(self, token: TemplateToken | int, reason: str) -> TemplateError:
+        at = token if isinstance(token, int) else token.at
+        return TemplateError(f"{place(self._template, at)}: {reason}")
+
+    def _peek(self) -> TemplateToken:
+        return self._tokens[self._next]  # an action has its end, or there were no tokens
+
+    def _take(self) -> TemplateToken:
+        self._next += 1
+        return self._tokens[self._next - 1]
+
+    def _expect_end(self) -> None:
+        token = self._take()
+        if token.kind != "end":
+            raise self._error(token, f"unexpected {token.text!r}")
+
+    def _nodes(self) -> tuple[tuple[Node, ...], TemplateToken | None]:
+        """Nodes to the end, or to an `else` or `end`, which is taken and returned."""
+        nodes: list[Node] = []
+        while self._next < len(self._tokens):
+            token = self._peek()
+            if token.kind == "text":
+                nodes.append(Text(self._take().text))
+            elif token.kind == "word" and token.text in ("else", "end"):
+                return tuple(nodes), self._take()
+            elif token.kind == "word" and token.text in _BLOCKS:
+                nodes.append(self._block(self._take()))
+            else:
+                nodes.append(TemplateAction(self._pipeline()))
+                self._expect_end()
+        return tuple(nodes), None
+
+    def _block(self, opening: TemplateToken) -> TemplateBlock:
+        self._enter(opening)
+        known = len(self._variables)
+        block = self._rest_of_block(opening)
+        del self._variables[known:]
+        self._depth -= 1
+        return block
+
+    def _rest_of_block(self, opening: TemplateToken) -> TemplateBlock:
+        pipeline = self._pipeline()
+        self._expect_end()
+        body, ending = self._nodes()
+        otherwise: tuple[Node, ...] = ()
+        if ending is not None and ending.text == "else":
+            if self._peek().text in _BLOCKS:  # `else if` has the `end` of both
+                otherwise = (self._block(self._take()),)
+                return TemplateBlock(opening.text, pipeline, body, otherwise, opening.at)
+            self._expect_end()
+            otherwise, ending = self._nodes()
+        if ending is None or ending.text != "end":
+            raise self._error(opening, f"{{{{{opening.text}}}}} has no {{{{end}}}}")
+        self._expect_end()
+        return TemplateBlock(opening.text, pipeline, body, otherwise, opening.at)
+
+    def _enter(self, token: TemplateToken) -> None:
+        self._depth += 1
+        if self._depth > DEPTH_MAX:
+            raise self._error(token, f"more than {DEPTH_MAX} blocks or parentheses in each other")
+
+    def _pipeline(self) -> Pipeline:
+        """Commands to a closing parenthesis or the end of the action, which stays."""
+        variables, declares = self._assigned()
+        commands = [self._command()]
+        while self._peek().text == "|":
+            bar = self._take()
+            if self._peek().kind == "end":
+                break  # Go lets a pipeline end so
+            commands.append(self._command())
+            if not isinstance(commands[-1].operands[0], Function | TemplateField | Variable):
+                raise self._error(bar, "what follows | must be a function")
+        self._variables += variables if declares else ()
+        return Pipeline(tuple(commands), variables, declares)
+
+    def _assigned(self) -> tuple[tuple[str, ...], bool]:
+        """The `$a :=`, `$a =` or `$a, $b :=` at the beginning of a pipeline, if it has one."""
+        start = self._next
+        names: list[str] = []
+        while self._peek().kind == "variable":
+            names.append(self._take().text)
+            sign = self._take()
+            if sign.text in (":=", "="):
+                return tuple(names), sign.text == ":="
+            if sign.text != ",":
+                break
+        self._next = start
+        return (), True
+
+    def _command(self) -> TemplateCommand:
+        first = self._peek()
+        operands: list[Operand] = []
+        while (token := self._peek()).kind != "end" and token.text not in ("|", ")"):
+            if operands and not token.is_apart:
+                raise self._error(token, f"unexpected {token.text!r}; a space is missing")
+            operands.append(self._operand())
+        if not operands:
+            raise self._error(first, "missing value for command")
+        return TemplateCommand(tuple(operands), first.at)
+
+    def _operand(self) -> Operand:
+        operand = self._term(self._take())
+        while (token := self._peek()).kind == "field" and not token.is_apart:
+            operand = TemplateField(operand, self._take().text[1:], token.at)
+        return operand
+
+    def _term(self, token: TemplateToken) -> Operand:
+        text = token.text
+        match token.kind:
+            case "string":
+                return Constant(self._unquoted(token))
+            case "raw":
+                return Constant(text[1:-1])
+            case "number":
+                return Constant(self._number(token))
+            case "field":
+                return TemplateField(Dot(), text[1:], token.at)
+            case "variable":
+                if text not in self._variables:
+                    raise self._error(token, f'undefined variable "{text}"')
+                return Variable(text, token.at)
+            case "word" if text in _CONSTANTS:
+                return Constant(_CONSTANTS[text])
+            case "word" if text not in (*_BLOCKS, *_NOT_HERE, "else", "end"):
+                if text in self._functions:
+                    return Function(text, token.at)
+                close = did_you_mean(text, self._functions)
+                raise self._error(token, f'function "{text}" not defined{close}')
+            case "sign" if text == ".":
+                return Dot()
+            case "sign" if text == "(":
+                return self._parenthesized(token)
+        raise self._error(token, f"unexpected {text!r}")
+
+    def _parenthesized(self, opening: TemplateToken) -> Pipeline:
+        self._enter(opening)
+        pipeline = self._pipeline()
+        if self._take().text != ")":
+            raise self._error(opening, "unclosed left parenthesis")
+        self._depth -= 1
+        return pipeline
+
+    def _number(self, token: TemplateToken) -> int:
+        digits = token.text.lstrip("+-")
+        is_octal = digits.startswith("0") and digits[1:].isdigit()
+        try:
+            number = int(token.text, 8 if is_octal else 0)
+        except ValueError:  # 08, or more digits than Python reads
+            raise self._error(token, f"bad number syntax: {token.text[:20]}") from None
+        if not -INT_MAX - 1 <= number <= INT_MAX:
+            raise self._error(token, f"{token.text[:20]} overflows int")
+        return number
+
+    def _unquoted(self, token: TemplateToken) -> str:
+        def decode(found: re.Match[str]) -> str:
+            kind, digits = found.lastgroup, found[found.lastgroup or 0]
+            if kind == "one":
+                return _ESCAPED[digits]
+            number = int(digits, 8 if kind == "octal" else 16) if kind != "bad" else -1
+            if not 0 <= number <= 0x10FFFF:
+                reason = f"invalid escape {found[0]} in a quoted string; backquotes need none"
+                raise self._error(token.at + 1 + found.start(), reason)
+            return chr(number)
+
+        return _ESCAPE.sub(decode, token.text[1:-1])

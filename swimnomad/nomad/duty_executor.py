@@ -1,0 +1,236 @@
+"""Carries out what a server does on its own: bootstrapping, and the leader's duties.
+
+The rules are in `nomad.duties`. They get the events of gossip and Raft as soon as these happen.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import Any, Protocol
+
+from swimnomad.base.names import Address
+from swimnomad.errors import OperationError
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.api.status import StatusPeers, StatusRaftStats, SwimnomadIdentity
+from swimnomad.nomad.config.tags import Server
+from swimnomad.nomad.duties import messages as duty
+from swimnomad.nomad.duties.node import DutyNode
+from swimnomad.nomad.duties.view import INTRODUCING
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.interfaces.raft_api import LeadershipReady
+from swimnomad.nomad.routing.replicated import READ_TIME, WRITE_TIME
+from swimnomad.nomad.server_core.consensus import ConsensusCore
+from swimnomad.nomad.server_core.operations import Then
+from swimnomad.nomad.state.commands import encode_command
+from swimnomad.protocol.raft.events import LostLeadership, RequestRefused
+from swimnomad.protocol.raft.inputs import Introduce, StandAside, TakePart
+from swimnomad.protocol.serf.events import MemberEvent
+
+
+class ServerSurroundings(Protocol):
+    """What the duties of a server need besides Raft."""
+
+    def wall_time(self) -> float:
+        """Seconds since the epoch."""
+        ...
+
+    def ask(
+        self, server: Address, region: str, request: Request[Any], seconds: float, then: Then
+    ) -> Callable[[], None]:
+        """Ask another server; `then` gets the reply, or an `OperationError` within `seconds`.
+
+        Returns:
+            Calls it off: `then` is not called any more.
+        """
+        ...
+
+    def force_leave(self, name: str) -> None:
+        """Turn a failed member into a left one."""
+        ...
+
+    def gossip_as(self, region: str) -> None:
+        """Tell the others that this is a server of `region`."""
+        ...
+
+    def write_log(self, level: str, text: str) -> None:
+        """Write a line."""
+        ...
+
+
+class ServerDuties:
+    """Drives the duties of one server.
+
+    Args:
+        node: The rules.
+        raft: Raft at this server.
+        gossip: The gossip core beside it.
+        surroundings: Everything else.
+    """
+
+    def __init__(
+        self,
+        node: DutyNode,
+        raft: ConsensusCore,
+        gossip: NomadCore,
+        surroundings: ServerSurroundings,
+    ) -> None:
+        self.node = node
+        self._raft = raft
+        self._gossip = gossip
+        self._surroundings = surroundings
+        self._has_begun = self._is_feeding = False
+        self._inputs: deque[duty.DutyInput] = deque()
+        self._asking: dict[int, Callable[[], None]] = {}
+        self._carry_out: dict[type[Any], Callable[[Any], None]] = {
+            duty.SetTimer: lambda effect: raft.clock.set_timer(
+                effect.timer, effect.at, partial(self.feed, duty.TimerFired(effect.timer))
+            ),
+            duty.CancelTimer: lambda effect: raft.clock.cancel_timer(effect.timer),
+            duty.Log: lambda effect: surroundings.write_log(effect.level, effect.message),
+            duty.IntroduceServers: lambda effect: self.introduce(),
+            duty.GossipAs: lambda effect: surroundings.gossip_as(effect.region),
+            duty.ForceLeave: lambda effect: surroundings.force_leave(effect.name),
+            StandAside: raft.give,
+            TakePart: raft.give,
+            duty.BootstrapRaft: lambda effect: raft.bootstrap(
+                effect.peers, duty.BOOTSTRAP_TIME, self._on_bootstrapped
+            ),
+            duty.ConfirmLead: lambda effect: raft.read(READ_TIME, self._finish(effect)),
+            duty.Propose: lambda effect: raft.propose(
+                encode_command(effect.command), WRITE_TIME, self._finish(effect)
+            ),
+            duty.ChangePeer: self._change_peer,
+            duty.AskIdentity: self._ask_identity,
+            duty.AskPeers: self._ask_peers,
+            duty.AskStats: self._ask_stats,
+            duty.AskRegion: self._ask_region,
+            duty.StopAsking: self._stop_asking,
+        }
+
+    def feed(self, incoming: duty.DutyInput) -> None:
+        """Give the rules an input and begin what they ask for; nothing before `start`.
+
+        What is asked for may fail at once, which is an input again: it waits for its turn.
+        """
+        if not self._has_begun:
+            return
+        self._inputs.append(incoming)
+        if self._is_feeding:
+            return
+        self._is_feeding = True
+        try:
+            while self._inputs:
+                for effect in self.node.handle(self._inputs.popleft(), self._raft.clock.now):
+                    self._carry_out[type(effect)](effect)
+        finally:
+            self._is_feeding = False
+
+    def start(self, *known: duty.DutyInput) -> None:
+        """Gossip and Raft run; `known` is what the rules have to know first."""
+        self._has_begun = True
+        for incoming in (*known, duty.Started()):
+            self.feed(incoming)
+        if self._raft.is_ready:
+            self.feed(duty.LeadBegan())
+
+    # --- events -----------------------------------------------------------------------------------
+
+    def on_gossip(self, event: object) -> None:
+        """Gossip announced something."""
+        if isinstance(event, MemberEvent):
+            self.feed(duty.MemberChanged(event))
+        if isinstance(event, INTRODUCING):
+            self.introduce()
+
+    def on_raft(self, event: object) -> None:
+        """Raft announced something."""
+        if isinstance(event, LeadershipReady):
+            self.feed(duty.LeadBegan())
+        elif isinstance(event, LostLeadership):
+            self.feed(duty.LeadEnded())
+        elif isinstance(event, RequestRefused):
+            self.feed(duty.SenderRefused(event.sender))
+        elif isinstance(event, INTRODUCING):
+            self.introduce()
+
+    def introduce(self) -> None:
+        """Tell Raft which servers it may listen to besides its peers, and which it must not."""
+        found = self.node.servers.introduced()
+        self._raft.moved = {str(old): str(new) for old, new in found.moved.items()}
+        foreign = found.strangers | self._gossip.servers.foreign
+        self._raft.give(Introduce(frozenset(map(str, found.known)), frozenset(map(str, foreign))))
+
+    # --- what is asked for ------------------------------------------------------------------------
+
+    def _finish(self, effect: duty.ConfirmLead | duty.Propose | duty.ChangePeer) -> Then:
+        return lambda outcome: self.feed(duty.Finished.after(effect.number, outcome))
+
+    def _on_bootstrapped(self, outcome: object) -> None:
+        if isinstance(outcome, OperationError):
+            self._surroundings.write_log("error", f"failed to bootstrap cluster: {outcome}")
+
+    def _change_peer(self, effect: duty.ChangePeer) -> None:
+        if effect.action == "add":
+            self._raft.add_server(effect.peer, WRITE_TIME, self._finish(effect))
+        else:
+            self._raft.remove_server(effect.peer.id, WRITE_TIME, self._finish(effect))
+
+    def _ask_identity(self, effect: duty.AskIdentity) -> None:
+        def report(answer: object) -> None:
+            self.feed(duty.IdentityReported(effect.number, *_answer_or_error(answer)))
+
+        region, request = self._gossip.region, SwimnomadIdentity()
+        self._surroundings.ask(effect.address, region, request, duty.IDENTITY_TIME, report)
+
+    def _ask_peers(self, effect: duty.AskPeers) -> None:
+        request = StatusPeers(region=self._gossip.region, stale=True)
+        self._ask_all(
+            effect.servers,
+            request,
+            duty.PEERS_TIME,
+            lambda answers: self.feed(duty.PeersReported(effect.number, answers)),
+        )
+
+    def _ask_stats(self, effect: duty.AskStats) -> None:
+        def report(answers: dict[str, Any]) -> None:
+            wall_time = self._surroundings.wall_time()
+            self.feed(duty.StatsReported(effect.number, answers, wall_time))
+
+        self._ask_all(effect.servers, StatusRaftStats(), duty.STATS_TIME, report)
+
+    def _ask_all(
+        self, servers: tuple[Server, ...], request: Request[Any], seconds: float, then: Then
+    ) -> None:
+        """Ask each server; all answers together, by name, None where nothing came in time."""
+        answers: dict[str, Any] = {}
+
+        def note(name: str, answer: object) -> None:
+            answers[name] = None if isinstance(answer, OperationError) else answer
+            if len(answers) == len(servers):
+                then(answers)
+
+        if not servers:
+            then(answers)
+        for server in servers:
+            report = partial(note, server.name)
+            self._surroundings.ask(server.address, self._gossip.region, request, seconds, report)
+
+    def _ask_region(self, effect: duty.AskRegion) -> None:
+        def report(answer: object) -> None:
+            del self._asking[effect.number]
+            self.feed(duty.RegionAnswered(effect.number, *_answer_or_error(answer)))
+
+        server = effect.server
+        self._asking[effect.number] = self._surroundings.ask(
+            server.address, server.region, effect.request, duty.REGION_TIME, report
+        )
+
+    def _stop_asking(self, effect: duty.StopAsking) -> None:
+        if call_off := self._asking.pop(effect.number, None):
+            call_off()
+
+
+def _answer_or_error(answer: Any) -> tuple[Any, str]:  # noqa: ANN401 - a reply, or an error
+    return (None, str(answer)) if isinstance(answer, OperationError) else (answer, "")

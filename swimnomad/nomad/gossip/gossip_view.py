@@ -1,0 +1,198 @@
+"""The gossip layer as our own endpoints show it: the node table, and events as they happen.
+
+Nomad has neither; the paths under /v1/swimnomad/ say so.
+"""
+
+from __future__ import annotations
+
+import base64
+import hashlib
+from collections.abc import Hashable, Iterable
+
+from swimnomad.base.names import host_of_ip
+from swimnomad.nomad.gossip.side_events import LeaderHeard, SuspicionOver
+from swimnomad.nomad.process.services import EventsLost
+from swimnomad.protocol.serf.coordinates import estimates
+from swimnomad.protocol.serf.events import (
+    KeyQueryAnswered,
+    Member,
+    MemberEvent,
+    MemberFailed,
+    MemberJoined,
+    MemberLeft,
+    MemberReaped,
+    MemberUpdated,
+    NameConflict,
+    QueryReceived,
+    QueryReplied,
+    UserEventReceived,
+)
+from swimnomad.protocol.serf.members import SerfMemberTable
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.events import HealthChanged, NodeRecovered, NodeSuspected, SelfRefuted
+from swimnomad.protocol.swim.members import MemberTable, NodeEntry
+
+Json = dict[str, object]
+
+_MEMBER_EVENTS: dict[type[MemberEvent], str] = {
+    MemberJoined: "member-joined",
+    MemberLeft: "member-left",
+    MemberFailed: "member-failed",
+    MemberUpdated: "member-updated",
+    MemberReaped: "member-reaped",
+}
+
+CHANGES: tuple[type[Event], ...] = (
+    MemberEvent,
+    NodeSuspected,
+    NodeRecovered,
+    SelfRefuted,
+    HealthChanged,
+    SuspicionOver,
+    LeaderHeard,
+)
+"""What tells the history of a pool; others, such as queries, may come in any number."""
+
+
+def membership_checksum(members: Iterable[Member]) -> str:
+    """Digest of who is in the pool with which status: equal on agents that agree."""
+    return checksum_of((member.name, member.status.text) for member in members)
+
+
+class Checksums:
+    """Membership checksums of one simulation, computed once for all nodes that agree."""
+
+    KEPT_MAX = 64
+
+    def __init__(self) -> None:
+        self._known: dict[Hashable, str] = {}
+
+    def of(self, table: SerfMemberTable) -> str:
+        """The `membership_checksum` of a table."""
+        key = table.status_key()
+        if key is None or key not in self._known:
+            if len(self._known) >= self.KEPT_MAX:
+                self._known.clear()
+            self._known[key] = membership_checksum(table.members.values())
+        return self._known[key]
+
+
+def checksum_of(statuses: Iterable[tuple[str, str]]) -> str:
+    """The digest of members' names and statuses, whichever agent reported them.
+
+    SHA-256, in hexadecimal, of one line `<name> <status>` a member, sorted.
+    """
+    lines = sorted(f"{name} {status}\n" for name, status in statuses)
+    text = "".join(lines).encode("utf-8", "surrogateescape")
+    return hashlib.sha256(text).hexdigest()
+
+
+def describe_gossip(serf: SerfNode, now: float) -> Json:
+    """The gossip layer of this agent at a moment of its clock: every node with its state."""
+    swim = serf.swim
+    coordinates = serf.coordinates or {}
+    round_trips = estimates(coordinates, serf.name) if serf.name in coordinates else {}
+    return {
+        "Name": serf.local_member.name,
+        "Address": str(swim.address),
+        "HealthScore": swim.health_score,
+        "Checksum": membership_checksum(serf.members.values()),
+        "Nodes": [_describe_node(entry, round_trips.get(entry.name), now) for entry in swim.table],
+        "Queue": swim.queue_length,
+        "Counters": dict(swim.counters),
+    }
+
+
+def _describe_node(entry: NodeEntry, round_trip: float | None, now: float) -> Json:
+    described: Json = {
+        "Name": entry.name,
+        "Addr": host_of_ip(entry.ip) if len(entry.ip) in (4, 16) else None,
+        "Port": entry.port,
+        "State": entry.state.name.lower(),
+        "Incarnation": entry.incarnation,
+        "Meta": _base64(entry.meta),
+        "Versions": list(entry.versions),
+    }
+    if round_trip is not None:
+        described["RttMs"] = round(round_trip * 1e3, 6)
+    if suspicion := entry.suspicion:
+        left = max(suspicion.deadline - now, 0.0)
+        described["Suspicion"] = {"Accusers": list(suspicion.accusers), "Left": left}
+    return described
+
+
+def describe_event(event: Event, self_name: str, table: MemberTable | None = None) -> Json | None:
+    """An event as one object without its time; None for those that concern nobody outside.
+
+    Args:
+        event: As the core announced it.
+        self_name: Name of the member that announced it.
+        table: Tells the present incarnation of members where the event does not.
+    """
+    match event:
+        case MemberEvent():
+            return _describe_member_event(event, table)
+        case NodeSuspected(name=name, incarnation=incarnation, accuser=accuser):
+            return _named("node-suspected", name, incarnation=incarnation, accuser=accuser)
+        case NodeRecovered(name=name, incarnation=incarnation):
+            return _named("node-recovered", name, incarnation=incarnation)
+        case SelfRefuted(incarnation=incarnation, claim=claim, accuser=accuser):
+            return _named(
+                "self-refuted", self_name, incarnation=incarnation, claim=claim, accuser=accuser
+            )
+        case NameConflict(name=name, is_ours=is_ours, existing=existing, other=other):
+            return _named("name-conflict", name, is_ours=is_ours, existing=existing, other=other)
+        case UserEventReceived(ltime=ltime, name=name, payload=payload):
+            return _named("user-event", self_name, name=name, ltime=ltime, payload=_base64(payload))
+        case QueryReceived():
+            return _named(
+                "query",
+                self_name,
+                name=event.name,
+                ltime=event.ltime,
+                id=event.id,
+                payload=_base64(event.payload),
+                timeout=event.timeout,
+            )
+        case QueryReplied(ltime=ltime, name=name, node=node, payload=reply):
+            answer = None if reply is None else _base64(reply)
+            return _named("query-replied", node, name=name, ltime=ltime, payload=answer)
+        case KeyQueryAnswered(action=action, source=source, error=error):
+            return _named("keys-changed", self_name, action=action, source=source, error=error)
+        case HealthChanged(score=score):
+            return _named("health-changed", self_name, score=score)
+        case SuspicionOver(remark=remark):
+            return _named(
+                "suspicion-ended",
+                remark.node,
+                confirmations=remark.confirmations,
+                left=remark.left,
+                outcome=remark.outcome,
+            )
+        case LeaderHeard(leader=leader, term=term):
+            return _named("leader-changed", self_name, leader=leader, term=term)
+        case EventsLost(count=count):
+            return {"event": "events-lost", "count": count}
+        case _:
+            return None
+
+
+def _describe_member_event(event: MemberEvent, table: MemberTable | None) -> Json:
+    member = event.member
+    host = host_of_ip(member.ip) if len(member.ip) in (4, 16) else ""
+    word, status = _MEMBER_EVENTS[type(event)], member.status.text
+    described = _named(word, member.name, status=status, addr=host, port=member.port)
+    if isinstance(event, MemberLeft):
+        described["forced"] = event.forced
+    if table is not None and (entry := table.get(member.name)):
+        described["incarnation"] = entry.incarnation
+    return described
+
+
+def _named(word: str, node: str, **fields: object) -> Json:
+    return {"event": word, "node": node, **fields}
+
+
+def _base64(data: bytes) -> str:
+    return base64.b64encode(data).decode()

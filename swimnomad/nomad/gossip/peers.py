@@ -1,0 +1,148 @@
+"""The tables of servers that a Nomad server keeps: all by region, and those of its own region.
+
+Both are fed by the member events and hold servers that are alive, or were when last heard of:
+members that left or failed are taken out, reaped ones are gone by then. Regions without a server
+disappear.
+
+Source: Nomad v1.0.4, nomad/serf.go: nodeJoin, nodeFailed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, MutableMapping
+from functools import lru_cache
+from types import MappingProxyType
+
+from swimnomad.base.names import Address
+from swimnomad.base.overlay import Overlay
+from swimnomad.nomad.config.tags import Server, parse_server
+from swimnomad.protocol.serf.events import (
+    Member,
+    MemberFailed,
+    MemberJoined,
+    MemberLeft,
+    MemberUpdated,
+)
+from swimnomad.protocol.serf.membership import members_of
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.inputs import Roster
+
+
+class ServerAdded(Event, frozen=True, gc=False):
+    """A server entered the tables, or its record was replaced."""
+
+    server: Server
+
+
+class ServerRemoved(Event, frozen=True):
+    """A server left the tables: it left the pool or failed."""
+
+    server: Server
+
+
+class NonServerSeen(Event, frozen=True):
+    """A member without a server's tags joined the pool; it is in no table."""
+
+    name: str
+
+
+@lru_cache(maxsize=4)
+def _servers_of(roster: Roster) -> Mapping[str, Mapping[str, Server]]:
+    """The servers among a roster's members by region and name; the records are shared."""
+    servers: dict[str, dict[str, Server]] = {}
+    for member in members_of(roster).values():
+        server = parse_server(member)
+        if server is not None:
+            servers.setdefault(server.region, {})[server.name] = server
+    return servers
+
+
+@lru_cache(maxsize=16)
+def _by_address(roster: Roster, region: str) -> Mapping[Address, Server]:
+    return {server.address: server for server in _servers_of(roster).get(region, {}).values()}
+
+
+class ServerTables:
+    """Servers by region and name, and those of the own region by Raft address."""
+
+    __slots__ = ("_local", "_peers", "_region")
+
+    def __init__(self, region: str) -> None:
+        self._region = region
+        self._peers: dict[str, MutableMapping[str, Server]] = {}
+        self._local: MutableMapping[Address, Server] = {}
+
+    @property
+    def peers(self) -> Mapping[str, Mapping[str, Server]]:
+        """Region to the servers in it by member name; no region is empty."""
+        return MappingProxyType(self._peers)
+
+    @property
+    def local_peers(self) -> Mapping[Address, Server]:
+        """Servers of the own region by the address they speak Raft on."""
+        return MappingProxyType(self._local)
+
+    @property
+    def foreign(self) -> frozenset[Address]:
+        """Where servers of other regions speak Raft, and none of the own region does."""
+        return frozenset(
+            server.address
+            for region, servers in self._peers.items()
+            for server in servers.values()
+            if region != self._region and server.address not in self._local
+        )
+
+    @property
+    def regions(self) -> list[str]:
+        """Regions with at least one server, sorted."""
+        return sorted(self._peers)
+
+    def fill(self, roster: Roster) -> None:
+        """Hold the servers of a roster in place of those that are here."""
+        self._peers = {region: Overlay(some) for region, some in _servers_of(roster).items()}
+        self._local = Overlay(_by_address(roster, self._region))
+
+    def apply(self, event: Event) -> Event | None:
+        """Bring the tables up to date with an event; return what changed, None for nothing.
+
+        Updates count if a server of another region changes that, as former guests of real Nomad
+        servers do. No other tag changes while a server runs.
+        """
+        if isinstance(event, MemberJoined):
+            return self._add(event.member)
+        if isinstance(event, MemberUpdated) and self._changes_region(event.member):
+            return self._add(event.member)
+        if isinstance(event, MemberLeft | MemberFailed):
+            return self._remove(event.member)
+        return None
+
+    def _changes_region(self, member: Member) -> bool:
+        found = (each for each, servers in self._peers.items() if member.name in servers)
+        return next(found, None) not in (None, self._region, member.tags.get("region", ""))
+
+    def _add(self, member: Member) -> Event:
+        server = parse_server(member)
+        if server is None:
+            return NonServerSeen(member.name)
+        # A server that came back elsewhere must not stay under its old address.
+        self._forget(member.name)
+        self._peers.setdefault(server.region, {})[server.name] = server
+        if server.region == self._region:
+            self._local[server.address] = server
+        return ServerAdded(server)
+
+    def _remove(self, member: Member) -> Event | None:
+        known = self._forget(member.name)
+        return None if known is None else ServerRemoved(known)
+
+    def _forget(self, name: str) -> Server | None:
+        for region, servers in self._peers.items():
+            server = servers.pop(name, None)
+            if server is None:
+                continue
+            if not servers:
+                del self._peers[region]
+            if self._local.get(server.address) is server:
+                del self._local[server.address]
+            return server
+        return None

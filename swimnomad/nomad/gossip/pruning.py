@@ -1,0 +1,29 @@
+"""Waits for the outcome of a force-leave with prune.
+
+A failed or left member is erased at once. One that still counted as alive becomes leaving, and is
+erased only after it has had time to refute. Serf's call blocks for that time, so its caller never
+sees the member as leaving afterwards.
+
+Source: serf v0.9.5, serf/serf.go, handlePrune.
+"""
+
+from __future__ import annotations
+
+from swimnomad.nomad.process.services import Services
+from swimnomad.protocol.serf.events import Status
+from swimnomad.protocol.serf.node import SerfNode
+
+POLL_INTERVAL = 0.05
+TIMER_MARGIN = 1.0
+"""Seconds that the core's timer may be late on a busy machine."""
+
+
+async def wait_until_pruned(name: str, serf: SerfNode, services: Services) -> None:
+    """Return when the member is erased or has refuted, or when its time to refute is over."""
+    delay = serf.config.broadcast_timeout + serf.config.leave_propagate_delay
+    deadline = services.now() + delay + TIMER_MARGIN
+    while services.now() < deadline:
+        member = serf.members.get(name)
+        if member is None or member.status is Status.ALIVE:
+            return
+        await services.sleep(POLL_INTERVAL)

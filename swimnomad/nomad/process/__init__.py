@@ -1,0 +1,4 @@
+"""The services that an agent needs from the process it runs in, and its graceful leave.
+
+Start with `services.py`.
+"""

@@ -1,0 +1,411 @@
+"""ACL policies and tokens at a server: how they are written, and who may see which.
+
+A management token writes and sees everything. Any other sees the policies that it has, and itself.
+Policies and global tokens are written in the authoritative region, wherever the request came in;
+the other regions copy them (`duties.replication`). The words of the checks are Nomad's.
+
+Source: nomad v1.0.4, nomad/acl_endpoint.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Sequence
+from functools import partial
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import msgspec
+
+from swimnomad.base.incremental import Incremental, collect
+from swimnomad.nomad.acl.policies import PARSE_COST, rules_flaw
+from swimnomad.nomad.acl.token_expiry import expiry_update_flaws, lifetime_flaws, with_expiry
+from swimnomad.nomad.api.acl import (
+    ACLBootstrap,
+    ACLDeletePolicies,
+    ACLDeleteTokens,
+    ACLGetPolicies,
+    ACLGetPolicy,
+    ACLGetToken,
+    ACLGetTokens,
+    ACLListPolicies,
+    ACLListTokens,
+    ACLResolveToken,
+    ACLUpsertPolicies,
+    ACLUpsertTokens,
+    ListedPolicy,
+    ListedToken,
+    PoliciesFound,
+    PoliciesListed,
+    Policy,
+    PolicyFound,
+    Token,
+    TokenFound,
+    TokensFound,
+    TokensListed,
+    TokensWritten,
+    WrittenAt,
+)
+from swimnomad.nomad.api.operations import Answered, Read, Write
+from swimnomad.nomad.interfaces.failures import RequestFailed, coded, permission_denied
+from swimnomad.nomad.interfaces.identifiers import key_of, prefix_flaw, uuid_flaw
+from swimnomad.nomad.routing.access import ANONYMOUS
+from swimnomad.nomad.state.commands import (
+    BootstrapAcl,
+    Command,
+    DeletePolicies,
+    DeleteTokens,
+    UpsertPolicies,
+    UpsertTokens,
+    upsert_tokens,
+)
+from swimnomad.nomad.state.limits import policy_flaws, token_flaws
+from swimnomad.nomad.state.outcomes import Written
+from swimnomad.nomad.state.records import MANAGEMENT, RULES_BYTES_MAX
+from swimnomad.nomad.state.store import NANOSECONDS
+from swimnomad.nomad.state.tables import Table
+
+if TYPE_CHECKING:
+    from swimnomad.nomad.config.agent import AgentConfig
+    from swimnomad.nomad.process.services import Services
+    from swimnomad.nomad.routing.access import Access
+    from swimnomad.nomad.routing.forwarding import Forwarding
+    from swimnomad.nomad.routing.replicated import Look, Replicated
+
+Reply = TypeVar("Reply")
+Found = TypeVar("Found", bound=Answered)
+Change = TypeVar("Change", bound=Write[Any])
+
+
+class ACLRequests:
+    """What one server answers about policies and tokens."""
+
+    def __init__(
+        self,
+        services: Services,
+        forwarding: Forwarding,
+        replicated: Replicated,
+        access: Access,
+        config: AgentConfig,
+    ) -> None:
+        self._access = access
+        self._config = config.acl
+        self._authority = config.authoritative_region
+        self._services = services
+        self._forwarding = forwarding
+        self._replicated = replicated
+        self._state = replicated.state
+
+    # --- writes -------------------------------------------------------------------------------
+
+    async def bootstrap(self, request: ACLBootstrap) -> TokensWritten:
+        """Make the first token."""
+        return await self._at_authority(request, lambda: self._bootstrap(request.secret_id))
+
+    async def _bootstrap(self, secret_id: str) -> TokensWritten:
+        reset = 0
+        if done := self._state.bootstrap_index:
+            reset = self._replicated.reset_index()
+            if not reset:
+                raise coded(400, f"ACL bootstrap already done (reset index: {done})")
+            if reset != done:
+                raise coded(
+                    400,
+                    f"Invalid bootstrap reset index (specified {reset}, reset index: {done})",
+                )
+        token = self._drawn(Token(name="Bootstrap Token", type=MANAGEMENT, is_global=True))
+        if secret_id:
+            if uuid_flaw(secret_id):
+                raise coded(400, "invalid acl token: BootstrapSecret must be a UUID")
+            token = msgspec.structs.replace(token, secret_id=secret_id)
+        return await self._write_tokens(BootstrapAcl(token, reset))
+
+    async def upsert_policies(self, request: ACLUpsertPolicies) -> WrittenAt:
+        """Write policies."""
+        return await self._at_authority(request, lambda: self._upsert_policies(request))
+
+    async def _upsert_policies(self, request: ACLUpsertPolicies) -> WrittenAt:
+        if not request.policies:
+            raise coded(400, "Must specify as least one policy")
+        policies = request.policies
+        await self._services.offload(partial(_check_policies, policies), policies, PARSE_COST)
+        return await self._write(UpsertPolicies(request.policies))
+
+    async def delete_policies(self, request: ACLDeletePolicies) -> WrittenAt:
+        """Delete policies."""
+        return await self._at_authority(request, lambda: self._delete_policies(request))
+
+    async def _delete_policies(self, request: ACLDeletePolicies) -> WrittenAt:
+        if not request.names:
+            raise coded(400, "Must specify as least one policy")
+        return await self._write(DeletePolicies(request.names))
+
+    async def upsert_tokens(self, request: ACLUpsertTokens) -> TokensWritten:
+        """Write tokens."""
+        self._check_enabled()
+        tokens = request.tokens or ()
+        if not tokens:
+            raise coded(400, "Must specify as least one token")
+        if len({token.is_global for token in tokens}) > 1:
+            raise coded(400, "Cannot upsert mixed global and non-global tokens")
+        way = self._at_authority if tokens[0].is_global else self._at_leader
+        return await way(request, lambda: self._upsert_tokens(tokens))
+
+    async def _upsert_tokens(self, tokens: Sequence[Token]) -> TokensWritten:
+        written = tuple(self._checked(number, token) for number, token in enumerate(tokens))
+        return await self._write_tokens(upsert_tokens(written))
+
+    def _checked(self, number: int, token: Token) -> Token:
+        """The token as it is to be written."""
+        _check_token(number, token_flaws(token))
+        if not token.accessor_id:
+            token = with_expiry(self._drawn(token))
+            _check_token(number, lifetime_flaws(token, self._config))
+            return token
+        if flaw := uuid_flaw(token.accessor_id):
+            raise coded(400, f"token lookup failed: acl token lookup failed: index error: {flaw}")
+        known = self._state.token(token.accessor_id)
+        if known is None:
+            raise coded(404, f"cannot find token {token.accessor_id}")
+        if known.is_global != token.is_global:
+            raise coded(400, f"cannot toggle global mode of {token.accessor_id}")
+        _check_token(number, expiry_update_flaws(token, known))
+        return msgspec.structs.replace(
+            token,
+            secret_id=known.secret_id,
+            create_time_ns=known.create_time_ns,
+            expiration_time_ns=known.expiration_time_ns,
+            expiration_ttl=known.expiration_ttl,
+        )
+
+    def _drawn(self, token: Token) -> Token:
+        return msgspec.structs.replace(
+            token,
+            accessor_id=self._replicated.new_id(),
+            secret_id=self._replicated.new_id(),
+            create_time_ns=int(self._services.wall_time() * NANOSECONDS),
+        )
+
+    async def delete_tokens(self, request: ACLDeleteTokens) -> WrittenAt:
+        """Delete tokens."""
+        self._check_enabled()
+        accessors = request.accessor_ids or ()
+        if not accessors:
+            raise coded(400, "Must specify as least one token")
+        return await self._at_leader(request, lambda: self._delete_tokens(request, accessors))
+
+    async def _delete_tokens(
+        self, request: ACLDeleteTokens, accessors: tuple[str, ...]
+    ) -> WrittenAt:
+        for accessor_id in accessors:
+            if flaw := uuid_flaw(accessor_id):
+                raise coded(
+                    400, f"token lookup failed: acl token lookup failed: index error: {flaw}"
+                )
+        tokens = {each: self._state.token(each) for each in accessors}
+        unknown = [accessor_id for accessor_id, token in tokens.items() if token is None]
+        if unknown:
+            raise coded(400, f"Cannot delete nonexistent tokens: {', '.join(unknown)}")
+        are_global = {token.is_global for token in tokens.values() if token is not None}
+        if len(are_global) > 1:
+            raise coded(400, "Cannot delete mixed global and non-global tokens")
+        command = DeleteTokens(accessors)
+        if are_global == {True}:  # what is deleted here alone would be copied again
+            return await self._at_leader(self._meant_for_all(request), lambda: self._write(command))
+        return await self._write(command)
+
+    async def _write(self, command: Command) -> WrittenAt:
+        outcome = await self._replicated.write(command, self._services.now())
+        return WrittenAt(index=outcome.index if isinstance(outcome, Written) else 0)
+
+    async def _write_tokens(self, command: UpsertTokens | BootstrapAcl) -> TokensWritten:
+        outcome = await self._replicated.write(command, self._services.now())
+        assert isinstance(outcome, Written)
+        return TokensWritten(tokens=outcome.tokens, index=outcome.index)
+
+    # --- reads --------------------------------------------------------------------------------
+
+    async def get_policy(self, request: ACLGetPolicy) -> PolicyFound:
+        """One policy that the caller has; anybody may see what anybody may do."""
+
+        def look() -> PolicyFound:
+            policy = self._state.policy(request.name)
+            if policy is None:
+                return PolicyFound(**self._about(Table.POLICIES))
+            return PolicyFound(policy=policy, **self._replicated.about(policy.modify_index))
+
+        async def answer() -> PolicyFound:
+            own = await self._own_policies(request.token)
+            if own is not None and request.name not in (*own, *(ANONYMOUS.policies or ())):
+                raise permission_denied()
+            return await self._look(request, Table.POLICIES, look)
+
+        return await self._at_leader(request, answer)
+
+    async def get_policies(self, request: ACLGetPolicies) -> PoliciesFound:
+        """Some policies by name: what clients ask that must know what a token allows."""
+        names = request.names or ()
+
+        def look() -> PoliciesFound:
+            found = {
+                name: policy for name in names if (policy := self._state.policy(name)) is not None
+            }
+            return PoliciesFound(policies=found, **self._about(Table.POLICIES))
+
+        async def answer() -> PoliciesFound:
+            own = await self._own_policies(request.token)
+            if own is not None and not set(own) >= set(names):
+                raise permission_denied()
+            return await self._look(request, Table.POLICIES, look)
+
+        return await self._at_leader(request, answer)
+
+    async def list_policies(self, request: ACLListPolicies) -> PoliciesListed:
+        """The policies that the caller has, without their rules."""
+
+        async def answer() -> PoliciesListed:
+            own = await self._own_policies(request.token)
+
+            def listed(policy: Policy) -> ListedPolicy | None:
+                if own is not None and policy.name not in own:
+                    return None
+                return msgspec.convert(policy, ListedPolicy, from_attributes=True)
+
+            def look() -> Incremental[PoliciesListed]:
+                about = self._about(Table.POLICIES)
+                policies = yield from collect(self._state.policies(request.prefix), listed)
+                return PoliciesListed(policies=policies, **about)
+
+            return await self._look(request, Table.POLICIES, look)
+
+        return await self._at_leader(request, answer)
+
+    async def _own_policies(self, secret: str) -> tuple[str, ...] | None:
+        """Names of the policies of a token; None for a management token, which needs none."""
+        if (await self._access.rights_of(secret)).is_management:
+            return None
+        token = self._state.token_of_secret(secret) if secret else ANONYMOUS
+        return () if token is None else token.policies or ()
+
+    async def get_token(self, request: ACLGetToken) -> TokenFound:
+        """One token by its accessor: any for a management token, else the caller's own."""
+
+        async def answer() -> TokenFound:
+            rights = await self._access.rights_of(request.token)
+
+            def look() -> TokenFound:
+                found = self._found(request.accessor_id, self._state.token)
+                secret = "" if found.token is None else found.token.secret_id
+                if not rights.is_management and (
+                    not secret or key_of(secret) != key_of(request.token)
+                ):
+                    raise permission_denied()
+                return found
+
+            return await self._look(request, Table.TOKENS, look)
+
+        return await self._at_leader(request, answer)
+
+    async def get_tokens(self, request: ACLGetTokens) -> TokensFound:
+        """Some tokens by their accessors, with their secrets: what copies are made of."""
+
+        def look() -> TokensFound:
+            asked = (self._look_up(each, self._state.token) for each in request.accessor_ids or ())
+            found = {token.accessor_id: token for token in asked if token is not None}
+            return TokensFound(tokens=found, **self._about(Table.TOKENS))
+
+        return await self._read(request, Table.TOKENS, look)
+
+    async def resolve_token(self, request: ACLResolveToken) -> TokenFound:
+        """Look up a token by its secret, unless it has expired."""
+
+        def look() -> TokenFound:
+            found = self._found(request.secret_id, self._state.token_of_secret)
+            if found.token and found.token.is_expired(self._services.wall_time()):
+                return msgspec.structs.replace(found, token=None, is_expired=True)
+            return found
+
+        return await self._read(request, Table.TOKENS, look)
+
+    def _look_up(self, uuid: str, find: Callable[[str], Token | None]) -> Token | None:
+        if flaw := uuid_flaw(uuid):
+            raise RequestFailed(f"acl token lookup failed: index error: {flaw}")
+        return find(uuid)
+
+    def _found(self, uuid: str, find: Callable[[str], Token | None]) -> TokenFound:
+        token = self._look_up(uuid, find)
+        if token is None:
+            return TokenFound(**self._about(Table.TOKENS))
+        return TokenFound(token=token, **self._replicated.about(token.modify_index))
+
+    async def list_tokens(self, request: ACLListTokens) -> TokensListed:
+        """All tokens, without their secrets."""
+
+        def listed(token: Token) -> ListedToken | None:
+            if request.global_only and not token.is_global:
+                return None
+            return msgspec.convert(token, ListedToken, from_attributes=True)
+
+        def look() -> Incremental[TokensListed]:
+            if request.prefix and (flaw := prefix_flaw(request.prefix)):
+                raise RequestFailed(f"acl token lookup failed: index error: {flaw}")
+            about = self._about(Table.TOKENS)
+            tokens = yield from collect(self._state.tokens(request.prefix), listed)
+            return TokensListed(tokens=tokens, **about)
+
+        return await self._read(request, Table.TOKENS, look)
+
+    def _about(self, table: Table) -> dict[str, Any]:
+        # Index 0 would not let anybody wait; Nomad says 1.
+        return self._replicated.about(max(1, self._state.index_of(table)))
+
+    async def _read(self, request: Read[Found], table: Table, look: Look[Found]) -> Found:
+        return await self._at_leader(request, lambda: self._look(request, table, look))
+
+    async def _look(self, request: Read[Found], table: Table, look: Look[Found]) -> Found:
+        return await self._replicated.read(request, (table,), look, self._services)
+
+    async def _at_authority(
+        self, request: Write[Reply], answer: Callable[[], Awaitable[Reply]]
+    ) -> Reply:
+        """Have something written that holds in every region."""
+        if request.forwarded and request.region != self._authority:
+            # Two regions that each take the other for it would pass this on for ever.
+            text = f"region {request.region} does not decide for others: it goes by that of"
+            raise coded(400, f"{text} {self._authority}")
+        return await self._at_leader(self._meant_for_all(request), answer)
+
+    def _meant_for_all(self, request: Change) -> Change:
+        return msgspec.structs.replace(request, region=self._authority)
+
+    async def _at_leader(
+        self,
+        request: Read[Reply] | Write[Reply],
+        answer: Callable[[], Awaitable[Reply]],
+    ) -> Reply:
+        self._check_enabled()
+        return await self._forwarding.at_leader(request, answer)
+
+    def _check_enabled(self) -> None:
+        if not self._replicated.acl_enabled:
+            raise coded(400, "ACL support disabled")
+
+
+def _check_token(number: int, flaws: Sequence[str]) -> None:
+    if flaws:
+        raise coded(400, f"token {number} invalid: {errors_text(flaws)}")
+
+
+def errors_text(flaws: Sequence[str]) -> str:
+    """Several errors as Go's multierror prints them."""
+    count = "1 error" if len(flaws) == 1 else f"{len(flaws)} errors"
+    lines = "".join(f"\t* {flaw}\n" for flaw in flaws)
+    return f"{count} occurred:\n{lines}\n"
+
+
+def _check_policies(policies: Sequence[Policy]) -> None:
+    for number, policy in enumerate(policies):
+        flaws = policy_flaws(policy)
+        # Parsing rules far beyond the limit would take minutes.
+        if len(policy.rules) <= RULES_BYTES_MAX and (flaw := rules_flaw(policy.rules)):
+            flaws.append(f"failed to parse rules: {flaw}")
+        if flaws:
+            raise coded(404, f"policy {number} invalid: {errors_text(flaws)}")

@@ -1,0 +1,115 @@
+"""Requests that a client node answers itself, from this agent's users and from servers.
+
+Source: nomad v1.0.4, client/agent_endpoint.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import TYPE_CHECKING, TypeVar, cast
+
+from swimnomad.errors import OperationError
+from swimnomad.nomad.api.agents import (
+    AgentHost,
+    AgentMonitor,
+    AgentProfile,
+    ClientStats,
+    ClientStatsStats,
+    HostFound,
+)
+from swimnomad.nomad.api.events import EventStream, Streamed
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.host import describe_host
+from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
+from swimnomad.nomad.process.host_stats import HostMeter
+from swimnomad.nomad.requests.monitor import OpenMonitors, own_log
+from swimnomad.nomad.requests.profiles import take_profile
+
+if TYPE_CHECKING:
+    from swimnomad.nomad.config.agent import AgentConfig
+    from swimnomad.nomad.interfaces.node_links import NodeLink
+    from swimnomad.nomad.process.services import Services
+    from swimnomad.nomad.routing.access import Access
+
+Reply = TypeVar("Reply")
+
+
+class ClientRequests:
+    """The requests that one client node takes; its id stands for it in the answers."""
+
+    def __init__(
+        self,
+        config: AgentConfig,
+        node_id: str,
+        services: Services,
+        access: Access,
+        monitors: OpenMonitors,
+    ) -> None:
+        self._access = access
+        self._node_id = node_id
+        self._services = services
+        self._monitors = monitors
+        self._meter = HostMeter(services, config.data_dir or "/")
+
+    async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
+        """Answer; `link` makes no difference.
+
+        Raises:
+            RequestFailed: It is refused.
+        """
+        reply: object
+        match request:
+            case AgentHost():
+                await self._access.check(request)
+                self._access.check_debug()
+                reply = HostFound(self._node_id, describe_host(await self._services.host_facts()))
+            case ClientStatsStats():
+                await self._access.check(request)
+                reply = ClientStats(await self._meter.measure())
+            case AgentProfile():
+                await self._access.check(request)
+                self._access.check_debug()
+                reply = await take_profile(request, self._node_id, self._services)
+            case _:
+                raise RequestFailed(f"no client answers {type(request).__name__}")
+        return cast(Reply, reply)
+
+    @asynccontextmanager
+    async def monitor(self, request: Streamed) -> AsyncIterator[Pieces]:
+        """The log of this agent for the length of the block.
+
+        Raises:
+            StreamFailed: The caller may not read it, there is no such level, or too many are open.
+        """
+        if isinstance(request, EventStream):
+            raise RemoteStreamFailed("only servers have an event stream", code=500)
+        try:
+            await self._access.check(request)
+        except OperationError as error:
+            raise RemoteStreamFailed(str(error), code=403) from None
+        with self._monitors.one_more():
+            async with own_log(self._services, request) as pieces:
+                yield pieces
+
+
+class OwnLink:
+    """The way from a server to the node of the same agent (`node_links.NodeLink`)."""
+
+    is_open = True
+    is_callable = True
+
+    def __init__(self, client: ClientRequests, established: float) -> None:
+        self.established = established
+        self._client = client
+
+    async def ask(self, request: Request[Reply]) -> Reply:
+        """Ask the node."""
+        return await self._client.ask(request)
+
+    @asynccontextmanager
+    async def stream(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
+        """The log of the agent."""
+        async with self._client.monitor(request) as pieces:
+            yield pieces

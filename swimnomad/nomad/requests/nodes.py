@@ -1,0 +1,386 @@
+"""Client nodes at a server: registrations, heartbeats, and what is asked about them.
+
+The order of the checks and their words are Nomad's.
+
+Source: nomad v1.0.4, nomad/node_endpoint.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from swimnomad.base.incremental import Incremental, collect
+from swimnomad.nomad.api.nodes import (
+    ClientAllocs,
+    DrainStrategy,
+    Node,
+    NodeDeregister,
+    NodeEvaluate,
+    NodeEvent,
+    NodeFound,
+    NodeGetClientAllocs,
+    NodeGetNode,
+    NodeList,
+    NodeRegister,
+    NodesFound,
+    NodeStub,
+    NodeUpdate,
+    NodeUpdateDrain,
+    NodeUpdateEligibility,
+    NodeUpdateStatus,
+    NodeWritten,
+    ServerInfo,
+)
+from swimnomad.nomad.api.operations import Done
+from swimnomad.nomad.api.operators import SystemGarbageCollect
+from swimnomad.nomad.duties.garbage import expired_tokens, forgetting
+from swimnomad.nomad.interfaces.failures import RequestFailed, coded
+from swimnomad.nomad.interfaces.identifiers import prefix_flaw, uuid_flaw
+from swimnomad.nomad.jobs.writes import JobWrites
+from swimnomad.nomad.requests.copied_nodes import CopiedNodes
+from swimnomad.nomad.state.commands import (
+    Command,
+    DeregisterNodes,
+    RegisterNode,
+    SetNodeDrain,
+    SetNodeEligibility,
+    SetNodeStatus,
+)
+from swimnomad.nomad.state.outcomes import Unchanged, Written
+from swimnomad.nomad.state.records import (
+    DOWN,
+    ELIGIBLE,
+    INELIGIBLE,
+    INITIALIZING,
+    NODE_STATUSES,
+    READY,
+    computed_class,
+)
+from swimnomad.nomad.state.store import NANOSECONDS, NODE_NOT_FOUND, WRONG_SECRET
+from swimnomad.nomad.state.tables import Table
+
+if TYPE_CHECKING:
+    from swimnomad.nomad.gossip.core import NomadCore
+    from swimnomad.nomad.interfaces.node_links import NodeLink
+    from swimnomad.nomad.process.services import Services
+    from swimnomad.nomad.routing.forwarding import Forwarding
+    from swimnomad.nomad.routing.replicated import Replicated
+
+ALLOCS_INDEX = 1
+"""Index of allocations where there are none: 0 would not let anybody wait."""
+
+DRAIN_META_BYTES_MAX = 2_048
+"""Size of a drain's metadata, which is stored in a node event."""
+
+
+class NodeRequests:
+    """What one server answers about client nodes."""
+
+    def __init__(
+        self,
+        core: NomadCore,
+        services: Services,
+        forwarding: Forwarding,
+        replicated: Replicated,
+        jobs: JobWrites,
+    ) -> None:
+        self._jobs = jobs
+        self._core = core
+        self._services = services
+        self._forwarding = forwarding
+        self._replicated = replicated
+        self._state = replicated.state
+        self._copies = CopiedNodes(replicated.warn)
+
+    # --- writes -------------------------------------------------------------------------------
+
+    async def register(self, request: NodeRegister, link: NodeLink | None = None) -> NodeUpdate:
+        """Take a node in; `link` is the connection that it asks over."""
+        reply = await self._forwarding.at_leader(request, lambda: self._register(request))
+        if request.node is not None:
+            self._note(request.node.id, link, forwarded=request.forwarded)
+        return reply
+
+    async def _register(self, request: NodeRegister) -> NodeUpdate:
+        node = self._checked(request.node)
+        time = int(self._services.wall_time())
+        node = msgspec.structs.replace(
+            node, status_updated_at=time, computed_class=computed_class(node), events=None
+        )
+        written = await self._write(RegisterNode(node))
+        ttl = 0.0
+        if node.status != DOWN:
+            ttl = self._replicated.heartbeats.reset(node.id, self._services.now())
+        return self._update(written, ttl)
+
+    def _checked(self, node: Node | None) -> Node:
+        """The node with a status.
+
+        Raises:
+            RequestFailed: It cannot be registered.
+        """
+        if node is None:
+            raise RequestFailed("missing node for client registration")
+        for what, value in (
+            ("node ID", node.id),
+            ("datacenter", node.datacenter),
+            ("node name", node.name),
+            ("attributes", node.attributes),
+            ("node secret ID", node.secret_id),
+        ):
+            if not value:
+                raise RequestFailed(f"missing {what} for client registration")
+        if not node.status:
+            node = msgspec.structs.replace(node, status=INITIALIZING)
+        if node.status not in NODE_STATUSES:
+            raise RequestFailed("invalid status for node")
+        known = self._look_up(node.id)
+        self._copies.check(known, node, self._services.now())
+        if known is not None and known.secret_id != node.secret_id:
+            raise RequestFailed(WRONG_SECRET)
+        return node
+
+    async def update_status(
+        self, request: NodeUpdateStatus, link: NodeLink | None = None
+    ) -> NodeUpdate:
+        """A heartbeat; `link` is the connection that it came over."""
+        reply = await self._forwarding.at_leader(request, lambda: self._update_status(request))
+        self._note(request.node_id, link, forwarded=request.forwarded)
+        return reply
+
+    async def _update_status(self, request: NodeUpdateStatus) -> NodeUpdate:
+        if not request.node_id:
+            raise RequestFailed("missing node ID for client status update")
+        if request.status not in NODE_STATUSES:
+            raise RequestFailed("invalid status for node")
+        node = self._look_up(request.node_id)
+        if node is None:
+            raise RequestFailed(NODE_NOT_FOUND)
+        written: Written | Unchanged = Unchanged()
+        if node.status != request.status:
+            time = int(self._services.wall_time())
+            event = None
+            if (node.status, request.status) == (DOWN, READY):
+                event = NodeEvent("Node reregistered by heartbeat", time * NANOSECONDS)
+            written = await self._write(SetNodeStatus(node.id, request.status, time, event))
+        heartbeats, ttl = self._replicated.heartbeats, 0.0
+        if request.status == DOWN:
+            heartbeats.forget(node.id)
+        else:
+            ttl = heartbeats.reset(node.id, self._services.now())
+        return self._update(written, ttl)
+
+    async def deregister(self, request: NodeDeregister) -> NodeUpdate:
+        """Forget a node."""
+        return await self._forwarding.at_leader(request, lambda: self._deregister(request))
+
+    async def _deregister(self, request: NodeDeregister) -> NodeUpdate:
+        node = self._known(request.node_id, "client deregistration")
+        written = await self._write(DeregisterNodes((request.node_id,)))
+        self._replicated.heartbeats.forget(request.node_id)
+        index = written.index if isinstance(written, Written) else 0
+        eval_ids, at = await self._jobs.evaluate_node(node)
+        return NodeUpdate(
+            index=index, node_modify_index=index, eval_ids=eval_ids, eval_create_index=at
+        )
+
+    async def update_drain(self, request: NodeUpdateDrain) -> NodeWritten:
+        """Begin, change or end a drain. `jobs.scheduler` ends it when the node is empty."""
+        return await self._forwarding.at_leader(request, lambda: self._update_drain(request))
+
+    async def _update_drain(self, request: NodeUpdateDrain) -> NodeWritten:
+        node, strategy = self._known(request.node_id, "drain update"), request.drain_strategy
+        now = int(self._services.wall_time() * NANOSECONDS)
+        message = "Node drain disabled" if node.drain else ""
+        if strategy is not None:
+            # The spelling is Nomad's.
+            message = "Node drain stategy updated" if node.drain else "Node drain strategy set"
+            strategy = msgspec.structs.replace(
+                strategy,
+                started_at=DrainStrategy.of(node).started_at or now,
+                force_deadline=now + strategy.deadline if strategy.deadline > 0 else 0,
+            )
+        if len(msgspec.msgpack.encode(request.meta)) > DRAIN_META_BYTES_MAX:
+            raise coded(400, f"drain metadata must not exceed {DRAIN_META_BYTES_MAX} bytes")
+        event = NodeEvent(message, now, "Drain", request.meta or None) if message else None
+        command = SetNodeDrain(node.id, now // NANOSECONDS, event, strategy, request.mark_eligible)
+        written = await self._decide(node, command)
+        return msgspec.structs.replace(written, node_modify_index=written.index)
+
+    async def update_eligibility(self, request: NodeUpdateEligibility) -> NodeWritten:
+        """Let a node get new allocations, or not."""
+        return await self._forwarding.at_leader(request, lambda: self._update_eligibility(request))
+
+    async def _update_eligibility(self, request: NodeUpdateEligibility) -> NodeWritten:
+        wanted, time = request.eligibility, int(self._services.wall_time())
+        if wanted not in (ELIGIBLE, INELIGIBLE):
+            raise RequestFailed(f'invalid scheduling eligibility "{wanted}"')
+        node = self._known(request.node_id, "setting scheduling eligibility")
+        event = NodeEvent(f"Node marked as {wanted} for scheduling", time * NANOSECONDS)
+        return await self._decide(
+            node, SetNodeEligibility(node.id, time, event, wanted == ELIGIBLE)
+        )
+
+    async def _decide(self, before: Node, command: Command) -> NodeWritten:
+        """Write an operator's decision; a node that becomes eligible by it is evaluated."""
+        written = await self._write(command)
+        index = written.index if isinstance(written, Written) else 0
+        node = self._state.node(before.id)
+        if node is None or (before.eligibility, node.eligibility) != (INELIGIBLE, ELIGIBLE):
+            return NodeWritten(index=index)
+        eval_ids, at = await self._jobs.evaluate_node(node)
+        return NodeWritten(index=index, eval_ids=eval_ids, eval_create_index=at)
+
+    async def evaluate(self, request: NodeEvaluate) -> NodeUpdate:
+        """Evaluate the jobs that concern a node."""
+        return await self._forwarding.at_leader(request, lambda: self._evaluate(request))
+
+    async def _evaluate(self, request: NodeEvaluate) -> NodeUpdate:
+        eval_ids, at = await self._jobs.evaluate_node(self._known(request.node_id, "evaluation"))
+        update = self._update(Unchanged(), 0.0)
+        return msgspec.structs.replace(update, index=at, eval_ids=eval_ids, eval_create_index=at)
+
+    def _known(self, node_id: str, purpose: str) -> Node:
+        if not node_id:
+            raise RequestFailed(f"missing node ID for {purpose}")
+        node = self._look_up(node_id)
+        if node is None:
+            raise RequestFailed(NODE_NOT_FOUND)
+        return node
+
+    async def collect_garbage(self, request: SystemGarbageCollect) -> Done:
+        """Remove down nodes, expired tokens and finished jobs."""
+        return await self._forwarding.at_leader(request, self._collect_garbage)
+
+    async def _collect_garbage(self) -> Done:
+        for command in forgetting(self._state):
+            # Others may be forgetting the same nodes, which refuses the whole command.
+            left = tuple(filter(self._state.node, command.node_ids))
+            if left:
+                await self._write(DeregisterNodes(left))
+        for deletion in expired_tokens(self._state, self._services.wall_time()):
+            await self._write(deletion)
+        await self._jobs.collect_garbage()
+        return Done()
+
+    async def _write(self, command: Command) -> Written | Unchanged:
+        return await self._replicated.write(command, self._services.now())
+
+    def _update(self, outcome: Written | Unchanged, ttl: float) -> NodeUpdate:
+        """What a client node learns about the servers."""
+        index = outcome.index if isinstance(outcome, Written) else 0
+        leader = self._replicated.consensus.leader
+        servers = self._core.servers.local_peers.values()
+        return NodeUpdate(
+            heartbeat_ttl=ttl,
+            index=index,
+            node_modify_index=index,
+            leader="" if leader is None else str(leader),
+            node_count=self._state.node_count,
+            servers=tuple(
+                ServerInfo(
+                    str(server.rpc_address),
+                    server.datacenter,
+                    server.major_version,
+                    server.minor_version,
+                )
+                for server in servers
+            ),
+        )
+
+    # --- reads --------------------------------------------------------------------------------
+
+    async def get(self, request: NodeGetNode) -> NodeFound:
+        """One node."""
+        return await self._forwarding.at_leader(
+            request,
+            lambda: self._replicated.read(
+                request, (Table.NODES,), lambda: self._get(request), self._services
+            ),
+        )
+
+    def _get(self, request: NodeGetNode) -> NodeFound:
+        node = self._look_up(request.node_id)
+        if node is None:
+            return NodeFound(**self._replicated.about(self._state.index_of(Table.NODES)))
+        shown = msgspec.structs.replace(node, secret_id="")
+        return NodeFound(node=shown, **self._replicated.about(node.modify_index))
+
+    async def list(self, request: NodeList) -> NodesFound:
+        """Nodes whose identifiers begin so."""
+        return await self._forwarding.at_leader(
+            request,
+            lambda: self._replicated.read(
+                request, (Table.NODES,), lambda: self._list(request), self._services
+            ),
+        )
+
+    def _list(self, request: NodeList) -> Incremental[NodesFound]:
+        if request.prefix and (flaw := prefix_flaw(request.prefix)):
+            raise RequestFailed(f"node lookup failed: index error: {flaw}")
+        about = self._replicated.about(self._state.index_of(Table.NODES))
+        nodes = self._state.nodes(request.prefix)
+        stubs = yield from collect(
+            nodes, lambda node: stub_of(node, resources=request.resources, os=request.os)
+        )
+        return NodesFound(nodes=stubs, **about)
+
+    async def client_allocs(
+        self, request: NodeGetClientAllocs, link: NodeLink | None = None
+    ) -> ClientAllocs:
+        """What a node must run: nothing. The first query is answered at once, later ones block."""
+        return await self._forwarding.at_leader(
+            request,
+            lambda: self._replicated.read(
+                request, (), lambda: self._client_allocs(request, link), self._services
+            ),
+        )
+
+    def _client_allocs(self, request: NodeGetClientAllocs, link: NodeLink | None) -> ClientAllocs:
+        if not request.node_id:
+            raise RequestFailed("missing node ID")
+        node = self._look_up(request.node_id)
+        if node is not None:
+            if not request.secret_id:
+                raise RequestFailed("missing node secret ID for client status update")
+            if request.secret_id != node.secret_id:
+                raise RequestFailed("node secret ID does not match")
+            self._note(node.id, link, forwarded=request.forwarded)
+        about = self._replicated.about(ALLOCS_INDEX)
+        return ClientAllocs(allocs={}, migrate_tokens={}, **about)
+
+    def _look_up(self, node_id: str) -> Node | None:
+        if flaw := uuid_flaw(node_id):
+            raise RequestFailed(f"node lookup failed: index error: {flaw}")
+        return self._state.node(node_id)
+
+    def _note(self, node_id: str, link: NodeLink | None, *, forwarded: bool) -> None:
+        if link is not None and not forwarded:
+            self._replicated.links.note(node_id, link)
+
+
+def stub_of(node: Node, *, resources: bool = False, os: bool = False) -> NodeStub:
+    """A node as listings show it."""
+    details: Mapping[str, object] = node.details
+    return NodeStub(
+        address=node.http_addr.rpartition(":")[0].strip("[]"),
+        id=node.id,
+        datacenter=node.datacenter,
+        name=node.name,
+        node_class=node.node_class,
+        attributes={"os.name": (node.attributes or {}).get("os.name", "")} if os else None,
+        version=(node.attributes or {}).get("nomad.version", ""),
+        drain=node.drain,
+        eligibility=node.eligibility,
+        status=node.status,
+        status_description=node.status_description,
+        drivers=details.get("Drivers"),
+        host_volumes=details.get("HostVolumes"),
+        node_resources=details.get("NodeResources") if resources else None,
+        reserved_resources=details.get("ReservedResources") if resources else None,
+        create_index=node.create_index,
+        modify_index=node.modify_index,
+    )

@@ -1,0 +1,185 @@
+"""What operators ask of a server about Raft and autopilot, and tell it.
+
+Source: nomad v1.0.4, nomad/operator_endpoint.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from typing import TYPE_CHECKING
+
+from swimnomad.nomad.api.operations import Done
+from swimnomad.nomad.api.operators import (
+    AutopilotConfig,
+    ConfiguredServer,
+    OperatorAutopilotGetConfiguration,
+    OperatorAutopilotSetConfiguration,
+    OperatorRaftGetConfiguration,
+    OperatorRaftRemovePeerByAddress,
+    OperatorRaftRemovePeerByID,
+    OperatorSchedulerGetConfiguration,
+    OperatorSchedulerSetConfiguration,
+    OperatorServerHealth,
+    OperatorTransferLeadershipToPeer,
+    RaftConfiguration,
+    RegionHealth,
+    SchedulerConfigFound,
+    SchedulerConfigWritten,
+)
+from swimnomad.nomad.config.tags import Server, parse_server
+from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.routing.replicated import READ_TIME, WRITE_TIME
+from swimnomad.nomad.state.commands import SetAutopilot, SetSchedulerConfig
+from swimnomad.nomad.state.outcomes import Written
+from swimnomad.nomad.state.tables import Table
+
+if TYPE_CHECKING:
+    from swimnomad.nomad.gossip.core import NomadCore
+    from swimnomad.nomad.process.services import Services
+    from swimnomad.nomad.routing.forwarding import Forwarding
+    from swimnomad.nomad.routing.replicated import Replicated
+
+OLD_RAFT = "all servers must have raft_protocol set to 3 or higher to use this endpoint"
+
+
+class OperatorRequests:
+    """What one server answers to operators."""
+
+    def __init__(
+        self,
+        core: NomadCore,
+        services: Services,
+        forwarding: Forwarding,
+        replicated: Replicated,
+    ) -> None:
+        self._core = core
+        self._services = services
+        self._forwarding = forwarding
+        self._replicated = replicated
+        self._consensus = replicated.consensus
+
+    async def raft_configuration(self, request: OperatorRaftGetConfiguration) -> RaftConfiguration:
+        """Who takes part in Raft."""
+        return await self._forwarding.to_leader(request, self._raft_configuration)
+
+    def _raft_configuration(self) -> RaftConfiguration:
+        known = self._known_servers()
+        leader = self._consensus.leader
+        servers = []
+        for peer in self._consensus.configuration:
+            server = known.get(str(peer.address))
+            servers.append(
+                ConfiguredServer(
+                    id=peer.id,
+                    node="(unknown)" if server is None else server.name,
+                    address=str(peer.address),
+                    leader=peer.address == leader,
+                    voter=peer.is_voter,
+                    raft_protocol="unknown" if server is None else str(server.raft_version),
+                )
+            )
+        return RaftConfiguration(servers=tuple(servers) or None)
+
+    def _known_servers(self) -> Mapping[str, Server]:
+        """Servers of the region by Raft address, whatever their status."""
+        servers = map(parse_server, self._core.serf.members.values())
+        return {
+            str(server.address): server
+            for server in servers
+            if server is not None and server.region == self._core.region
+        }
+
+    async def remove_by_address(self, request: OperatorRaftRemovePeerByAddress) -> Done:
+        """Take a server out of Raft by its address."""
+        remove = partial(self._remove, "address", request.address)
+        return await self._forwarding.at_leader(request, remove)
+
+    async def remove_by_id(self, request: OperatorRaftRemovePeerByID) -> Done:
+        """Take a server out of Raft by its id."""
+        return await self._forwarding.at_leader(request, partial(self._remove, "id", request.id))
+
+    async def _remove(self, what: str, text: str) -> Done:
+        peer_id = self._id_of(what, text)
+        await self._consensus.remove_server(peer_id, self._services.now() + WRITE_TIME)
+        return Done()
+
+    def _id_of(self, what: str, text: str) -> str:
+        """The id of the peer whose `id` or `address` is written like this."""
+        for peer in self._consensus.configuration:
+            if str(getattr(peer, what)) == text:
+                return peer.id
+        raise RequestFailed(f'{what} "{text}" was not found in the Raft configuration')
+
+    async def transfer_leadership(self, request: OperatorTransferLeadershipToPeer) -> Done:
+        """Let another server lead."""
+        return await self._forwarding.at_leader(request, lambda: self._transfer(request))
+
+    async def _transfer(self, request: OperatorTransferLeadershipToPeer) -> Done:
+        target: str | None = None
+        if request.id:
+            target = self._id_of("id", request.id)
+        elif request.address:
+            target = self._id_of("address", request.address)
+        await self._consensus.transfer_leadership(target, self._services.now() + WRITE_TIME)
+        return Done()
+
+    async def autopilot(self, request: OperatorAutopilotGetConfiguration) -> AutopilotConfig:
+        """The autopilot configuration."""
+
+        async def look() -> AutopilotConfig:
+            if not request.stale:
+                await self._consensus.read_index(self._services.now() + READ_TIME)
+            config = self._replicated.state.autopilot
+            if config is None:
+                raise RequestFailed("autopilot config not initialized yet")
+            return config
+
+        return await self._forwarding.at_leader(request, look)
+
+    async def set_autopilot(self, request: OperatorAutopilotSetConfiguration) -> bool:
+        """Change the autopilot configuration; False if somebody else changed it meanwhile."""
+
+        async def write() -> bool:
+            command = SetAutopilot(request.config, cas=request.cas)
+            outcome = await self._replicated.write(command, self._services.now())
+            return isinstance(outcome, Written)
+
+        return await self._forwarding.at_leader(request, write)
+
+    async def scheduler(self, request: OperatorSchedulerGetConfiguration) -> SchedulerConfigFound:
+        """The settings of the scheduler."""
+        replicated = self._replicated
+
+        def look() -> SchedulerConfigFound:
+            config = replicated.state.scheduler
+            return SchedulerConfigFound(
+                scheduler_config=config, **replicated.about(config.modify_index)
+            )
+
+        read = partial(replicated.read, request, (Table.SCHEDULER,), look, self._services)
+        return await self._forwarding.at_leader(request, read)
+
+    async def set_scheduler(
+        self, request: OperatorSchedulerSetConfiguration
+    ) -> SchedulerConfigWritten:
+        """Change the settings of the scheduler."""
+
+        async def write() -> SchedulerConfigWritten:
+            command = SetSchedulerConfig(request.config, cas=request.cas)
+            outcome = await self._replicated.write(command, self._services.now())
+            if isinstance(outcome, Written):
+                return SchedulerConfigWritten(updated=True, index=outcome.index)
+            return SchedulerConfigWritten(index=self._replicated.state.last_index)
+
+        return await self._forwarding.at_leader(request, write)
+
+    async def health(self, request: OperatorServerHealth) -> RegionHealth:
+        """How the leader sees the servers."""
+        return await self._forwarding.to_leader(request, self._health)
+
+    def _health(self) -> RegionHealth:
+        servers = self._core.servers.local_peers.values()
+        if any(server.raft_version < 3 for server in servers):
+            raise RequestFailed(OLD_RAFT)
+        return self._replicated.health()

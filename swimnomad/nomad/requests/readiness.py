@@ -1,0 +1,20 @@
+"""Whether a server counts toward the quorum: the condition for replacing the next one."""
+
+from __future__ import annotations
+
+from swimnomad.base.names import Address
+from swimnomad.nomad.server_core.view import ConsensusView
+
+
+def voter_problem(consensus: ConsensusView, address: Address) -> str:
+    """Return why the server at this Raft address is not an up-to-date voter; empty if it is one."""
+    if consensus.leader is None:
+        return "no leader"
+    # Until it has caught up, a restarted server has the configuration from before its restart.
+    status = consensus.status
+    if not 0 < status.settled_index <= status.applied_index:
+        return "catching up with the leader"
+    # Compare addresses, not IDs: the entry of a server that moved has its old address at first.
+    if not any(peer.is_voter and peer.address == address for peer in consensus.configuration):
+        return "not a voter"
+    return ""

@@ -1,0 +1,271 @@
+"""How a server answers requests, whichever way they came: each by its own rules, then by itself.
+
+Source: nomad v1.0.4, nomad/server.go, setupRpcServer.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
+from functools import cache
+from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
+
+import msgspec
+
+from swimnomad.errors import OperationError
+from swimnomad.nomad.api.agents import (
+    AgentHost,
+    AgentMonitor,
+    AgentProfile,
+    ClientStats,
+    ClientStatsStats,
+    HostFound,
+    Profile,
+)
+from swimnomad.nomad.api.events import EventStream, Streamed
+from swimnomad.nomad.api.operations import OPERATIONS, Request, Targeted
+from swimnomad.nomad.interfaces.failures import (
+    PERMISSION_DENIED,
+    TOKEN_EXPIRED,
+    RequestFailed,
+    uncoded,
+)
+from swimnomad.nomad.interfaces.host import describe_host
+from swimnomad.nomad.interfaces.identifiers import uuid_flaw
+from swimnomad.nomad.interfaces.node_links import NodeLink
+from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
+from swimnomad.nomad.jobs.reads import JobReads
+from swimnomad.nomad.jobs.writes import JobWrites
+from swimnomad.nomad.requests.acl import ACLRequests
+from swimnomad.nomad.requests.catalog import CatalogRequests
+from swimnomad.nomad.requests.event_stream import state_events
+from swimnomad.nomad.requests.monitor import OpenMonitors, known_level, own_log
+from swimnomad.nomad.requests.node_pools import NodePoolRequests
+from swimnomad.nomad.requests.nodes import NodeRequests
+from swimnomad.nomad.requests.operator import OperatorRequests
+from swimnomad.nomad.requests.profiles import take_profile
+from swimnomad.nomad.requests.snapshot import SnapshotRequests
+from swimnomad.nomad.requests.status import StatusRequests
+from swimnomad.nomad.routing.forwarding import Forwarding
+from swimnomad.nomad.routing.node_reach import NodeReach
+from swimnomad.nomad.routing.replicated import Replicated
+
+if TYPE_CHECKING:
+    from swimnomad.nomad.config.agent import AgentConfig
+    from swimnomad.nomad.config.tags import Server
+    from swimnomad.nomad.gossip.core import NomadCore
+    from swimnomad.nomad.process.services import Services
+    from swimnomad.nomad.routing.access import Access
+    from swimnomad.nomad.routing.catch_up import CatchUp
+
+Reply = TypeVar("Reply")
+
+
+class Handler(NamedTuple):
+    """What answers an operation; it may take the connection that the request came over."""
+
+    answer: Callable[..., Awaitable[object]]
+    takes_link: bool
+
+
+def handlers_of(*answerers: object) -> Mapping[type, Handler]:
+    """What answers each operation: the public method whose `request` is of its class."""
+    return {
+        kind: Handler(getattr(answerer, name), takes_link)
+        for answerer in answerers
+        for name, kind, takes_link in _handler_names(cast(Any, type(answerer)))
+    }
+
+
+@cache
+def _handler_names(answerer: type) -> Sequence[tuple[str, type, bool]]:
+    kinds = {kind.__name__: kind for kind in OPERATIONS if not issubclass(kind, Streamed)}
+    found = []
+    for name, method in vars(answerer).items():
+        hints = getattr(method, "__annotations__", {})
+        if not name.startswith("_") and hints.get("request") in kinds:
+            found.append((name, kinds[hints["request"]], "link" in hints))
+    return found
+
+
+class ServerRequests:
+    """The requests that a server accepts; the one that answers checks the caller's rights."""
+
+    def __init__(
+        self,
+        config: AgentConfig,
+        core: NomadCore,
+        services: Services,
+        access: Access,
+        catch_up: CatchUp,
+        monitors: OpenMonitors,
+        replicated: Replicated,
+    ) -> None:
+        self._config = config
+        self._name = config.member_name
+        self._services = services
+        self._access = access
+        self._catch_up = catch_up
+        self._monitors = monitors
+        self._replicated = replicated
+        self._links = replicated.links
+        self._state = replicated.state
+        self._forwarding = forwarding = Forwarding(core, services, access, catch_up)
+        self._reach = NodeReach(core, forwarding, replicated)
+        status = StatusRequests(config, core, forwarding, access, replicated)
+        jobs = JobWrites(services, forwarding, replicated, fakes_jobs=config.server.fake_jobs)
+        work = JobReads(services, forwarding, replicated, access)
+        catalog = CatalogRequests(services, forwarding, replicated, access)
+        nodes = NodeRequests(core, services, forwarding, replicated, jobs)
+        acl = ACLRequests(services, forwarding, replicated, access, config)
+        pools = NodePoolRequests(services, forwarding, replicated, access, nodes, work)
+        operators = OperatorRequests(core, services, forwarding, replicated)
+        snapshots = SnapshotRequests(services, forwarding, replicated)
+        self._handlers = handlers_of(
+            self, status, nodes, acl, operators, snapshots, jobs, work, catalog, pools
+        )
+
+    def forget_link(self, link: NodeLink) -> None:
+        """A connection that requests came over is closed."""
+        self._links.forget(link)
+
+    async def answer(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
+        """Answer a request here or have it answered where it belongs.
+
+        Args:
+            request: What is asked.
+            link: The connection that it came over, if the one who asks can be called back on it.
+
+        Raises:
+            OperationError: It was refused, here or there, or could not be passed on.
+        """
+        handler = self._handlers.get(type(request))
+        if handler is None:
+            raise RequestFailed(f"no server answers {type(request).__name__}")
+        answer = handler.answer(request, link) if handler.takes_link else handler.answer(request)
+        return cast(Reply, await answer)
+
+    async def host(self, request: AgentHost) -> HostFound:
+        """The host of an agent."""
+        await self._access.check(request)
+        self._access.check_debug()  # here as well as where it ends: so Nomad
+        if self._is_for_node(request):
+            return await self._ask_node(request)
+        target = self._forwarding.to_target(request)
+        if target is not None:
+            return await self._forwarding.pass_on(target, request)
+        return HostFound(self._name, describe_host(await self._services.host_facts()))
+
+    async def client_stats(self, request: ClientStatsStats) -> ClientStats:
+        """How busy the host of a client node is."""
+
+        async def ask() -> ClientStats:
+            if not request.node_id:
+                raise RequestFailed("missing NodeID")
+            try:
+                return await self._ask_node(request)
+            except RequestFailed as error:
+                raise uncoded(error) from None
+
+        # Any server of the region knows where a node is, so it need not be the leader.
+        return await self._forwarding.in_region(request, ask)
+
+    async def profile(self, request: AgentProfile) -> Profile:
+        """A profile of an agent."""
+        await self._access.check(request)
+        if self._is_for_node(request):
+            return await self._ask_node(request)
+        target = self._forwarding.to_target(request)
+        if target is not None:
+            return await self._forwarding.pass_on(target, request)
+        self._access.check_debug()
+        return await take_profile(request, self._name, self._services)
+
+    @asynccontextmanager
+    async def monitor(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
+        """The log of this server or of the one the request names, piece by piece.
+
+        Raises:
+            StreamFailed: From the entry, before anything was sent, or from the pieces.
+        """
+        await self._check_reader(request)
+        if known_level(request.level) is None:
+            raise RemoteStreamFailed("Unknown log level", code=400)
+        with self._monitors.one_more():
+            async with await self._log_of_target(request) as pieces:
+                yield pieces
+
+    @asynccontextmanager
+    async def events(self, request: EventStream) -> AsyncIterator[Pieces]:
+        """The changes of this server's state, or those of another region; raises as `monitor`."""
+        source: AbstractAsyncContextManager[Pieces]
+        try:
+            if (server := self._forwarding.other_region(request)) is not None:
+                source = self._forwarding.remote.stream(server.address, server.region, request)
+            else:
+                source = aclosing(
+                    state_events(request, self._replicated, self._access, self._services)
+                )
+        except RequestFailed as error:
+            raise RemoteStreamFailed(str(error), code=500) from None
+        with self._monitors.one_more():
+            async with source as pieces:
+                yield pieces
+
+    async def _log_of_target(self, request: AgentMonitor) -> AbstractAsyncContextManager[Pieces]:
+        """The log that a request means.
+
+        Raises:
+            StreamFailed: There is no way to it.
+        """
+        if request.node_id:
+            # The region is not looked at, and the coded text travels as it is.
+            try:
+                server = await self._who_knows_node(request.node_id)
+            except RequestFailed as error:
+                raise RemoteStreamFailed(str(error), code=500) from None
+            if server is None:
+                return self._reach.monitor(request)
+            passed_on = msgspec.structs.replace(request, forwarded=True)
+            return self._forwarding.remote.stream(server.address, server.region, passed_on)
+        try:
+            if not request.region:
+                raise RequestFailed("missing target RPC")
+            target = None
+            if request.server_id:
+                target = self._forwarding.named_server(request.server_id, request.region)
+        except RequestFailed as error:
+            raise RemoteStreamFailed(str(error), code=400) from None
+        if target is None:
+            return own_log(self._services, request)
+        passed_on = msgspec.structs.replace(request, server_id="", forwarded=True)
+        try:
+            remote = self._forwarding.remote
+        except RequestFailed as error:
+            raise RemoteStreamFailed(str(error), code=500) from None
+        return remote.stream(target.address, target.region, passed_on)
+
+    async def _check_reader(self, request: AgentMonitor) -> None:
+        """Refuse who may not read logs; a token that nobody knows is refused without a number."""
+        try:
+            await self._access.check(request)
+        except OperationError as error:
+            code = 403 if str(error) in (PERMISSION_DENIED, TOKEN_EXPIRED) else None
+            raise RemoteStreamFailed(str(error), code=code) from None
+
+    async def _ask_node(self, request: Targeted[Reply]) -> Reply:
+        """Ask the client node that a request names."""
+        server = await self._who_knows_node(request.node_id)
+        if server is not None:
+            return await self._forwarding.pass_on(server, request)
+        return await self._reach.ask(request)
+
+    async def _who_knows_node(self, node_id: str) -> Server | None:
+        """The server that can say whether there is such a node; None if that is this one."""
+        if uuid_flaw(node_id) or self._state.node(node_id) is not None:
+            return None
+        return await self._catch_up.who_knows()
+
+    def _is_for_node(self, request: Targeted[Any]) -> bool:
+        """Whether a request is for a client node of this region."""
+        return bool(request.node_id) and request.region == self._config.region

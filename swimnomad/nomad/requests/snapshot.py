@@ -1,0 +1,65 @@
+"""Backups of the replicated state: made by the leader, or by any server if they may be stale.
+
+Source: nomad v1.0.4, nomad/operator_endpoint.go, snapshotSave, snapshotRestore.
+"""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import TYPE_CHECKING
+
+from swimnomad.nomad.api.operators import (
+    OperatorSnapshotRestore,
+    OperatorSnapshotSave,
+    SnapshotRestored,
+    SnapshotSaved,
+)
+from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.routing.replicated import READ_TIME
+from swimnomad.nomad.state.archive import BadArchive, digest_of, pack, unpack
+
+if TYPE_CHECKING:
+    from swimnomad.nomad.process.services import Services
+    from swimnomad.nomad.routing.forwarding import Forwarding
+    from swimnomad.nomad.routing.replicated import Replicated
+
+RESTORE_TIME = 300.0
+"""Seconds after which a restore is given up that no quorum has confirmed."""
+
+
+class SnapshotRequests:
+    """What one server answers about backups."""
+
+    def __init__(self, services: Services, forwarding: Forwarding, replicated: Replicated) -> None:
+        self._services = services
+        self._forwarding = forwarding
+        self._replicated = replicated
+
+    async def save(self, request: OperatorSnapshotSave) -> SnapshotSaved:
+        """Make a backup."""
+        return await self._forwarding.at_leader(request, lambda: self._save(request))
+
+    async def _save(self, request: OperatorSnapshotSave) -> SnapshotSaved:
+        deadline = self._services.now() + READ_TIME
+        saved = await self._replicated.consensus.save_snapshot(deadline, stale=request.stale)
+        try:
+            archive = await self._services.compute(partial(pack, saved, self._services.wall_time()))
+        except BadArchive as error:
+            raise RequestFailed(str(error)) from None
+        digest = await self._services.compute(partial(digest_of, archive))
+        about = self._replicated.about(saved.index)
+        return SnapshotSaved(archive=archive, digest=digest, **about)
+
+    async def restore(self, request: OperatorSnapshotRestore) -> SnapshotRestored:
+        """Let a backup replace the state."""
+        return await self._forwarding.at_leader(request, lambda: self._restore(request))
+
+    async def _restore(self, request: OperatorSnapshotRestore) -> SnapshotRestored:
+        try:
+            backup = await self._services.compute(partial(unpack, request.archive))
+        except BadArchive as error:
+            text = f"failed to restore from snapshot: {error}"
+            raise RequestFailed(text, status=400) from None
+        deadline = self._services.now() + RESTORE_TIME
+        await self._replicated.consensus.restore_snapshot(backup.state, deadline)
+        return SnapshotRestored(**self._replicated.about(self._replicated.state.last_index))

@@ -1,0 +1,153 @@
+"""What one server answers about itself and its region.
+
+Source: Nomad v1.0.4, nomad/status_endpoint.go, nomad/regions_endpoint.go.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, TypeVar
+
+import msgspec
+
+from swimnomad.nomad.api.operations import Done, Read
+from swimnomad.nomad.api.status import (
+    PROGRAM,
+    RAFT_FORMAT,
+    MemberRecord,
+    Members,
+    NodeConnection,
+    RaftStats,
+    RegionList,
+    ServerIdentity,
+    StatusHasNodeConn,
+    StatusLeader,
+    StatusMembers,
+    StatusPeers,
+    StatusPing,
+    StatusRaftStats,
+    StatusVersion,
+    SwimnomadIdentity,
+    Version,
+)
+from swimnomad.nomad.config.tags import NOMAD_VERSION, parse_server
+from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.raft_api import raft_stats_of, voters_of
+from swimnomad.nomad.server_core.view import ConsensusView
+from swimnomad.nomad.state.cluster_id import cluster_id_of
+
+if TYPE_CHECKING:
+    from swimnomad.nomad.config.agent import AgentConfig
+    from swimnomad.nomad.gossip.core import NomadCore
+    from swimnomad.nomad.routing.access import Access
+    from swimnomad.nomad.routing.forwarding import Forwarding
+    from swimnomad.nomad.routing.replicated import Replicated
+
+Asked = TypeVar("Asked", bound=Read[Any])
+
+VERSION = Version(NOMAD_VERSION, {"protocol": 1, "api.major": 1, "api.minor": 1})
+
+
+class StatusRequests:
+    """What a server answers about itself and its region, read at the moment of asking."""
+
+    def __init__(
+        self,
+        config: AgentConfig,
+        core: NomadCore,
+        forwarding: Forwarding,
+        access: Access,
+        replicated: Replicated,
+    ) -> None:
+        self._config = config
+        self._core = core
+        self._forwarding = forwarding
+        self._access = access
+        self._replicated = replicated
+        self._raft = replicated.consensus
+        self._instance = ""
+
+    async def ping(self, request: StatusPing) -> Done:
+        """Say that this server is there."""
+        return Done()
+
+    async def version(self, request: StatusVersion) -> Version:
+        """Which version the region speaks."""
+        return await self._forwarding.to_leader(request, lambda: VERSION)
+
+    async def leader(self, request: StatusLeader) -> str:
+        """Raft address of the leader; empty if there is none."""
+        return await self._forwarding.to_leader(
+            self._at_home(request), lambda: str(self._raft.leader or "")
+        )
+
+    async def peers(self, request: StatusPeers) -> tuple[str, ...]:
+        """Raft addresses of the voters."""
+        return await self._forwarding.to_leader(
+            self._at_home(request), lambda: tuple(map(str, voters_of(self._raft.configuration)))
+        )
+
+    def _at_home(self, request: Asked) -> Asked:
+        """The request, meant for our own region if it names none."""
+        if request.region:
+            return request
+        return msgspec.structs.replace(request, region=self._config.region)
+
+    async def members(self, request: StatusMembers) -> Members:
+        """Every member that is remembered, whatever its status or region."""
+        await self._access.check(request)
+        config = self._config
+        known = tuple(map(MemberRecord.of, self._core.serf.members.values()))
+        return Members(config.node_name, config.region, config.datacenter, known)
+
+    async def raft_stats(self, request: StatusRaftStats) -> RaftStats:
+        """How far the log is."""
+        return raft_stats_of(self._raft.status)
+
+    async def regions(self, request: RegionList) -> tuple[str, ...]:
+        """Regions with at least one server that is neither failed nor left, sorted."""
+        return tuple(self._core.servers.regions)
+
+    async def identity(self, request: SwimnomadIdentity) -> ServerIdentity:
+        """Who this server is."""
+        replicated = self._replicated
+        self._instance = self._instance or replicated.new_id()
+        cluster_id = cluster_id_of(replicated.state) or replicated.kept_cluster_id
+        process = self._instance, replicated.started
+        return identity_of(self._core, self._raft, cluster_id, process)
+
+    async def node_connection(self, request: StatusHasNodeConn) -> NodeConnection:
+        """Whether a node is connected here."""
+        if not request.node_id:
+            raise RequestFailed("Must provide the NodeID")
+        link = self._replicated.links.newest(request.node_id)
+        if link is None:
+            return NodeConnection(False)
+        return NodeConnection(True, link.established)
+
+
+def identity_of(
+    core: NomadCore, consensus: ConsensusView, cluster_id: str, process: tuple[str, int]
+) -> ServerIdentity:
+    """Who a server of this program is.
+
+    Args:
+        core: Its gossip.
+        consensus: Its Raft.
+        cluster_id: Empty if it does not know that.
+        process: What distinguishes its process from all others, and when that was started.
+    """
+    own = core.serf.local_member
+    server, voters = parse_server(own), [one for one in consensus.configuration if one.is_voter]
+    is_voter = server is not None and any(one.address == server.address for one in voters)
+    instance, started = process
+    return ServerIdentity(
+        program=PROGRAM,
+        raft_format=RAFT_FORMAT,
+        name=own.name,
+        region=core.region,
+        node_id=own.tags.get("id", "") if consensus.status.owns_id else "",
+        cluster_id=cluster_id,
+        instance=instance,
+        voters=len(voters) if is_voter else 0,
+        started=started,
+    )

@@ -1,0 +1,353 @@
+"""Elections: the only file that moves a node from one state to another.
+
+The head of `node` shows the states. Raft's promise is one leader a term. It holds because each
+server votes once a term and a leader needs a majority; votes are made durable before they are sent.
+
+A server that was cut off hears no leader, and each of its attempts would raise the term. When it
+came back, its higher term would depose a healthy leader. So a server first asks whether it would be
+elected (pre-vote), which changes no term, and voters that hear a leader say no.
+
+Source: Ongaro 2014, §3.4, §4.2.3, §9.6.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from types import MappingProxyType
+
+from swimnomad.protocol.raft.context import Outgoing, RaftContext
+from swimnomad.protocol.raft.events import (
+    BecameLeader,
+    ElectionAborted,
+    ElectionStarted,
+    LostLeadership,
+    VoteDenied,
+    VoteFailed,
+)
+from swimnomad.protocol.raft.inputs import Failure, Ticket
+from swimnomad.protocol.raft.memory import Memory
+from swimnomad.protocol.raft.messages import (
+    PreVote,
+    PreVoteReply,
+    Refusal,
+    RequestVote,
+    RequestVoteReply,
+    TimeoutNow,
+    TimeoutNowReply,
+)
+from swimnomad.protocol.raft.servers import ServerAddress
+from swimnomad.protocol.raft.stats import State
+from swimnomad.protocol.raft.timers import ElectionTimeout
+
+LEGAL: Mapping[State, frozenset[State]] = MappingProxyType(
+    {
+        State.FOLLOWER: frozenset(
+            # A single voter, and one that a leader hands over to, skip the pre-vote.
+            {State.FOLLOWER, State.PRE_CANDIDATE, State.CANDIDATE, State.STOPPED}
+        ),
+        State.PRE_CANDIDATE: frozenset(
+            {State.PRE_CANDIDATE, State.CANDIDATE, State.FOLLOWER, State.STOPPED}
+        ),
+        State.CANDIDATE: frozenset(
+            {State.PRE_CANDIDATE, State.CANDIDATE, State.LEADER, State.FOLLOWER, State.STOPPED}
+        ),
+        State.LEADER: frozenset({State.FOLLOWER, State.STOPPED}),
+        State.STOPPED: frozenset(),
+    }
+)
+"""Which state may follow which."""
+
+NO_PEERS = "no known peers"
+NOT_STABLE = "not part of stable configuration"
+INCOMPLETE = "this server has lost entries that it had acknowledged"
+COPIED_LOG = "this server's log is a copy of another server's"
+HALF_A_VOTE = "it may have lost entries: its vote counts only if all voters vote alike"
+
+
+class Elections:
+    """Elections, votes and changes of leader.
+
+    Attributes:
+        on_elected: Called when this node has become leader.
+        on_deposed: Called when it is no longer leader.
+        on_leader: Called when it begins to follow a leader.
+    """
+
+    def __init__(self, context: RaftContext, memory: Memory) -> None:
+        self._context = context
+        self._memory = memory
+        self._votes: dict[ServerAddress, None] = {}
+        self._votes_if_unanimous: dict[ServerAddress, None] = {}
+        self._patience = 0.0
+        self._patient_since = 0.0
+        self.on_elected: Callable[[], None] = lambda: None
+        self.on_deposed: Callable[[str], None] = lambda _reason: None
+        self.on_leader: Callable[[ServerAddress], None] = lambda _leader: None
+
+    # --- moving -----------------------------------------------------------------------------------
+
+    def _move(self, state: State) -> None:
+        context = self._context
+        assert state in LEGAL[context.state], f"{context.state} to {state}"
+        context.state = state
+
+    def adopt_term(self, term: int, reason: str) -> None:
+        """A peer has a newer term: become follower in it, of a leader still unknown."""
+        assert term > self._context.term
+        self._to_follower(term, None, reason)
+
+    def follow(self, term: int, leader: ServerAddress) -> None:
+        """Follow the leader of a term that is not older than ours."""
+        context = self._context
+        context.last_contact = self._patient_since = context.now
+        if context.state is State.FOLLOWER and (term, leader) == (context.term, context.leader):
+            return
+        self._to_follower(term, leader, f"{leader} leads term {term}")
+        self.on_leader(leader)
+
+    def step_down(self, reason: str) -> None:
+        """As leader: follow, in the same term."""
+        self._to_follower(self._context.term, None, reason)
+
+    def _to_follower(self, term: int, leader: ServerAddress | None, reason: str) -> None:
+        context = self._context
+        led = context.term if context.state is State.LEADER else None
+        if context.state is not State.FOLLOWER:
+            self._move(State.FOLLOWER)
+            self._votes.clear()
+            self._votes_if_unanimous.clear()
+            if led is not None:
+                self.on_deposed(reason)
+            context.in_flight.clear()
+            self.wait_for_leader()
+        is_new_term = term > context.term
+        if is_new_term:
+            context.set_term(term, None)
+        if led is not None:
+            context.emit(LostLeadership(led, reason))
+        context.set_leader(leader, is_new_term=is_new_term)
+
+    def stop(self) -> None:
+        """End for good."""
+        self._move(State.STOPPED)
+        self._votes.clear()
+        self._votes_if_unanimous.clear()
+        self._context.in_flight.clear()
+
+    def wait_for_leader(self) -> None:
+        """As a follower: stand for election unless a leader is heard in time."""
+        context = self._context
+        self._patient_since = context.now
+        self._patience = context.stretch(context.config.heartbeat_timeout)
+        context.set_timer(ElectionTimeout(), context.now + self._patience)
+
+    # --- standing ---------------------------------------------------------------------------------
+
+    def on_timeout(self) -> None:
+        """Begin an election if no leader was heard, or if the last one had no winner."""
+        context = self._context
+        if context.state is State.LEADER:
+            return
+        # Messages of the leader do not move the timer, since there are many. It checks here.
+        due = self._patient_since + self._patience
+        if context.state is State.FOLLOWER and due > context.now:
+            context.set_timer(ElectionTimeout(), due)
+            return
+        context.set_leader(None)
+        known = context.configurations
+        if not known.may_stand:
+            context.emit(ElectionAborted(NOT_STABLE if known.latest.servers else NO_PEERS))
+            self.wait_for_leader()
+            return
+        obstacle = self._obstacle
+        if obstacle:
+            context.emit(ElectionAborted(obstacle))
+            if context.state is not State.FOLLOWER:
+                self._to_follower(context.term, None, obstacle)
+            else:
+                self.wait_for_leader()
+            return
+        self._report_silent()
+        self._campaign()
+
+    @property
+    def _obstacle(self) -> str:
+        """Why a voter must not stand; empty if it may."""
+        if self._context.aside or not self._memory.has_lost:
+            return self._context.aside
+        return INCOMPLETE if self._memory.copied is None else COPIED_LOG
+
+    def _report_silent(self) -> None:
+        """Report the voters that did not answer in the last election, if there was one."""
+        context = self._context
+        if context.state is not State.FOLLOWER:
+            for sent in context.in_flight.values():
+                seconds = context.now - sent.at
+                context.emit(VoteFailed(sent.to, context.term, f"no answer within {seconds:.1f} s"))
+            for voter in self._votes_if_unanimous:
+                context.emit(VoteFailed(voter, context.term, HALF_A_VOTE))
+
+    def _campaign(self) -> None:
+        context = self._context
+        known = context.configurations
+        is_alone = known.is_voter and len(known.voters) == 1
+        if context.config.pre_vote and not is_alone:
+            self._ask(State.PRE_CANDIDATE)
+        else:
+            self._stand(is_transfer=False)
+
+    def _stand(self, *, is_transfer: bool) -> None:
+        """A new term, and our vote for ourselves."""
+        context = self._context
+        context.set_leader(None)
+        context.set_term(context.term + 1, context.config.address)
+        self._ask(State.CANDIDATE, is_transfer=is_transfer)
+
+    def _ask(self, state: State, *, is_transfer: bool = False) -> None:
+        context = self._context
+        own = context.config.address
+        self._move(state)
+        context.in_flight.clear()
+        self._votes = {own: None}
+        self._votes_if_unanimous.clear()
+        wait = context.stretch(context.config.election_timeout)
+        context.set_timer(ElectionTimeout(), context.now + wait)
+        last, last_term = context.log.last_index, context.last_term
+        request: PreVote | RequestVote
+        if state is State.PRE_CANDIDATE:
+            request = PreVote(context.term + 1, own, last, last_term)
+        else:
+            request = RequestVote(context.term, own, last, last_term, is_transfer)
+        context.emit(ElectionStarted(request.term, state is State.PRE_CANDIDATE))
+        for server in context.configurations.voters:
+            if server.id != context.config.id:
+                context.send(server.address, request)
+        self._count()
+
+    @property
+    def _has_majority(self) -> bool:
+        """Whether enough voters agree: a quorum, or all of them if some may have lost entries."""
+        known, votes, partial = self._context.configurations, self._votes, self._votes_if_unanimous
+        granted = agreeing = 0
+        for server in known.voters:
+            # Ourselves by id: our entry may have a newer address than the one that we use.
+            if server.id == self._context.config.id:
+                granted += not self._memory.has_lost
+                agreeing += 1
+            else:
+                granted += server.address in votes
+                agreeing += server.address in votes or server.address in partial
+        return granted >= known.quorum or agreeing == len(known.voters)
+
+    def _count(self) -> None:
+        context = self._context
+        if not self._has_majority:
+            return
+        if context.state is State.PRE_CANDIDATE:
+            self._stand(is_transfer=False)
+            return
+        self._move(State.LEADER)
+        self._votes.clear()
+        self._votes_if_unanimous.clear()
+        context.in_flight.clear()
+        context.cancel_timer(ElectionTimeout())
+        context.write_term()  # An only voter has sent nothing yet, so its vote is not written.
+        context.emit(BecameLeader(context.term))
+        context.set_leader(context.config.address)
+        self.on_elected()
+
+    def on_vote_reply(self, sent: Outgoing, reply: PreVoteReply | RequestVoteReply) -> None:
+        """Count a voter's answer. Answers with newer terms do not come here."""
+        asked = PreVote if self._context.state is State.PRE_CANDIDATE else RequestVote
+        if sent.kind is not asked or sent.term != self._context.term:
+            return
+        if reply.granted:
+            self._take_vote(sent.to)
+        elif isinstance(reply, RequestVoteReply) and reply.if_unanimous:
+            self._votes_if_unanimous[sent.to] = None
+            self._count()
+
+    def on_vote_failure(self, sent: Outgoing, failure: Failure, reason: str) -> None:
+        """A voter does not answer. One that does not know pre-votes counts as agreeing."""
+        if failure is not Failure.UNSUPPORTED:
+            self._context.emit(VoteFailed(sent.to, self._context.term, reason))
+        elif self._context.state is State.PRE_CANDIDATE and sent.kind is PreVote:
+            self._take_vote(sent.to)
+
+    def _take_vote(self, voter: ServerAddress) -> None:
+        self._votes[voter] = None
+        self._count()
+
+    # --- voting -----------------------------------------------------------------------------------
+
+    def _missing_in_log(self, request: PreVote | RequestVote) -> str:
+        """What a candidate's log lacks for our vote; empty if it reaches as far as ours.
+
+        This keeps acknowledged writes. Each is in the logs of a majority, and every leader was
+        elected by a majority, so some voter had it and would have refused a shorter log.
+        """
+        context, acknowledged = self._context, self._memory.acknowledged
+        own = (context.last_term, context.log.last_index)
+        if (request.last_term, request.last_index) >= max(own, acknowledged):
+            return ""
+        ends = f"its log ends at {request.last_index} of term {request.last_term}"
+        if acknowledged <= own:
+            return ends
+        term, index = acknowledged
+        return f"{ends}, but this server had acknowledged entry {index} of term {term}"
+
+    def on_pre_vote(self, ticket: Ticket, request: PreVote) -> None:
+        """Answer a pre-vote. Nothing changes here."""
+        context = self._context
+        self._memory.meet(request.candidate)
+        reason = ""
+        if context.hears_leader and context.leader != request.candidate:
+            reason = f"{context.leader} leads"
+        elif request.term <= context.term:
+            reason = f"the term here is {context.term} already"
+        else:
+            reason = self._missing_in_log(request)
+        if reason:
+            context.emit(VoteDenied(request.candidate, request.term, reason))
+        context.answer(ticket, PreVoteReply(context.term, not reason))
+
+    def on_vote_request(self, ticket: Ticket, request: RequestVote) -> None:
+        """A candidate asks for our vote."""
+        context = self._context
+        candidate = request.candidate
+        self._memory.meet(candidate)
+        # Otherwise any server that does not hear the leader could depose it.
+        keeps = context.hears_leader and context.leader != candidate and not request.is_transfer
+        if keeps or request.term < context.term:
+            reason = f"{context.leader} leads" if keeps else f"the term here is {context.term}"
+            context.refuse(candidate, request, reason)
+            context.answer(ticket, RequestVoteReply(context.term, False))
+            return
+        if request.term > context.term:
+            self.adopt_term(request.term, f"{candidate} stands for term {request.term}")
+        if context.voted_for not in (None, candidate):
+            reason = f"the vote went to {context.voted_for}"
+        else:
+            reason = self._missing_in_log(request)
+        if reason:
+            context.emit(VoteDenied(candidate, request.term, reason))
+        else:
+            context.set_term(request.term, candidate)
+            self._patient_since = context.now
+        has_vote, is_sure = not reason, self._memory.is_sure
+        reply = RequestVoteReply(context.term, has_vote and is_sure, has_vote and not is_sure)
+        context.answer(ticket, reply)
+
+    def on_timeout_now(self, ticket: Ticket, request: TimeoutNow, source: str) -> None:
+        """The leader hands over to us. The message does not name its sender."""
+        context = self._context
+        if context.state is not State.FOLLOWER or context.leader is None:
+            reason = "nobody leads who could hand over"
+        elif not context.configurations.is_voter:
+            reason = "this server is not a voter"
+        else:
+            context.answer(ticket, TimeoutNowReply())
+            self._stand(is_transfer=True)
+            return
+        context.refuse(source, request, reason)
+        context.answer(ticket, Refusal(reason))

@@ -1,0 +1,133 @@
+"""The regular work of a leader: heartbeats, lease, commits, stepping down.
+
+An entry of an earlier term is not committed when a majority has it: another server could still win
+and replace it. An entry of the leader's own term cannot be replaced, and commits all before it. So
+every leader begins with an empty entry (Ongaro 2014, §3.6.2).
+
+A leader that is cut off from the majority learns nothing of its successor. It steps down by itself
+when the lease ends, so that its clients ask elsewhere. A leader that removed itself from the
+configuration leads until that is committed, without counting itself, and then steps down (§4.2.2).
+"""
+
+from __future__ import annotations
+
+from swimnomad.protocol.raft.commits import Commits
+from swimnomad.protocol.raft.context import RaftContext
+from swimnomad.protocol.raft.elections import Elections
+from swimnomad.protocol.raft.log import EntryKind
+from swimnomad.protocol.raft.memory import Memory
+from swimnomad.protocol.raft.proposals import Proposals
+from swimnomad.protocol.raft.reads import DEPOSED, Reads
+from swimnomad.protocol.raft.replication import Followers
+from swimnomad.protocol.raft.stats import State
+from swimnomad.protocol.raft.timers import CommitTick, HeartbeatTick, LeaseCheck
+from swimnomad.protocol.raft.transfer import LeadershipTransfer
+
+HEARTBEATS_PER_TIMEOUT = 10
+LEASE_CHECK_MIN = 0.01
+"""Least seconds between two checks of the lease."""
+_COMMIT_TICK = CommitTick()
+
+
+class LeaderRole:
+    """The duties of a leader, from its election to its end."""
+
+    def __init__(
+        self,
+        context: RaftContext,
+        elections: Elections,
+        replication: Followers,
+        commits: Commits,
+        proposals: Proposals,
+        reads: Reads,
+        transfer: LeadershipTransfer,
+        memory: Memory,
+    ) -> None:
+        self._context = context
+        self._elections = elections
+        self._replication = replication
+        self._commits = commits
+        self._proposals = proposals
+        self._reads = reads
+        self._transfer = transfer
+        self._memory = memory
+
+    def begin(self) -> None:
+        """We were elected: send heartbeats, and write the first entry of the term."""
+        context = self._context
+        self._replication.begin()
+        self._memory.begin()
+        context.term_start = context.append_own(EntryKind.NOOP)
+        self.on_heartbeat_tick()
+        context.set_timer(LeaseCheck(), context.now + context.config.leader_lease)
+
+    def end(self, _reason: str) -> None:
+        """We no longer lead. Writes go on waiting: the next leader may commit them."""
+        context = self._context
+        for timer in (HeartbeatTick(), LeaseCheck(), CommitTick()):
+            context.cancel_timer(timer)
+        self._replication.end()
+        self._reads.give_up(DEPOSED)
+        self._transfer.on_deposed()
+
+    def on_heartbeat_tick(self) -> None:
+        """Send heartbeats."""
+        context = self._context
+        if context.state is not State.LEADER:
+            return
+        self._reads.note_round(self._replication.send_heartbeats())
+        self._replication.check_idle()
+        self._memory.send_marks()
+        interval = context.config.heartbeat_timeout / HEARTBEATS_PER_TIMEOUT
+        context.set_timer(HeartbeatTick(), context.now + context.stretch(interval))
+
+    def on_lease_check(self) -> None:
+        """Step down if a quorum was not heard for the length of the lease."""
+        context = self._context
+        if context.state is not State.LEADER:
+            return
+        lease = context.config.leader_lease
+        end = self._replication.quorum_contact + lease
+        if end <= context.now:
+            self._elections.step_down(f"no quorum was heard for {lease:g} s")
+        else:
+            context.set_timer(LeaseCheck(), max(end, context.now + LEASE_CHECK_MIN))
+
+    def on_commit_tick(self) -> None:
+        """Send the commit index to followers that do not know it."""
+        if self._context.state is State.LEADER:
+            self._replication.send_commit()
+
+    def _arm_commit_tick(self) -> None:
+        context = self._context
+        if not context.is_armed(_COMMIT_TICK) and not self._replication.all_know_commit:
+            interval = context.stretch(context.config.commit_interval)
+            context.set_timer(_COMMIT_TICK, context.now + interval)
+
+    def work(self) -> None:
+        """After every input: send, write, commit, answer reads."""
+        context = self._context
+        # Before our own write, so that all servers write at the same time.
+        self._replication.send_all()
+        self._transfer.advance()
+        context.write_entries()
+        if self._commit():
+            self._step_down_if_removed()
+        if context.state is State.LEADER:
+            self._reads.settle()
+            self._arm_commit_tick()
+
+    def _commit(self) -> bool:
+        context = self._context
+        index = self._replication.quorum_match
+        if index <= context.commit_index or context.term_at(index) != context.term:
+            return False
+        self._commits.advance(index)
+        return True
+
+    def _step_down_if_removed(self) -> None:
+        known = self._context.configurations
+        if not known.is_changing and not known.is_voter:
+            # The others learn of the commit from their next leader, which must have the entry.
+            self._replication.send_commit()
+            self._elections.step_down("this server is no voter any more")

@@ -1,0 +1,122 @@
+"""Joins, rejoins after a restart, and attempts to reach failed members again.
+
+Joins run one at a time, since each may ask to ignore old events: with two at once, that wish of one
+would hold for the other.
+
+Failed members are tried for a day (`reconnect_timeout`). Two halves of a split pool hold each other
+for failed, and after a while send each other nothing. Without these attempts they would never meet
+again.
+
+Source: serf v0.9.5, serf/serf.go, Join, handleRejoin and reconnect.
+"""
+
+from __future__ import annotations
+
+import random
+from collections import deque
+from collections.abc import Sequence
+
+from swimnomad.base.names import Operation, address_at
+from swimnomad.protocol.serf.context import SerfContext
+from swimnomad.protocol.serf.events import Member, RejoinFinished
+from swimnomad.protocol.serf.intent_traffic import IntentTraffic
+from swimnomad.protocol.serf.members import SerfMemberTable
+from swimnomad.protocol.swim.events import JoinFinished
+from swimnomad.protocol.swim.inputs import Join, JoinTarget
+
+
+def pick_reconnect(table: SerfMemberTable, rng: random.Random) -> Member | None:
+    """A failed member to contact in this round, or None.
+
+    Each member tries with the probability failed / present. So the whole pool makes about as many
+    attempts a round as there are failed members. If each member tried every time, a large pool
+    would flood a member that has just restarted.
+    """
+    failed = table.failed_count
+    if not failed:
+        return None
+    present = len(table) - failed - table.left_count
+    if rng.random() > failed / (present or 1):
+        return None
+    return table.members[rng.choice(table.failed)]
+
+
+class SerfJoins:
+    """The join under way and those waiting for their turn."""
+
+    def __init__(self, context: SerfContext, intents: IntentTraffic, rng: random.Random) -> None:
+        self._context = context
+        self._intents = intents
+        self._rng = rng
+        self._joins: deque[Join] = deque()  # The first is the one under way.
+        self._known: deque[JoinTarget] = deque()  # Likewise, for a rejoin.
+        self._known_tried = 0
+        self._way_back: Operation | None = None
+
+    @property
+    def ignores_old_events(self) -> bool:
+        """Whether the join under way wants no user events from before it."""
+        return bool(self._joins) and self._joins[0].ignore_old
+
+    def join(self, join: Join) -> None:
+        """Join, after those before it; `JoinFinished` reports the outcome."""
+        if not self._context.is_alive:
+            self.refuse(join, f"this node is {self._context.lifecycle.text}")
+        elif len(self._joins) > self._context.config.waits_max:
+            self.refuse(join, "too many joins are waiting")
+        else:
+            self._joins.append(join)
+            if len(self._joins) == 1:
+                self._context.orders.append(join)
+
+    def refuse(self, join: Join, reason: str) -> None:
+        """Report a join as failed without trying it."""
+        failures = tuple((target, reason) for target in join.targets)
+        self._context.emit(JoinFinished(join.operation, joined=0, failures=failures))
+
+    def on_finished(self, event: JoinFinished, now: float) -> None:
+        """The gossip layer has tried all targets."""
+        if event.operation == self._way_back:
+            self._on_tried(has_answered=event.joined > 0)
+        if event.operation < 0:  # Else a reconnection; if it succeeded, the member has joined.
+            return
+        self._joins.popleft()
+        if event.joined:
+            self._intents.broadcast_join(now)
+        self._context.emit(event)
+        while self._joins and not self._context.is_alive:
+            self.refuse(self._joins.popleft(), f"this node is {self._context.lifecycle.text}")
+        if self._joins:
+            self._context.orders.append(self._joins[0])
+
+    def rejoin(self, targets: Sequence[JoinTarget]) -> None:
+        """Try the members known before, in random order, until one answers; `RejoinFinished`.
+
+        One is enough: its answer contains all others. The order is random so that a pool that
+        restarts as a whole does not ask the same member.
+        """
+        self._known = deque(self._rng.sample(targets, len(targets)))
+        self._known_tried = 0
+        self._try_known()
+
+    def _try_known(self) -> None:
+        if self._known and self._context.is_alive:
+            self._known_tried += 1
+            self._way_back = self._context.own_operation()
+            self._context.orders.append(Join(self._way_back, (self._known[0],)))
+
+    def _on_tried(self, *, has_answered: bool) -> None:
+        target = self._known.popleft()
+        if has_answered or not self._known:
+            by = target if has_answered else None
+            self._context.emit(RejoinFinished(by, self._known_tried))
+            self._known.clear()
+        self._try_known()
+
+    def reconnect(self) -> None:
+        """Perhaps try a failed member (`reaper`); not if this node is leaving."""
+        context = self._context
+        member = pick_reconnect(context.table, self._rng) if context.is_alive else None
+        if member is not None:
+            target = JoinTarget(address_at(member.ip, member.port), member.name)
+            context.orders.append(Join(context.own_operation(), (target,)))

@@ -1,0 +1,542 @@
+"""One Serf node: a gossip node with tags, intents, user events and queries on top.
+
+The gossip layer answers "which nodes are reachable?". Serf adds what people want to know: whether a
+node left or failed, what role it has, and a way to send a message to all.
+
+The node passes each input to the part that it concerns and returns the effects. Events of the
+gossip layer are handled in place, so that Serf's events stand where their causes did. The rules are
+in the parts: `membership` moves members from status to status, `intent_traffic` has the intents,
+`departures` and `joins` the commands; `user_events`, `sent_queries`, `received_queries` and
+`query_replies` do what their names say; `keys` and `name_vote` use queries.
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Mapping
+from types import MappingProxyType
+from typing import Any, Final
+
+import msgspec
+
+from swimnomad.base.names import address_at
+from swimnomad.errors import MalformedMessage, UsageError
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.context import SerfContext
+from swimnomad.protocol.serf.coordinates import Coordinate
+from swimnomad.protocol.serf.delegate import SerfDelegate
+from swimnomad.protocol.serf.departures import Departures
+from swimnomad.protocol.serf.events import (
+    AnswerFinished,
+    ForceLeaveFinished,
+    KeysFinished,
+    Member,
+    MessageDropped,
+    NameConflict,
+    QueryFinished,
+    Status,
+    TagsFinished,
+    UserEventFinished,
+)
+from swimnomad.protocol.serf.filter import AdmissionControl, MemberFilter
+from swimnomad.protocol.serf.inputs import (
+    AnswerQuery,
+    ChangeKeys,
+    ForceLeave,
+    Rejoin,
+    SendQuery,
+    SendUserEvent,
+    SerfInput,
+    SetTags,
+)
+from swimnomad.protocol.serf.intent_traffic import IntentTraffic
+from swimnomad.protocol.serf.joins import SerfJoins
+from swimnomad.protocol.serf.keys import KeepKeys, KeyHolder, KeyManager
+from swimnomad.protocol.serf.lamport import Ltimes
+from swimnomad.protocol.serf.lifecycle import Lifecycle
+from swimnomad.protocol.serf.members import SerfMemberTable
+from swimnomad.protocol.serf.membership import ReapTimeout
+from swimnomad.protocol.serf.name_vote import NameVote
+from swimnomad.protocol.serf.positioning import Positioning
+from swimnomad.protocol.serf.pushpull import (
+    StateWriter,
+    buffered_events,
+    implied_intents,
+    read_state_untrusted,
+    witness_clocks,
+)
+from swimnomad.protocol.serf.query_replies import QueryReplier
+from swimnomad.protocol.serf.received_queries import ReceivedQueries
+from swimnomad.protocol.serf.sent_queries import SentQueries
+from swimnomad.protocol.serf.stats import stats_block
+from swimnomad.protocol.serf.tags import meta_of_tags
+from swimnomad.protocol.serf.timers import (
+    BroadcastTimeout,
+    PropagationOver,
+    PruneDue,
+    QueryClosed,
+    QueueCheckTick,
+    ReapTick,
+    ReconnectTick,
+    SerfTimer,
+)
+from swimnomad.protocol.serf.user_events import UserEvents
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.context import NoteSample
+from swimnomad.protocol.swim.effects import Effect, Emit, Event
+from swimnomad.protocol.swim.events import (
+    JoinFinished,
+    LeaveFinished,
+    NameConflictSeen,
+    NodeJoined,
+    NodeLeft,
+    NodeUpdated,
+    NodeView,
+    PingCompleted,
+    UpdateFinished,
+    UserMessageReceived,
+    UserStateReceived,
+)
+from swimnomad.protocol.swim.inputs import (
+    Converge,
+    DatagramReceived,
+    Join,
+    Leave,
+    LetTicksRest,
+    SendUserMessage,
+    Shutdown,
+    Start,
+    SwimInput,
+    TimerFired,
+    UpdateMeta,
+)
+from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.serf_bodies import (
+    JoinIntent,
+    LeaveIntent,
+    Query,
+    QueryResponse,
+    Relay,
+    UserEvent,
+)
+from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted
+
+_SHUTDOWN: Final = Lifecycle.SHUTDOWN  # looking it up for each input would take time
+
+
+class SerfNode:
+    """A `Core` that speaks Serf on top of a `SwimNode`. Callers' operation numbers are >= 0.
+
+    Args:
+        config: Checked here; see `SerfConfig`.
+        rng: Source of all randomness, shared with the gossip layer.
+        member_filter: Lets the application refuse members.
+        reap_timeout: Called with a gone member and the limit in force; returns the limit to apply.
+        keyring: Keys of an encrypted pool.
+        keep_keys: Stores the keyring each time a key query has changed it; None keeps nothing.
+
+    Raises:
+        UsageError: If the configuration is not allowed.
+    """
+
+    __slots__ = (
+        "_context",
+        "_departures",
+        "_events",
+        "_intents",
+        "_joins",
+        "_keyring",
+        "_keys",
+        "_name_vote",
+        "_on_serf_message",
+        "_on_swim_event",
+        "_reap_timeout",
+        "_received_queries",
+        "_replier",
+        "_sent_queries",
+        "_unborn",
+        "swim",
+    )
+
+    def __init__(
+        self,
+        config: SerfConfig,
+        rng: random.Random,
+        *,
+        member_filter: MemberFilter | None = None,
+        reap_timeout: ReapTimeout | None = None,
+        keyring: Keyring | None = None,
+        keep_keys: KeepKeys | None = None,
+    ) -> None:
+        config.validate()
+        self._keyring = keyring
+        self._reap_timeout = reap_timeout
+        self._unborn = Member(config.swim.name, b"", 0, config.tags, Status.NONE, b"")
+        self._context = context = SerfContext(config, rng)
+        self._intents = IntentTraffic(context)
+        self._departures = Departures(context, self._intents)
+        self._joins = SerfJoins(context, self._intents, rng)
+        self._events = UserEvents(context)
+        writer = StateWriter(
+            context.clocks, context.table, context.membership.ghosts, self._events.buffer
+        )
+        admission = AdmissionControl(member_filter, validate_names=config.validate_node_names)
+        self.swim = SwimNode(
+            _gossip_config(config),
+            rng,
+            delegate=SerfDelegate(
+                context.table, context.queues, writer.write, admission, context.coordinates
+            ),
+            keyring=keyring,
+        )
+        self._sent_queries = SentQueries(
+            context, self.swim, rng, lambda query, now: self._received_queries.receive(query, now)
+        )
+        self._name_vote = NameVote(context, self.swim, self._sent_queries)
+        self._replier = QueryReplier(context, self.swim, rng, self._sent_queries.on_response)
+        key_holder = KeyHolder(context, self._replier, keyring, keep_keys)
+        self._received_queries = ReceivedQueries(context, self._replier, key_holder)
+        self._keys = KeyManager(context, self.swim, self._sent_queries)
+        self._on_swim_event: dict[type[Event], Callable[[Any, float], None]] = {
+            NodeJoined: self._on_node_joined,
+            NodeLeft: lambda node, now: context.emit(context.membership.on_node_left(node, now)),
+            NodeUpdated: lambda node, _: context.emit(context.membership.on_node_updated(node)),
+            UserMessageReceived: self._on_user_message,
+            UserStateReceived: self._on_user_state,
+            NameConflictSeen: self._on_name_conflict,
+            JoinFinished: self._joins.on_finished,
+            LeaveFinished: self._departures.on_gossip_leave_finished,
+            UpdateFinished: self._on_update_finished,
+            PingCompleted: Positioning(context).on_ping_completed,
+        }
+        self._on_serf_message: dict[type, Callable[[Any, bytes, float], None]] = {
+            JoinIntent: self._intents.on_join,
+            LeaveIntent: self._intents.on_leave,
+            UserEvent: self._events.on_event,
+            Query: self._received_queries.on_query,
+            QueryResponse: self._sent_queries.on_response,
+            Relay: self._on_relay,
+        }
+
+    # -- for observers
+
+    @property
+    def name(self) -> str:
+        """The node's own name."""
+        return self._context.name
+
+    @property
+    def config(self) -> SerfConfig:
+        """Its settings."""
+        return self._context.config
+
+    @property
+    def members(self) -> Mapping[str, Member]:
+        """Every member by name, in order of appearance; a live view."""
+        return self._context.table.members
+
+    @property
+    def table(self) -> SerfMemberTable:
+        """The table that holds them; never change it."""
+        return self._context.table
+
+    @property
+    def local_member(self) -> Member:
+        """The node's own record, the last one if it is reaped; `NONE` before `Start`."""
+        membership = self._context.membership
+        return membership.table.get(self.name) or membership.departed or self._unborn
+
+    @property
+    def lifecycle(self) -> Lifecycle:
+        """Whether the node is alive, leaving, left or shut down."""
+        return self._context.lifecycle
+
+    @property
+    def keyring(self) -> Keyring | None:
+        """Keys of an encrypted pool; None for one that is not."""
+        return self._keyring
+
+    @property
+    def coordinates(self) -> Mapping[str, Coordinate] | None:
+        """Network coordinates by name, this node's included; None if it keeps none."""
+        coordinates = self._context.coordinates
+        return None if coordinates is None else coordinates.known
+
+    @property
+    def flap_count(self) -> int:
+        """Members that came back shortly after they had failed, since the start."""
+        return self._context.membership.flaps
+
+    @property
+    def ltimes(self) -> Ltimes:
+        """The newest Lamport times it has seen: of intents, and of events and queries taken in."""
+        member = self._context.clocks.member.time - 1
+        return Ltimes(member, self._events.buffer.newest, self._received_queries.buffer.newest)
+
+    @property
+    def counters(self) -> Mapping[str, int]:
+        """Name to number: events and queries, also by name, and replies."""
+        return MappingProxyType(self._context.counters)
+
+    def tell_samples(self, note_sample: NoteSample) -> None:
+        """Call `note_sample` with each value that this layer and the one below measure."""
+        self._context.note_sample = self._context.queues.note_sample = note_sample
+        self.swim.tell_samples(note_sample)
+
+    def stats(self) -> dict[str, str]:
+        """Figures for operators, as text."""
+        context = self._context
+        return stats_block(
+            context.table,
+            context.clocks,
+            context.queues,
+            health_score=self.swim.health_score,
+            is_encrypted=self._keyring is not None and self._keyring.enabled,
+            coordinate_resets=None if context.coordinates is None else context.coordinates.resets,
+        )
+
+    # -- inputs
+
+    def handle(self, incoming: SerfInput, now: float) -> list[Effect]:
+        """Apply one input at `now` (seconds, monotonic); return the effects in order.
+
+        After a `Shutdown` nothing changes any more; commands finish with an error.
+
+        Raises:
+            UsageError: If a command comes before the start, or a second start.
+        """
+        if self._context.lifecycle is _SHUTDOWN:
+            self._refuse(incoming)
+        elif type(incoming) is DatagramReceived or (
+            type(incoming) is TimerFired and not isinstance(incoming.timer, SerfTimer)
+        ):  # By far the most frequent.
+            self._feed(incoming, now)
+        else:
+            self._on_other(incoming, now)
+        self._settle(now)
+        effects, self._context.effects = self._context.effects, []
+        return effects
+
+    def _on_other(self, incoming: SerfInput, now: float) -> None:
+        match incoming:
+            case TimerFired(timer) if isinstance(timer, SerfTimer):
+                self._on_timer(timer, now)
+            case Start():
+                self._on_start(incoming, now)
+            case Converge(roster):
+                self._feed(incoming, now)
+                self._context.membership.converge(roster)
+            case Join():
+                self._joins.join(incoming)
+            case Leave(operation):
+                self._departures.leave(operation, now)
+            case Rejoin():
+                self._on_rejoin(incoming)
+            case ForceLeave():
+                self._departures.force_leave(incoming, now)
+            case SetTags():
+                self._on_set_tags(incoming, now)
+            case SendUserEvent():
+                self._events.send(incoming)
+            case SendQuery():
+                self._sent_queries.send(incoming, now)
+            case AnswerQuery():
+                self._replier.answer(incoming, now)
+            case ChangeKeys():
+                self._keys.change(incoming, now)
+            case Shutdown():
+                self._on_shutdown(incoming, now)
+            case _:
+                self._feed(incoming, now)
+
+    def _feed(self, incoming: SwimInput, now: float) -> None:
+        """Let the gossip layer handle an input; replace its events by ours, in the same order."""
+        for effect in self.swim.handle(incoming, now):
+            if type(effect) is Emit:
+                handler = self._on_swim_event.get(type(effect.event))
+                if handler is not None:
+                    handler(effect.event, now)
+                    continue
+            self._context.effects.append(effect)
+
+    def _settle(self, now: float) -> None:
+        """Handle what the input caused: finished broadcasts, and orders for the gossip layer.
+
+        One can cause the other, so this repeats until nothing is left.
+        """
+        context = self._context
+        while context.orders or context.queues.intents.finished:
+            for ticket in context.queues.take_finished():
+                self._departures.on_broadcast_over(ticket, now, heard=True)
+            if not context.orders:
+                break
+            self._feed(context.orders.popleft(), now)
+        if self.swim.is_resting and context.queues.is_waiting():
+            self._feed(LetTicksRest(True), now)  # Makes the gossip layer look at the queues.
+
+    def _on_start(self, start: Start, now: float) -> None:
+        self._feed(start, now)
+        config = self._context.config
+        self._context.set_tick(ReapTick(), config.reap_interval, now)
+        self._context.set_tick(ReconnectTick(), config.reconnect_interval, now)
+        self._context.set_tick(QueueCheckTick(), config.queue_check_interval, now)
+
+    def _on_rejoin(self, known: Rejoin) -> None:
+        clocks = self._context.clocks
+        clocks.member.witness(known.member_ltime)
+        clocks.event.witness(known.event_ltime)
+        clocks.query.witness(known.query_ltime)
+        self._events.buffer.resume(known.event_ltime)
+        self._received_queries.buffer.resume(known.query_ltime)
+        # The list may contain this node itself, under an earlier name.
+        own = self.swim.address
+        others = [one for one in known.targets if one.name != self.name and one.address != own]
+        self._joins.rejoin(others)
+
+    def _on_shutdown(self, shutdown: Shutdown, now: float) -> None:
+        context = self._context
+        context.lifecycle = Lifecycle.SHUTDOWN
+        context.orders.clear()
+        self._feed(shutdown, now)
+        self._departures.give_up()
+        self._sent_queries.give_up()
+        context.cancel_all_timers()
+
+    def _refuse(self, incoming: SerfInput) -> None:
+        """Finish a command after the shutdown with an error. Other inputs have no answer."""
+        emit = self._context.emit
+        error = "this node is shut down"
+        match incoming:
+            case Join():
+                self._joins.refuse(incoming, error)
+            case Leave(operation):
+                emit(LeaveFinished(operation, heard=False))
+            case ForceLeave(operation):
+                emit(ForceLeaveFinished(operation, error))
+            case SetTags(operation):
+                emit(TagsFinished(operation, error))
+            case SendUserEvent(operation):
+                emit(UserEventFinished(operation, error))
+            case SendQuery(operation, name):
+                emit(QueryFinished(operation, error, name=name))
+            case AnswerQuery(operation):
+                emit(AnswerFinished(operation, error))
+            case ChangeKeys(operation):
+                emit(KeysFinished(operation, error))
+            case _:
+                pass
+
+    def _on_timer(self, timer: SerfTimer, now: float) -> None:
+        context, config = self._context, self._context.config
+        context.on_timer_fired(timer)
+        match timer:
+            case BroadcastTimeout(ticket):
+                self._departures.on_broadcast_over(ticket, now, heard=False)
+            case QueryClosed(ltime):
+                self._sent_queries.close(ltime)
+                if self._name_vote.is_lost:
+                    self._on_shutdown(Shutdown(), now)
+            case PropagationOver():
+                self._departures.advance(now)
+            case PruneDue(node):
+                context.emit(context.membership.prune(node))
+            case ReapTick():
+                for reaped in context.membership.reap(now, self._reap_timeout):
+                    context.emit(reaped)
+                context.set_tick(timer, config.reap_interval, now)
+            case ReconnectTick():
+                self._joins.reconnect()
+                context.set_tick(timer, config.reconnect_interval, now)
+            case QueueCheckTick():
+                for warning in context.queues.check(len(context.table)):
+                    context.emit(warning)
+                self.swim.check_queue()
+                context.set_tick(timer, config.queue_check_interval, now)
+            case _:
+                raise UsageError(f"the Serf layer has no timer {timer!r}")
+
+    def _on_set_tags(self, command: SetTags, now: float) -> None:
+        context = self._context
+        error = "" if context.is_alive else f"this node is {context.lifecycle.text}"
+        if not error:
+            try:
+                meta = meta_of_tags(dict(command.tags), context.config.protocol_version)
+                self._feed(UpdateMeta(command.operation, meta), now)
+            except UsageError as usage_error:
+                error = str(usage_error)
+        if error:
+            context.emit(TagsFinished(command.operation, error))
+
+    # -- events of the gossip layer
+
+    def _on_node_joined(self, node: NodeView, now: float) -> None:
+        for event in self._context.membership.on_node_joined(node, now):
+            self._context.emit(event)
+
+    def _on_update_finished(self, event: UpdateFinished, now: float) -> None:
+        error = "" if event.heard else "timed out waiting for the broadcast to get out"
+        outcome = TagsFinished(event.operation, error, may_have_happened=not event.heard)
+        self._context.emit(outcome)
+
+    def _on_name_conflict(self, event: NameConflictSeen, now: float) -> None:
+        existing, other = event.existing, event.other
+        is_ours = existing.name == self.name
+        conflict = NameConflict(existing.name, is_ours, _address(existing), _address(other))
+        self._context.emit(conflict)
+        if is_ours:
+            self._name_vote.call(now)
+
+    def _on_user_message(self, event: UserMessageReceived, now: float) -> None:
+        if self._context.note_sample is not None:
+            self._context.note_sample("serf.msgs.received", len(event.payload))
+        try:
+            message = decode_serf_untrusted(event.payload)
+        except MalformedMessage as error:
+            self._context.emit(MessageDropped(str(error)))
+            return
+        handler = self._on_serf_message.get(type(message))
+        if handler is None:
+            reason = f"nobody waits for a {type(message).__name__}"
+            self._context.emit(MessageDropped(reason))
+            return
+        handler(message, event.payload, now)
+
+    def _on_relay(self, relay: Relay, payload: bytes, now: float) -> None:
+        """Forward the message inside, unread, to its destination, which may be this node."""
+        ip = relay.ip or b""
+        if len(ip) not in (4, 16) or not relay.port or not relay.inner:
+            reason = "a relay without a destination or without a message"
+            self._context.emit(MessageDropped(reason))
+            return
+        to = address_at(ip, relay.port)
+        self._context.orders.append(SendUserMessage(to, relay.inner, relay.node))
+
+    def _on_user_state(self, event: UserStateReceived, now: float) -> None:
+        try:
+            state = read_state_untrusted(event.state)
+        except MalformedMessage as error:
+            self._context.emit(MessageDropped(str(error)))
+            return
+        witness_clocks(state, self._context.clocks)
+        for intent in implied_intents(state, self._context.table):
+            self._intents.on_implied(intent, now)
+        buffer = self._events.buffer
+        if event.is_join and self._joins.ignores_old_events:
+            buffer.ltime_min = max(buffer.ltime_min, state.event_ltime)
+        for user_event in buffered_events(state):
+            self._events.receive(user_event)
+
+
+def _gossip_config(config: SerfConfig) -> SwimConfig:
+    """Settings of the gossip layer, completed by those that follow from this one's."""
+    return msgspec.structs.replace(
+        config.swim,
+        meta=meta_of_tags(config.tags, config.protocol_version),
+        versions=bytes((1, 5, 2, 2, 5, config.protocol_version)),
+        leave_timeout=config.broadcast_timeout,
+    )
+
+
+def _address(node: NodeView) -> str:
+    return str(address_at(node.ip, node.port))

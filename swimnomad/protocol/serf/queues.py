@@ -1,0 +1,82 @@
+"""The three broadcast queues of the Serf layer: intents before queries before user events.
+
+Intents decide what all members see of each other, so an application that sends many events must not
+delay them.
+
+Source: serf v0.9.5, serf/delegate.go, GetBroadcasts; serf.go, checkQueueDepth.
+"""
+
+from __future__ import annotations
+
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.serf.events import QueueTooLong
+from swimnomad.protocol.swim.broadcasts import TransmitLimitedQueue
+from swimnomad.protocol.swim.context import NoteSample
+
+
+def queue_depth_max(config: SerfConfig, members: int) -> int:
+    """Messages a queue may hold at a check; `members` counts those in any status.
+
+    Source: serf v0.9.5, serf/serf.go, getQueueMax.
+    """
+    if config.queue_depth_min > 0:
+        return max(config.queue_depth_min, 2 * members)
+    return config.queue_depth_max
+
+
+class BroadcastQueues:
+    """Serf messages still to be gossiped.
+
+    Serf cuts its queues only at each check. Between two checks `broadcasts_max` of the gossip layer
+    holds, so that a flood meets a limit at any time.
+    """
+
+    __slots__ = ("_config", "_in_order", "events", "intents", "note_sample", "queries")
+
+    def __init__(self, config: SerfConfig) -> None:
+        self._config = config
+        multiplier, items_max = config.swim.retransmit_mult, config.swim.broadcasts_max
+        self.intents = TransmitLimitedQueue(multiplier, items_max)
+        self.queries = TransmitLimitedQueue(multiplier, items_max)
+        self.events = TransmitLimitedQueue(multiplier, items_max)
+        self.note_sample: NoteSample | None = None
+        """Called with the size of each sent message; None: not measured."""
+        self._in_order = (
+            ("intent", self.intents),
+            ("query", self.queries),
+            ("event", self.events),
+        )
+
+    def is_waiting(self) -> bool:
+        """Whether any queue holds a message."""
+        return bool(self.intents.count or self.events.count or self.queries.count)
+
+    def fetch(self, overhead: int, limit: int, members: int) -> list[bytes]:
+        """Messages for a datagram with `limit` bytes left, each `overhead` longer than itself."""
+        messages: list[bytes] = []
+        for _, queue in self._in_order:
+            if not queue.count:
+                continue
+            taken = queue.fetch(overhead, limit, members)
+            limit -= sum(map(len, taken)) + overhead * len(taken)
+            messages += taken
+        if self.note_sample is not None:
+            for message in messages:
+                self.note_sample("serf.msgs.sent", len(message))
+        return messages
+
+    def take_finished(self) -> list[int]:
+        """Tickets of the intents that are out since the last call."""
+        return [ticket for ticket in self.intents.take_finished() if isinstance(ticket, int)]
+
+    def check(self, members: int) -> list[QueueTooLong]:
+        """Cut every queue to its maximum; report those at or above the warning depth."""
+        depth_max = queue_depth_max(self._config, members)
+        warnings: list[QueueTooLong] = []
+        for name, queue in self._in_order:
+            depth = len(queue)
+            if depth > depth_max:
+                queue.prune(depth_max)
+            if depth >= self._config.queue_depth_warning or depth > depth_max:
+                warnings.append(QueueTooLong(name, depth, max(0, depth - depth_max)))
+        return warnings

@@ -1,0 +1,103 @@
+"""Sending datagrams: one message alone, a message with broadcasts, or broadcasts only.
+
+Pings and acks travel all the time, in datagrams that are mostly empty. Broadcasts fill them
+(piggybacking), so that news spreads without packets of its own. The primary message comes first:
+it is the one whose round trip is measured. Membership broadcasts go before those of the
+application, so that a busy application cannot delay the news of a failure.
+
+Source: memberlist v0.5.1, net.go, sendMsg, rawSendMsgPacket; broadcast.go, getBroadcasts.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from swimnomad.base.names import Address
+from swimnomad.protocol.swim.context import SwimContext
+from swimnomad.protocol.swim.effects import SendDatagram
+from swimnomad.protocol.swim.members import PROTOCOL_CRC, NodeEntry
+from swimnomad.protocol.wire.compound import (
+    HEADER_BYTES,
+    PART_OVERHEAD_BYTES,
+    PARTS_MAX,
+    make_compound,
+)
+from swimnomad.protocol.wire.messages import MessageType
+from swimnomad.protocol.wire.packets import PacketCodec
+
+USER_PREFIX: Final = bytes((MessageType.USER,))
+_USER_OVERHEAD: Final = PART_OVERHEAD_BYTES + len(USER_PREFIX)
+
+
+class Sender:
+    """Puts messages into datagrams and asks for them to be sent."""
+
+    __slots__ = ("_codec", "_context", "_plain_codec")
+
+    def __init__(self, context: SwimContext, codec: PacketCodec, plain_codec: PacketCodec) -> None:
+        self._context = context
+        self._codec = codec
+        self._plain_codec = plain_codec
+
+    def send(
+        self,
+        to: Address,
+        message: bytes,
+        entry: NodeEntry | None = None,
+        parts: list[bytes] | None = None,
+    ) -> None:
+        """Send one message alone.
+
+        Args:
+            to: Where to.
+            message: Its bytes; may be a compound.
+            entry: The receiver if it is known. Older members cannot read a checksum, so an unknown
+                receiver gets none.
+            parts: The messages in it, needed if it is a compound.
+        """
+        context = self._context
+        codec = self._codec if context.is_compressing else self._plain_codec
+        data = codec.pack(message, entry is not None and entry.protocol_max >= PROTOCOL_CRC, parts)
+        context.udp_sent += len(data)
+        context.udp_datagrams += 1
+        if context.sent is not None:
+            context.sent.add_datagram(message, len(data), parts)
+        context.effects.append(SendDatagram(to, data))
+
+    def send_piggybacked(self, to: Address, message: bytes) -> None:
+        """Send a message with as many broadcasts as fit behind it."""
+        context = self._context
+        if context.queue.count or (context.has_application and context.delegate.has_broadcasts()):
+            budget = context.config.packet_bytes_max - HEADER_BYTES - self._codec.overhead
+            self.send_parts(to, [message, *self.fetch(budget - len(message))], None)
+        else:
+            self.send(to, message)
+
+    def gossip(self, entry: NodeEntry) -> bool:
+        """Send a datagram of broadcasts; return False if there was nothing to send."""
+        budget = self._context.config.packet_bytes_max - HEADER_BYTES - self._codec.overhead
+        parts = self.fetch(budget)
+        if parts:
+            self.send_parts(entry.address, parts, entry)
+        return bool(parts)
+
+    def has_news(self) -> bool:
+        """Whether any broadcast waits to be sent."""
+        return self._context.queue.count > 0 or self._context.delegate.has_broadcasts()
+
+    def fetch(self, budget: int) -> list[bytes]:
+        """The broadcasts for one datagram with `budget` bytes left."""
+        context = self._context
+        parts = context.queue.fetch(PART_OVERHEAD_BYTES, budget, len(context.table.order))
+        left = budget - sum(map(len, parts)) - PART_OVERHEAD_BYTES * len(parts)
+        if left > _USER_OVERHEAD:
+            for payload in context.delegate.broadcasts(_USER_OVERHEAD, left, context.now):
+                parts.append(USER_PREFIX + payload)
+        return parts
+
+    def send_parts(self, to: Address, parts: list[bytes], entry: NodeEntry | None) -> None:
+        """Send these messages together, and no broadcasts besides."""
+        while len(parts) > PARTS_MAX:  # only if the application has many tiny messages
+            self.send_parts(to, parts[:PARTS_MAX], entry)
+            parts = parts[PARTS_MAX:]
+        self.send(to, parts[0] if len(parts) == 1 else make_compound(parts), entry, parts)

@@ -1,0 +1,98 @@
+"""The gossip tick: broadcasts to a few random members.
+
+Probes carry broadcasts as well, but reach one member each second. The tick spreads news several
+times faster, and costs nothing while there is none.
+
+A late tick also shows that the node has too little processor time. Members then suspect it, which
+makes more messages to handle, and it falls further behind. Compression is the most expensive part
+of sending and only saves bytes, and every peer reads plain messages too. So a late node sends plain
+ones until it has caught up. memberlist has no such rule.
+
+Source: memberlist v0.5.1, state.go, gossip.
+"""
+
+from __future__ import annotations
+
+from swimnomad.protocol.swim.context import SwimContext
+from swimnomad.protocol.swim.datagrams import Sender
+from swimnomad.protocol.swim.members import NodeEntry
+from swimnomad.protocol.swim.selection import select_random
+from swimnomad.protocol.swim.ticker import Ticker
+from swimnomad.protocol.swim.timers import GossipTick
+from swimnomad.protocol.wire.messages import NodeState
+
+LATE_SHARE = 0.5
+"""A tick that comes later than this share of the interval is late."""
+
+
+class Gossiper:
+    """Sends broadcasts from the queue at each tick."""
+
+    __slots__ = ("_context", "_may_rest", "_sender", "_ticker", "is_resting")
+
+    _ticker: Ticker
+
+    def __init__(self, context: SwimContext, sender: Sender) -> None:
+        self._context = context
+        self._sender = sender
+        self._may_rest = False
+        self.is_resting = False
+        """Whether no tick is armed, because there was nothing to send at the last one."""
+
+    def start(self) -> None:
+        """Begin to tick, at a random phase so that nodes do not gossip in step."""
+        context = self._context
+        interval = context.config.gossip_interval
+        if interval > 0 and context.config.gossip_nodes > 0:
+            self._ticker = Ticker(context.now + context.rng.random() * interval, interval)
+            context.set_timer(GossipTick(), self._ticker.due)
+
+    def on_tick(self) -> None:
+        """Gossip to some members; each gets its own share of the queue."""
+        context = self._context
+        is_late = self._check_lateness(context.now - self._ticker.due)
+        due = self._ticker.advance(context.now)
+        has_news = self._sender.has_news()
+        # After a late tick the next one has to show whether we have caught up.
+        if self._may_rest and not has_news and not is_late:
+            self.is_resting = True
+            return
+        context.set_timer(GossipTick(), due)
+        if not has_news:
+            return  # No draws: then it does not matter how many empty ticks there were.
+        count = context.config.gossip_nodes
+        for entry in select_random(context.table, count, self._gets_gossip, context.rng):
+            if not self._sender.gossip(entry):
+                break
+
+    def let_rest(self, allowed: bool) -> None:
+        """Allow or forbid the node to skip ticks with nothing to send."""
+        self._may_rest = allowed
+        if self.is_resting and not allowed:
+            self.wake()
+
+    def stop(self) -> None:
+        """Tick no more."""
+        self.is_resting = False
+
+    def wake(self) -> None:
+        """Arm the tick again. Call only while resting."""
+        self.is_resting = False
+        self._context.set_timer(GossipTick(), self._ticker.catch_up(self._context.now))
+
+    def _check_lateness(self, lateness: float) -> bool:
+        config = self._context.config
+        is_late = lateness > LATE_SHARE * config.gossip_interval
+        self._context.is_compressing = config.compression and (
+            config.compress_when_late or not is_late
+        )
+        return is_late
+
+    def _gets_gossip(self, entry: NodeEntry) -> bool:
+        if entry is self._context.own or entry.state is NodeState.LEFT:
+            return False
+        if entry.state is not NodeState.DEAD:
+            return True
+        # A member declared dead by mistake can refute only if it hears of it.
+        keep = self._context.config.gossip_to_the_dead_time
+        return self._context.now - entry.state_change <= keep

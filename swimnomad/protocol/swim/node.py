@@ -1,0 +1,496 @@
+"""The gossip node: passes each input to the part that it concerns and returns the effects.
+
+The protocol is SWIM with Lifeguard's changes, as memberlist has it. Three cycles run at the same
+time, and each makes up for a weakness of the others:
+
+    probe      every second    finds failures: one member is pinged, directly and through others
+    gossip     every 200 ms    spreads claims about members; fast, but misses some nodes by chance
+    push/pull  every 30 s      two nodes exchange everything: heals what gossip missed
+
+(LAN timings.) Rules are in the parts: `members` judges claims, `membership` applies them, `probe`,
+`relays`, `gossip` and `pushpull` hold the cycles, `streams` and `datagrams` send messages.
+
+Source: Das, Gupta, Motivala: SWIM (DSN 2002); Dadgar, Phillips, Currey: Lifeguard (arXiv
+1707.00788).
+"""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Mapping
+from functools import partial
+from types import MappingProxyType
+from typing import Any, Final, assert_never
+
+from swimnomad.base.names import Address, Stream, ip_of_host
+from swimnomad.errors import MalformedMessage, UsageError
+from swimnomad.protocol.swim.addresses import is_public
+from swimnomad.protocol.swim.announcements import Announcements
+from swimnomad.protocol.swim.codecs import codecs
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.context import NoteSample, SwimContext
+from swimnomad.protocol.swim.datagrams import USER_PREFIX, Sender
+from swimnomad.protocol.swim.delegate import Delegate, NoDelegate
+from swimnomad.protocol.swim.effects import Effect
+from swimnomad.protocol.swim.events import NodeJoined, NodeView, UserMessageReceived
+from swimnomad.protocol.swim.gossip import Gossiper
+from swimnomad.protocol.swim.inputs import (
+    Converge,
+    DatagramReceived,
+    Join,
+    Leave,
+    LetTicksRest,
+    Roster,
+    SendUserMessage,
+    Shutdown,
+    Start,
+    StreamEnded,
+    StreamFailed,
+    StreamOpened,
+    StreamReceived,
+    SwimInput,
+    Timer,
+    TimerFired,
+    UpdateMeta,
+)
+from swimnomad.protocol.swim.joins import Joins
+from swimnomad.protocol.swim.members import MemberTable, NodeEntry, entries_of
+from swimnomad.protocol.swim.membership import INCARNATION_MAX, Membership, view_of
+from swimnomad.protocol.swim.probe import Prober
+from swimnomad.protocol.swim.pushpull import Exchanger
+from swimnomad.protocol.swim.relays import Relays, reply_address
+from swimnomad.protocol.swim.remarks import BroadcastsDropped, NoteRemark, PublicWithoutKey
+from swimnomad.protocol.swim.sent_kinds import SentCounts, counters_of, new_sent_counts
+from swimnomad.protocol.swim.streams import Streams
+from swimnomad.protocol.swim.timers import (
+    GossipTick,
+    OperationDeadline,
+    ProbeDeadline,
+    ProbeTick,
+    ProbeTimeout,
+    PushPullTick,
+    RelayTimeout,
+    StreamDeadline,
+    SuspicionTimeout,
+)
+from swimnomad.protocol.wire.codec import decode_untrusted, encode_ack, known_claims, known_probes
+from swimnomad.protocol.wire.encryption import NONCE_BYTES
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import (
+    Ack,
+    Alive,
+    Dead,
+    IndirectPing,
+    Nack,
+    NodeState,
+    PacketMessage,
+    Ping,
+    PushPull,
+    StreamMessage,
+    Suspect,
+    UserMessage,
+)
+
+_StreamInput = StreamOpened | StreamReceived | StreamEnded | StreamFailed
+_Command = Start | Converge | LetTicksRest | Join | Leave | UpdateMeta | SendUserMessage | Shutdown
+_find_probe: Final = known_probes.get
+_find_claim: Final = known_claims.get
+
+
+class SwimNode:
+    """One member of a gossip pool, without I/O.
+
+    Args:
+        config: Settings; validated here.
+        rng: Where all randomness comes from.
+        delegate: The layer above.
+        keyring: Encryption keys, which may change at any time; None for no encryption.
+
+    Raises:
+        UsageError: If the configuration is wrong.
+    """
+
+    __slots__ = (
+        "_announcements",
+        "_context",
+        "_exchanger",
+        "_gossiper",
+        "_is_active",
+        "_joins",
+        "_keyring",
+        "_membership",
+        "_on_message",
+        "_on_timer",
+        "_packets",
+        "_prober",
+        "_relays",
+        "_sender",
+        "_streams",
+        "_takes_bare",
+    )
+
+    def __init__(
+        self,
+        config: SwimConfig,
+        rng: random.Random,
+        *,
+        delegate: Delegate | None = None,
+        keyring: Keyring | None = None,
+    ) -> None:
+        config.validate()
+        keyring = Keyring() if keyring is None else keyring
+        nonces = keyring.nonces or partial(rng.randbytes, NONCE_BYTES)
+        self._keyring = keyring
+        self._context = SwimContext(config, rng, delegate or NoDelegate())
+        self._packets, stream_codec = codecs(
+            config, keyring, nonces, compression=config.compression
+        )
+        self._takes_bare = not self._packets.must_check_label
+        plain_packets, plain_stream_codec = codecs(config, keyring, nonces, compression=False)
+        self._sender = Sender(self._context, self._packets, plain_packets)
+        self._membership = Membership(self._context, self._sender)
+        self._streams = Streams(self._context, stream_codec, plain_stream_codec, self._on_request)
+        self._exchanger = Exchanger(self._context, self._membership, self._streams)
+        self._prober = Prober(self._context, self._sender, self._membership, self._streams)
+        self._relays = Relays(self._context, self._sender)
+        self._gossiper = Gossiper(self._context, self._sender)
+        self._joins = Joins(self._context, self._exchanger)
+        self._announcements = Announcements(self._context, self._membership)
+        self._is_active = False
+        """Whether it was started, and not shut down."""
+        # Tables and not `match`: a node does little else than to look up what a thing is for.
+        self._on_message: dict[type[PacketMessage], Callable[[Any, Address], None]] = {
+            Ping: self._on_ping,
+            Ack: self._on_ack,
+            Nack: lambda nack, _: self._prober.on_nack(nack.sequence),
+            IndirectPing: self._relays.on_request,
+            Alive: (
+                self._on_restricted_alive
+                if self._context.allowed.is_restricted
+                else self._membership.apply_alive
+            ),
+            Suspect: self._membership.apply_suspect,
+            Dead: self._membership.apply_dead,
+            UserMessage: self._on_user_message,
+        }
+        self._on_timer: dict[type[Timer], Callable[[Any], None]] = {
+            GossipTick: lambda _: self._gossiper.on_tick(),
+            ProbeTick: self._prober.on_tick,
+            ProbeTimeout: self._prober.on_timeout,
+            ProbeDeadline: self._prober.on_deadline,
+            RelayTimeout: self._relays.on_timeout,
+            SuspicionTimeout: self._membership.on_suspicion_timeout,
+            StreamDeadline: self._streams.on_deadline,
+            PushPullTick: lambda _: self._exchanger.on_tick(),
+            OperationDeadline: self._announcements.on_deadline,
+        }
+
+    # --- for observers ----------------------------------------------------------------------------
+
+    @property
+    def config(self) -> SwimConfig:
+        """Its settings."""
+        return self._context.config
+
+    @property
+    def table(self) -> MemberTable:
+        """Every node we know; iterate over it, never change it."""
+        return self._context.table
+
+    @property
+    def own(self) -> NodeEntry:
+        """Our own entry; only once started."""
+        return self._context.own
+
+    @property
+    def address(self) -> Address:
+        """Our advertised address; only once started."""
+        return self._context.own.address
+
+    @property
+    def health_score(self) -> int:
+        """Local health: 0 is healthy."""
+        return self._context.awareness.score
+
+    @property
+    def node_count(self) -> int:
+        """Entries of the table in any state."""
+        return len(self._context.table)
+
+    @property
+    def live_count(self) -> int:
+        """Members alive or suspect, ourselves included."""
+        return self._context.table.live_count
+
+    @property
+    def queue_length(self) -> int:
+        """Membership broadcasts waiting."""
+        return len(self._context.queue)
+
+    @property
+    def state_bytes(self) -> int:
+        """Size of the state as it was last sent in a push/pull; 0 before."""
+        return self._context.state_bytes
+
+    @property
+    def is_resting(self) -> bool:
+        """Whether it skips its gossip ticks, see `LetTicksRest`."""
+        return self._gossiper.is_resting
+
+    @property
+    def counters(self) -> Mapping[str, int]:
+        """Name to number: messages, bytes, drops (`dropped.…`), failures."""
+        context = self._context
+        counters = context.counters | context.udp_counters()
+        if context.sent is not None:
+            counters |= counters_of(context.sent)
+        return MappingProxyType(counters)
+
+    def tell_samples(self, note_sample: NoteSample) -> None:
+        """Call `note_sample` with each measured value: milliseconds, or bytes.
+
+        It is called while an input is handled, and must neither raise nor call back.
+        """
+        self._context.note_sample = note_sample
+
+    def tell_remarks(self, note_remark: NoteRemark) -> None:
+        """Call `note_remark` with each remark, while an input is handled."""
+        self._context.note_remark = note_remark
+
+    def count_kinds(self, counts: SentCounts | None = None) -> None:
+        """Count sent messages by kind from now on; several nodes may share `counts`."""
+        self._context.sent = counts or new_sent_counts()
+
+    def open_datagram(self, data: bytes) -> tuple[bytes, ...]:
+        """The messages in a datagram of this node's pool, not decoded; none if it is not."""
+        try:
+            return self._packets.unpack_untrusted(data).messages
+        except MalformedMessage:
+            return ()
+
+    def read_stream(self, data: bytes, *, is_answer: bool) -> StreamMessage | None:
+        """The message that one side wrote to a connection; None if it cannot be read."""
+        try:
+            return self._streams.read(data, is_answer=is_answer)
+        except MalformedMessage:
+            return None
+
+    def check_queue(self) -> None:
+        """Remark on what had to be dropped of the membership broadcasts since the last check."""
+        context = self._context
+        if dropped := context.queue.take_dropped():
+            context.count("queue.dropped", dropped)
+            context.remark(BroadcastsDropped(dropped, context.config.broadcasts_max))
+
+    # --- inputs -----------------------------------------------------------------------------------
+
+    def handle(self, incoming: SwimInput, now: float) -> list[Effect]:
+        """Apply one input at `now` (seconds, monotonic); return the effects in order.
+
+        Raises:
+            UsageError: If a command makes no sense; nothing has changed. Never for what a peer
+                sent.
+        """
+        context = self._context
+        context.now = now
+        if not self._is_active:
+            self._handle_when_inactive(incoming)
+        elif type(incoming) is DatagramReceived:  # `isinstance` is slow to say no of a struct
+            data = incoming.data
+            context.udp_received += len(data)
+            # A ping or an ack alone, as nearly all datagrams of a quiet pool are.
+            probe = _find_probe(data) if self._takes_bare else None
+            if probe is not None and self._keyring.primary is None:
+                self._on_message[type(probe)](probe, incoming.source)
+            else:
+                self._on_datagram(data, incoming.source)
+        elif type(incoming) is TimerFired:
+            timer = incoming.timer
+            context.timers.pop(timer, False)
+            self._on_timer.get(type(timer), _refuse_timer)(timer)
+        else:
+            self._on_other(incoming)
+        queue = context.queue
+        if queue.finished:
+            for token in queue.take_finished():
+                self._announcements.on_broadcast_finished(token)
+        if self._gossiper.is_resting and (
+            queue.count or (context.has_application and context.delegate.has_broadcasts())
+        ):
+            self._gossiper.wake()
+        effects, context.effects = context.effects, []
+        return effects
+
+    def _handle_when_inactive(self, incoming: SwimInput) -> None:
+        """Handle an input before the start or after the shutdown: nearly all are ignored."""
+        match incoming:
+            case Start() if not self._context.is_stopped:
+                self._on_start(incoming)
+            case Join() if self._context.is_stopped:
+                self._joins.start(incoming)
+            case Start() | Converge() | Join() | Leave() | UpdateMeta() | SendUserMessage():
+                state = "shut down" if self._context.is_stopped else "not started"
+                raise UsageError(f"{type(incoming).__name__} on a node that is {state}")
+            case Shutdown():
+                self._context.is_stopped = True
+            case _:
+                pass  # A late datagram or stream, a timer that was on its way.
+
+    def _on_other(self, incoming: _StreamInput | _Command) -> None:
+        match incoming:
+            case StreamOpened(stream, peer):
+                self._streams.on_opened(stream, peer)
+            case StreamReceived(stream, data):
+                self._streams.on_received(stream, data)
+            case StreamEnded(stream):
+                self._streams.on_ended(stream)
+            case StreamFailed(stream, reason):
+                self._streams.on_failed(stream, reason)
+            case Join():
+                self._joins.start(incoming)
+            case Leave(operation):
+                self._announcements.leave(operation)
+            case UpdateMeta(operation, meta):
+                self._announcements.update(operation, meta)
+            case SendUserMessage(to, payload, node):
+                self._send_user_message(to, payload, node)
+            case Shutdown():
+                self._on_shutdown()
+            case LetTicksRest(allowed):
+                self._gossiper.let_rest(allowed)
+            case Converge(roster):
+                self._on_converge(roster)
+            case Start():
+                raise UsageError("a node starts once")
+            case _:
+                assert_never(incoming)
+
+    def _on_start(self, start: Start) -> None:
+        context = self._context
+        config = context.config
+        if not 0 < start.incarnation <= INCARNATION_MAX:
+            raise UsageError(f"incarnation {start.incarnation} is not 1 to {INCARNATION_MAX}")
+        if not start.advertise.port:
+            raise UsageError("the advertised port must not be 0")
+        own = NodeEntry(
+            config.name,
+            ip_of_host(start.advertise.host),
+            start.advertise.port,
+            config.meta,
+            config.versions,
+            start.incarnation,
+            NodeState.ALIVE,
+            context.now,
+        )
+        refusal = context.delegate.refuse_alive(view_of(own, NodeView))
+        if refusal:
+            raise UsageError(f"this node's own delegate refuses it: {refusal}")
+        self._is_active = True
+        context.own = own
+        context.table.insert(own)
+        self._membership.announce(start.incarnation, config.meta)
+        context.emit(view_of(own, NodeJoined))
+        self._prober.start()
+        self._gossiper.start()
+        self._exchanger.start()
+        if not self._keyring.enabled and is_public(start.advertise.host):
+            context.remark(PublicWithoutKey(start.advertise))
+
+    def _on_converge(self, roster: Roster) -> None:
+        context = self._context
+        if len(context.table) != 1:
+            raise UsageError("a node that knows others already cannot begin converged")
+        entries = entries_of(roster, context.now)
+        if context.own.name not in entries:
+            raise UsageError(f"the roster does not name this node, {context.own.name!r}")
+        context.table.fill(entries)
+        context.queue.prune(0)
+        self._exchanger.settle(roster)
+
+    def _on_shutdown(self) -> None:
+        context = self._context
+        context.is_stopped, self._is_active = True, False
+        self._gossiper.stop()
+        self._streams.close_all("this node is shut down")
+        self._announcements.give_up()
+        for timer in list(context.timers):
+            context.cancel_timer(timer)
+
+    def _send_user_message(self, to: Address, payload: bytes, node: str) -> None:
+        if not payload:
+            raise UsageError("a user message must not be empty")
+        self._sender.send(to, USER_PREFIX + payload, self._context.table.get(node))
+
+    # --- datagrams --------------------------------------------------------------------------------
+
+    def _on_datagram(self, data: bytes, source: Address) -> None:
+        context = self._context
+        try:
+            packet = self._packets.unpack_untrusted(data)
+        except MalformedMessage as error:
+            context.drop(source, "datagram", str(error))
+            return
+        context.can_remind = True
+        # A message that cannot be read costs only itself; the rest of the datagram counts.
+        for raw in packet.messages:
+            try:
+                message = _find_claim(raw) or decode_untrusted(raw)
+            except MalformedMessage as error:
+                context.drop(source, "message", str(error))
+                continue
+            self._on_message[type(message)](message, source)
+        context.can_remind = False
+        for problem in packet.problems:
+            context.drop(source, "message", problem)
+
+    def _on_restricted_alive(self, alive: Alive, source: Address) -> None:
+        if self._context.allowed.allow_host(source.host):
+            self._membership.apply_alive(alive, source)
+        else:
+            reason = f"alive of {alive.node!r} from outside the allowed networks"
+            self._context.drop(source, "network", reason)
+
+    def _on_ack(self, ack: Ack, _: Address) -> None:
+        if not self._prober.on_ack(ack):
+            self._relays.on_ack(ack.sequence)
+
+    def _on_ping(self, ping: Ping, source: Address) -> None:
+        context = self._context
+        if ping.node == context.config.name or self._is_for_us(ping, source):
+            to = reply_address(ping.source_ip, ping.source_port, source)
+            payload = context.delegate.ack_payload() if context.has_application else b""
+            self._sender.send_piggybacked(to, encode_ack(ping.sequence, payload))
+
+    def _is_for_us(self, ping: Ping, source: Address) -> bool:
+        if not ping.node or ping.node == self._context.config.name:
+            return True
+        # The address belonged to another node before. An ack from us would keep that one alive.
+        self._context.drop(source, "ping", f"ping for {ping.node!r}")
+        return False
+
+    def _on_user_message(
+        self, message: UserMessage, source: Address, by_stream: bool = False
+    ) -> None:
+        if message.payload:
+            self._context.emit(UserMessageReceived(message.payload, source, by_stream))
+        else:
+            self._context.drop(source, "message", "empty user message")
+
+    # --- streams ----------------------------------------------------------------------------------
+
+    def _on_request(self, stream: Stream, peer: Address, message: StreamMessage) -> None:
+        match message:
+            case Ping():
+                if self._is_for_us(message, peer):
+                    self._streams.answer(stream, Ack(message.sequence))
+            case PushPull():
+                self._exchanger.answer(
+                    message, peer, lambda state: self._streams.answer(stream, state)
+                )
+            case _:
+                assert isinstance(message, UserMessage)  # The reader takes nothing else.
+                self._on_user_message(message, peer, True)
+
+
+def _refuse_timer(timer: Timer) -> None:
+    raise UsageError(f"the gossip layer has no timer {timer!r}")

@@ -1,0 +1,294 @@
+"""The probe cycle: one member at a time, first directly, then through helpers and a stream.
+
+A round moves through these states, and any ack of its sequence number ends it well:
+
+    direct ──ProbeTimeout──▶ indirect (helpers asked, stream ping opened) ──ProbeDeadline──▶ judged
+
+Helpers show whether the target has failed or only the path to it. The stream gets through where a
+firewall drops datagrams. A failed round makes the target suspect and not dead: only `suspicion`
+decides that.
+
+The deadline grows with this node's health score, the timeout does not (unless configured as in the
+paper). A slow node waits longer before it accuses, but asks helpers as early as a healthy one:
+waiting does not bring back a lost datagram. While a round is under way no other begins. One missed
+tick is remembered, so the next round follows at once.
+
+Source: memberlist v0.5.1, state.go, probe, probeNode; Das, Gupta, Motivala: SWIM (DSN 2002),
+section 3.1.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+import msgspec
+
+from swimnomad.base.names import Address, Stream
+from swimnomad.protocol.swim.context import SwimContext
+from swimnomad.protocol.swim.datagrams import Sender
+from swimnomad.protocol.swim.events import PingCompleted
+from swimnomad.protocol.swim.members import PROTOCOL_NACK, PROTOCOL_STREAM_PING, NodeEntry
+from swimnomad.protocol.swim.membership import Membership
+from swimnomad.protocol.swim.remarks import StreamOnlyContact
+from swimnomad.protocol.swim.selection import select_random
+from swimnomad.protocol.swim.streams import Streams
+from swimnomad.protocol.swim.ticker import Ticker
+from swimnomad.protocol.swim.timers import ProbeDeadline, ProbeTick, ProbeTimeout
+from swimnomad.protocol.wire.codec import encode, encode_ping
+from swimnomad.protocol.wire.messages import (
+    Ack,
+    IndirectPing,
+    NodeState,
+    Ping,
+    StreamMessage,
+    Suspect,
+)
+
+_SUSPECT: Final = NodeState.SUSPECT
+_TICK: Final = ProbeTick()
+
+
+class ProbeRound(msgspec.Struct, gc=False):
+    """One round as plain data.
+
+    Address and incarnation are those of the target when the round began. If the target refutes
+    meanwhile, this round's suspicion is about an old incarnation and has no effect.
+    """
+
+    sequence: int
+    target: NodeEntry
+    address: Address
+    incarnation: int
+    started: float
+    deadline: float
+    timeout_timer: ProbeTimeout
+    deadline_timer: ProbeDeadline
+    is_indirect: bool = False
+    expected_nacks: int = 0
+    nacks: int = 0
+    stream: Stream | None = None
+    has_contact: bool = False
+    """Whether the stream ping was answered: the target lives, though datagrams fail."""
+
+
+class Prober:
+    """Probes every live member once in each pass over the table, in random order.
+
+    Targets drawn anew each time would leave some member unwatched for long by bad luck. In a pass,
+    the wait is bounded by twice the size of the table (SWIM, section 4.3).
+    """
+
+    __slots__ = (
+        "_context",
+        "_has_missed_tick",
+        "_index",
+        "_membership",
+        "_round",
+        "_sender",
+        "_streams",
+        "_ticker",
+    )
+
+    _ticker: Ticker
+
+    def __init__(
+        self, context: SwimContext, sender: Sender, membership: Membership, streams: Streams
+    ) -> None:
+        self._context = context
+        self._sender = sender
+        self._membership = membership
+        self._streams = streams
+        self._round: ProbeRound | None = None
+        self._has_missed_tick = False
+        self._index = 0
+
+    def start(self) -> None:
+        """Begin to tick, at a random phase so that nodes do not probe in step."""
+        context = self._context
+        interval = context.config.probe_interval
+        if interval > 0:
+            self._ticker = Ticker(context.now + context.rng.random() * interval, interval)
+            context.set_timer(_TICK, self._ticker.due)
+
+    def on_tick(self, _: ProbeTick) -> None:
+        """Start a round, or remember that one is due if another is under way."""
+        context = self._context
+        context.set_timer(_TICK, self._ticker.advance(context.now))
+        if self._round is not None:
+            self._has_missed_tick = True
+        else:
+            self._start_round()
+
+    # --- choosing ---------------------------------------------------------------------------------
+
+    def _next_target(self) -> NodeEntry | None:
+        context = self._context
+        table = context.table
+        checked = 0
+        # The wrap counts as a check, as in the reference: in a pool of two a round may find nobody.
+        while checked < (size := len(table.order)):
+            checked += 1
+            index = self._index
+            if index >= size:
+                self._index = 0
+                keep = context.config.gossip_to_the_dead_time
+                context.count("forgotten", table.compact(context.now, keep))
+                continue
+            self._index = index + 1
+            if not context.config.round_robin:
+                # The index only says when the table is due for compaction.
+                drawn = select_random(table, 1, self._is_probeable, context.rng)
+                return drawn[0] if drawn else None
+            entry = table.order[index]
+            if entry.state <= _SUSPECT and entry is not context.own:
+                return entry
+        return None
+
+    def _is_probeable(self, entry: NodeEntry) -> bool:
+        return entry.is_live and entry is not self._context.own
+
+    # --- the round --------------------------------------------------------------------------------
+
+    def _start_round(self) -> None:
+        target = self._next_target()
+        if target is None:
+            return
+        context = self._context
+        config = context.config
+        interval = config.probe_interval
+        timeout = config.probe_timeout
+        if context.awareness.score:
+            if config.lha_probe:
+                interval = context.awareness.scale(interval)
+                context.count("degraded.probe")
+            if config.lha_probe_timeout:
+                timeout = context.awareness.scale(timeout)
+        now, sequence, own = context.now, context.next_sequence(), context.own
+        probe = self._round = ProbeRound(
+            sequence,
+            target,
+            target.address,
+            target.incarnation,
+            now,
+            now + interval,
+            ProbeTimeout(sequence),
+            ProbeDeadline(sequence),
+        )
+        ping = encode_ping(Ping(sequence, target.name, own.ip, own.port, own.name))
+        if target.state is _SUSPECT and config.buddy:
+            # Gossip may not have reached the accused. It can refute as soon as it gets the ping.
+            suspect = Suspect(target.name, target.incarnation, own.name)
+            self._sender.send_parts(target.address, [ping, encode(suspect)], target)
+        else:
+            self._sender.send_piggybacked(target.address, ping)
+        if timeout < interval:
+            context.set_timer(probe.timeout_timer, now + timeout)
+        context.set_timer(probe.deadline_timer, probe.deadline)
+
+    def on_timeout(self, timer: ProbeTimeout) -> None:
+        """No direct ack in time: ask helpers, and try a stream."""
+        probe = self._round
+        if probe is None or probe.sequence != timer.sequence:
+            return
+        context = self._context
+        probe.is_indirect = True
+        # Looked up again: an entry that has changed meanwhile may have been replaced by a copy.
+        own, target = context.own, context.table.get(probe.target.name) or probe.target
+        helpers = select_random(
+            context.table,
+            context.config.indirect_checks,
+            lambda e: e.state is NodeState.ALIVE and e is not own and e is not target,
+            context.rng,
+        )
+        for helper in helpers:
+            wants_nack = helper.protocol_max >= PROTOCOL_NACK
+            probe.expected_nacks += wants_nack
+            request = IndirectPing(
+                probe.sequence,
+                target.name,
+                target.ip,
+                probe.address.port,
+                wants_nack,
+                own.ip,
+                own.port,
+                own.name,
+            )
+            self._sender.send_piggybacked(helper.address, encode(request))
+        if context.config.stream_pings and target.protocol_max >= PROTOCOL_STREAM_PING:
+            self._open_stream_ping(probe)
+
+    def _open_stream_ping(self, probe: ProbeRound) -> None:
+        def on_reply(reply: StreamMessage) -> str:
+            probe.stream = None
+            if not isinstance(reply, Ack) or reply.sequence != probe.sequence:
+                return "the answer to a stream ping is not its ack"
+            probe.has_contact = True
+            return ""
+
+        def on_failure(_reason: str) -> None:
+            probe.stream = None  # No contact: that the port is closed is no error.
+
+        own = self._context.own
+        ping = Ping(probe.sequence, probe.target.name, own.ip, own.port, own.name)
+        probe.stream = self._streams.open(probe.address, ping, on_reply, on_failure, probe.deadline)
+
+    def on_ack(self, ack: Ack) -> bool:
+        """Take an ack; return False if it is not for the present round."""
+        probe = self._round
+        if probe is None or probe.sequence != ack.sequence:
+            return False
+        if not probe.is_indirect:
+            # Later the ack may be a helper's, and says nothing about our distance to the target.
+            rtt = self._context.now - probe.started
+            self._context.emit(PingCompleted(probe.target.name, rtt, ack.payload or b""))
+        self._succeed(probe)
+        return True
+
+    def on_nack(self, sequence: int) -> None:
+        """A helper could not reach the target either: so our path to the helper works."""
+        if self._round is not None and self._round.sequence == sequence:
+            self._round.nacks += 1
+
+    def on_deadline(self, timer: ProbeDeadline) -> None:
+        """Judge a round without an ack."""
+        probe = self._round
+        if probe is None or probe.sequence != timer.sequence:
+            return
+        if probe.has_contact:
+            self._context.count("stream_only_contact")
+            self._context.remark(StreamOnlyContact(probe.target.name, probe.address))
+            self._succeed(probe)
+            return
+        context = self._context
+        missing = 1
+        if probe.expected_nacks > 0:
+            # If all nacks have arrived, our own network works, and the target is the problem.
+            missing = max(0, probe.expected_nacks - probe.nacks)
+        context.count("probe.failed")
+        context.apply_health(missing)
+        self._end(probe)
+        claim = Suspect(probe.target.name, probe.incarnation, context.own.name)
+        self._membership.apply_suspect(claim, context.own.address)
+        if self._has_missed_tick:
+            self._start_missed_round()
+
+    def _succeed(self, probe: ProbeRound) -> None:
+        if self._context.awareness.score:
+            self._context.apply_health(-1)
+        self._end(probe)
+        if self._has_missed_tick:
+            self._start_missed_round()
+
+    def _end(self, probe: ProbeRound) -> None:
+        context = self._context
+        if context.note_sample is not None:
+            context.measure("memberlist.probeNode", probe.started)
+        context.cancel_timer(probe.timeout_timer)
+        context.cancel_timer(probe.deadline_timer)
+        if probe.stream is not None:
+            self._streams.abandon(probe.stream)
+        self._round = None
+
+    def _start_missed_round(self) -> None:
+        self._has_missed_tick = False
+        self._start_round()

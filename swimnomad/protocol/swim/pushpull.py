@@ -1,0 +1,309 @@
+"""Push/pull: two nodes exchange their whole state and merge it.
+
+Gossip misses some nodes by chance, and all on the other side of a partition. Each push/pull removes
+the differences between two nodes, so a pool agrees in the end, whatever was lost. A join is a
+push/pull, too.
+
+The responder sends its own state before it merges, so the answer to a first join never contains
+the newcomer. A remote death becomes a suspicion here, because it may be old or wrong, and a member
+that is alive must get the time to refute it.
+
+Source: memberlist v0.5.1, state.go, pushPullNode, verifyProtocol, mergeState.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Collection, Iterable, Mapping
+from functools import lru_cache
+from typing import Final
+
+from swimnomad.base.names import Address
+from swimnomad.protocol.swim.context import SwimContext
+from swimnomad.protocol.swim.events import ExchangeFailed, NodeView, UserStateReceived
+from swimnomad.protocol.swim.inputs import Roster
+from swimnomad.protocol.swim.members import NodeEntry, TableRecords
+from swimnomad.protocol.swim.membership import Membership
+from swimnomad.protocol.swim.selection import select_random
+from swimnomad.protocol.swim.streams import Streams
+from swimnomad.protocol.swim.timers import PushPullTick
+from swimnomad.protocol.wire.messages import (
+    Alive,
+    Dead,
+    ErrorReply,
+    NodeRecord,
+    NodeState,
+    PushPull,
+    StreamMessage,
+    Suspect,
+)
+
+SCALE_THRESHOLD = 32
+"""Nodes up to which the interval is not stretched."""
+_NO_VERSIONS = bytes(6)
+_ALIVE: Final = NodeState.ALIVE
+_NO_ROSTER: Final = Roster(())
+
+
+def push_pull_interval(interval: float, nodes: int) -> float:
+    """Seconds between periodic push/pulls in a pool of this size.
+
+    Each doubling beyond 32 nodes adds one `interval`. Each exchange carries the whole table, so at
+    a fixed interval the pool's traffic would grow with the square of its size.
+
+    Source: memberlist v0.5.1, util.go, pushPullScale.
+    """
+    if nodes <= SCALE_THRESHOLD:
+        return interval
+    return interval * (math.ceil(math.log2(nodes) - math.log2(SCALE_THRESHOLD)) + 1)
+
+
+def find_version_conflict(remote: Collection[NodeRecord], local: Iterable[NodeEntry]) -> str:
+    """The first node that the others could not understand in one pool; empty if there is none.
+
+    Every node's current versions must be within what all *alive* nodes understand. Checked before
+    anything is merged, since a pool that has mixed cannot be taken apart.
+    """
+    spoken = {record.versions for record in remote}
+    spoken.update([entry.versions for entry in local])
+    if len(spoken) == 1 and _is_consistent(next(iter(spoken))):
+        return ""
+    # Even now few nodes differ. One name for each vector is enough for the error text.
+    known: dict[tuple[bytes | None, bool], str] = {}
+    for record in remote:
+        known.setdefault((record.versions, record.state == NodeState.ALIVE), record.name)
+    for entry in local:
+        known.setdefault((entry.versions, entry.state is NodeState.ALIVE), entry.name)
+    speakers: list[tuple[str, bytes]] = []
+    protocol_min, protocol_max, app_min, app_max = 0, 255, 0, 255
+    for (announced, is_alive), name in known.items():
+        found = announced or b""
+        versions = found if len(found) >= len(_NO_VERSIONS) else _NO_VERSIONS
+        speakers.append((name, versions))
+        if is_alive and versions is found:
+            protocol_min = max(protocol_min, versions[0])
+            protocol_max = min(protocol_max, versions[1])
+            app_min = max(app_min, versions[3])
+            app_max = min(app_max, versions[4])
+    for name, versions in speakers:
+        if not protocol_min <= versions[2] <= protocol_max:
+            return (
+                f"node {name!r} speaks protocol version {versions[2]}, "
+                f"the others understand {protocol_min} to {protocol_max}"
+            )
+        if not app_min <= versions[5] <= app_max:
+            return (
+                f"node {name!r} speaks application version {versions[5]}, "
+                f"the others understand {app_min} to {app_max}"
+            )
+    return ""
+
+
+@lru_cache(maxsize=8)
+def _written_down(
+    roster: Roster, changed: tuple[NodeRecord, ...], forgotten: tuple[str, ...]
+) -> TableRecords:
+    """What a table says, by its differences from a roster.
+
+    Nodes of one process that know the same share the result. In a simulation those are thousands,
+    and the records are then encoded and read once for all.
+    """
+    records = {**_records_of_roster(roster), **{record.name: record for record in changed}}
+    for name in forgotten:
+        del records[name]
+    nodes = tuple([records[name] for name in sorted(records)])
+    not_alive = tuple([record for record in changed if record.state != _ALIVE])
+    return TableRecords(nodes, not_alive, bool(find_version_conflict(nodes, ())))
+
+
+@lru_cache(maxsize=4)
+def _records_of_roster(roster: Roster) -> Mapping[str, NodeRecord]:
+    return {
+        node.name: NodeRecord(
+            node.name,
+            node.incarnation,
+            node.ip,
+            node.port,
+            node.meta or None,
+            node.versions,
+            _ALIVE,
+        )
+        for node in roster.nodes
+    }
+
+
+def _is_consistent(versions: bytes | None) -> bool:
+    """Whether nodes that all announce the same understand each other: nearly always."""
+    return (
+        versions is not None
+        and len(versions) >= len(_NO_VERSIONS)
+        and versions[0] <= versions[2] <= versions[1]
+        and versions[3] <= versions[5] <= versions[4]
+    )
+
+
+class Exchanger:
+    """Makes, answers and schedules push/pulls."""
+
+    def __init__(self, context: SwimContext, membership: Membership, streams: Streams) -> None:
+        self._context = context
+        self._membership = membership
+        self._streams = streams
+        self._has_waited = False
+        self._roster = _NO_ROSTER
+
+    # --- schedule ---------------------------------------------------------------------------------
+
+    def start(self) -> None:
+        """Begin to tick: a random delay first, then waits that grow with the pool."""
+        context = self._context
+        interval = context.config.push_pull_interval
+        if interval > 0:
+            context.set_timer(PushPullTick(), context.now + context.rng.random() * interval)
+
+    def settle(self, roster: Roster) -> None:
+        """Enter the schedule in the middle: the next tick exchanges, at a random time."""
+        context = self._context
+        self._roster = roster
+        wait = push_pull_interval(context.config.push_pull_interval, len(context.table))
+        if wait > 0:
+            self._has_waited = True
+            context.set_timer(PushPullTick(), context.now + context.rng.random() * wait)
+
+    def on_tick(self) -> None:
+        """Exchange states with one random member, except at the first tick."""
+        context = self._context
+        wait = push_pull_interval(context.config.push_pull_interval, len(context.table))
+        context.set_timer(PushPullTick(), context.now + wait)
+        if not self._has_waited:
+            self._has_waited = True
+            return
+        own = context.own
+        for entry in select_random(
+            context.table, 1, lambda e: e.state is NodeState.ALIVE and e is not own, context.rng
+        ):
+            peer = entry.address
+
+            def on_done(problem: str, peer: Address = peer) -> None:
+                if problem:
+                    context.emit(ExchangeFailed(peer, problem))
+
+            self.exchange(peer, False, on_done)
+
+    # --- exchanges --------------------------------------------------------------------------------
+
+    def exchange(self, to: Address, is_join: bool, on_done: Callable[[str], None]) -> None:
+        """Send our state, receive and merge theirs; `on_done` gets the problem, or nothing."""
+        started = self._context.now
+
+        def finish(problem: str) -> None:
+            self._context.measure("memberlist.pushPullNode", started)
+            on_done(problem)
+
+        def on_reply(reply: StreamMessage) -> str:
+            if isinstance(reply, PushPull):
+                finish(self._merge(reply, is_join, to))
+            elif isinstance(reply, ErrorReply):
+                finish(f"remote error: {reply.text}")
+            else:
+                finish("the answer to a push/pull is none")
+            return ""
+
+        self._streams.open(to, self._local_state(is_join), on_reply, finish)
+
+    def answer(self, remote: PushPull, peer: Address, reply: Callable[[PushPull], None]) -> None:
+        """Serve a peer's push/pull: first our state as it is, then the merge."""
+        reply(self._local_state(remote.is_join))
+        problem = self._merge(remote, remote.is_join, peer)
+        if problem:
+            self._context.emit(ExchangeFailed(peer, problem))
+
+    def _local_state(self, is_join: bool) -> PushPull:
+        context = self._context
+        # Periodic exchanges are sorted by name, so that an unchanged state gives the same bytes and
+        # need not be encoded and compressed again. A newcomer gets our random order: it gossips
+        # each record on, and several newcomers would otherwise all begin with the same ones.
+        nodes = self._records_of(context.table) if is_join else self._records().nodes
+        return PushPull(is_join, nodes, context.delegate.local_state(is_join))
+
+    def _records(self) -> TableRecords:
+        """The table in order of names, written down anew if it has changed."""
+        table = self._context.table
+        if table.records is None:
+            first, names = _records_of_roster(self._roster), sorted(table.changed_names())
+            records = self._records_of(filter(None, map(table.get, names)))
+            changed = tuple([one for one in records if one != first.get(one.name)])
+            forgotten = tuple([name for name in names if name not in table])
+            table.records = _written_down(self._roster, changed, forgotten)
+        return table.records
+
+    def _records_of(self, entries: Iterable[NodeEntry]) -> tuple[NodeRecord, ...]:
+        own = self._context.own
+        return tuple([entry.record(is_own=entry is own) for entry in entries])
+
+    # --- merge ------------------------------------------------------------------------------------
+
+    def _merge(self, remote: PushPull, is_join: bool, peer: Address) -> str:
+        """Merge the peer's state, or refuse all of it and return why."""
+        known = self._context.table.records
+        if known and known.nodes is remote.nodes and not (known.has_conflict or is_join):
+            # It says exactly what we know: usual among the nodes of one simulation.
+            for record in known.not_alive:
+                self._merge_record(record, peer)
+        elif problem := self._find_problem(remote, is_join):
+            return problem
+        else:
+            self._merge_records(remote.nodes, peer)
+        if remote.user_state:
+            self._context.emit(UserStateReceived(remote.user_state, is_join))
+        return ""
+
+    def _find_problem(self, remote: PushPull, is_join: bool) -> str:
+        problem = find_version_conflict(remote.nodes, self._context.table)
+        if problem or not is_join:
+            return problem
+        views = [_view_of_record(record) for record in remote.nodes]
+        return self._context.delegate.refuse_merge(views, [r.state for r in remote.nodes])
+
+    def _merge_records(self, records: tuple[NodeRecord, ...], peer: Address) -> None:
+        find, own = self._context.table.get, self._context.own
+        for record in records:
+            entry = find(record.name)
+            # Most records of most exchanges say nothing new: `members.judge` calls them stale.
+            if (
+                entry is not None
+                and entry is not own
+                and entry.state is _ALIVE
+                and record.state == _ALIVE
+                and record.incarnation <= entry.incarnation
+                and record.ip == entry.ip
+                and record.port == entry.port
+            ):
+                continue
+            self._merge_record(record, peer)
+
+    def _merge_record(self, record: NodeRecord, peer: Address) -> None:
+        name, incarnation = record.name, record.incarnation
+        if record.state == NodeState.ALIVE:
+            alive = Alive(name, incarnation, record.ip, record.port, record.meta, record.versions)
+            self._membership.apply_alive(alive, peer)
+        elif record.state == NodeState.LEFT:
+            self._membership.apply_dead(Dead(name, incarnation, name), peer)
+        elif record.state in (NodeState.SUSPECT, NodeState.DEAD):
+            # The record does not say who suspects the member. memberlist signs with its own name,
+            # which others count as one more witness although this node probed nobody. The name of
+            # the accused counts as no witness.
+            is_safe = self._context.rules.is_safe
+            accuser = name if is_safe else self._context.own.name
+            self._membership.apply_suspect(Suspect(name, incarnation, accuser), peer)
+
+
+def _view_of_record(record: NodeRecord) -> NodeView:
+    return NodeView(
+        record.name,
+        record.ip or b"",
+        record.port,
+        record.meta or b"",
+        record.versions or b"",
+        record.incarnation,
+    )

@@ -1,0 +1,157 @@
+"""The compress message: an LZW stream of a whole message, its type byte included.
+
+memberlist compresses each datagram and each state, and sends a datagram as it is if that does not
+make it shorter. Without the encoder in C this would be the most expensive part of sending. So
+results are kept for a moment, and short messages are estimated first (`estimate`).
+
+Source: memberlist v0.5.1, util.go, compressPayload, decompressBuffer.
+"""
+
+from __future__ import annotations
+
+from functools import lru_cache
+from typing import Final, NamedTuple
+
+from swimnomad.errors import MalformedMessage
+from swimnomad.protocol.wire import estimate, lzw
+from swimnomad.protocol.wire.cache import Cache
+from swimnomad.protocol.wire.codec import ACK_START, known_probes, ping_head, ping_tail
+from swimnomad.protocol.wire.dialect import BYTES, U8, Field, Schema, pack
+from swimnomad.protocol.wire.lzw import ExpandsTooFar
+from swimnomad.protocol.wire.messages import MessageType, Ping
+
+ALGORITHM_LZW: Final = 0
+
+
+class Compressed(NamedTuple):
+    """Body of a compress message; `data` is a stream of `algorithm`."""
+
+    algorithm: int
+    data: bytes | None
+
+
+COMPRESSED: Final = Schema(
+    Compressed,
+    "Algo Buf",
+    Field("Algo", "algorithm", U8),
+    Field("Buf", "data", BYTES),
+)
+
+_HEAD: Final = (
+    bytes((MessageType.COMPRESS,)) + COMPRESSED.encode(Compressed(ALGORITHM_LZW, b""))[:-1]
+)
+"""A compress message up to the length of its stream."""
+_HEAD_BYTES: Final = len(_HEAD)
+
+_SHORT_BYTES_MAX: Final = 200
+"""Longest message that is estimated first: longer ones nearly always become shorter."""
+
+_ACK_BYTES_MAX: Final = len(ACK_START) + 5
+"""Longest ack without a payload, which has hardly any byte twice."""
+
+_REPEATED_BYTES_MAX: Final = 2048
+"""Longest datagram whose compressed form is kept."""
+
+_REPEATED_COUNT: Final = 256
+
+_streams: Final[Cache[bytes]] = Cache()
+_messages: Final[Cache[bytes]] = Cache()
+_REMEMBERED_BYTES_MAX: Final = 16_384
+
+
+def wrap(message: bytes) -> bytes:
+    """A compress message around `message`, even if that makes it longer."""
+    stream = _streams.get(message)
+    if stream is None:
+        stream = lzw.compress(message)
+        _streams.put(message, stream)
+        _messages.put(stream, message)
+    return _wrapped(stream)
+
+
+def wrap_if_shorter(message: bytes) -> bytes:
+    """A compress message around `message` if that is shorter, else `message` itself."""
+    length = len(message)
+    if length <= _ACK_BYTES_MAX and message.startswith(ACK_START):
+        return message
+    if (compress := lzw.native_compress) is not None:  # quicker than any estimate
+        stream = compress(message)
+        if len(stream) < length - _HEAD_BYTES and len(wrapped := _HEAD + pack(stream)) < length:
+            return wrapped
+        return message
+    if length <= _SHORT_BYTES_MAX:
+        codes_max = _CODES_MAX[length]
+        if codes_max < 1 or _needs_more_codes(message, codes_max):
+            return message
+    return _wrap_repeated(message) if length <= _REPEATED_BYTES_MAX else _try_to_wrap(message)
+
+
+def _needs_more_codes(message: bytes, codes_max: int) -> bool:
+    """Whether the stream certainly has more codes than that; the cheapest check comes first."""
+    if type(ping := known_probes.get(message)) is Ping:
+        tail = ping_tail(ping.source_ip, ping.source_port, ping.source_node)
+        if codes := estimate.ping_codes(ping_head(ping.node), ping.sequence, tail):
+            return codes > codes_max
+    return estimate.codes_min(message) > codes_max
+
+
+def _try_to_wrap(message: bytes) -> bytes:
+    stream = lzw.compress_within(message, _stream_bytes_max(len(message)))
+    return message if stream is None else _wrapped(stream)
+
+
+# Gossip sends the same datagram to several nodes within a tick.
+_wrap_repeated = lru_cache(maxsize=_REPEATED_COUNT)(_try_to_wrap)
+
+
+def _wrapped(stream: bytes) -> bytes:
+    return _HEAD + pack(stream)
+
+
+def _stream_bytes_max(length: int) -> int:
+    """Longest stream with which a compress message is shorter than `length` bytes."""
+    room = length - 1 - len(_HEAD)  # for the stream and its length
+    # The length of the stream takes 1, 3 or 5 bytes, by its size.
+    return max(min(room - 1, 31), min(room - 3, 0xFFFF), room - 5)
+
+
+_CODES_MAX: Final = tuple(
+    lzw.code_count_max(_stream_bytes_max(length)) for length in range(_SHORT_BYTES_MAX + 1)
+)
+"""By the length of a message: most codes its stream may have so that compression pays."""
+
+
+def unwrap_untrusted(body: bytes, limit: int) -> bytes:
+    """The message inside a compress message; `body` is what follows its type byte.
+
+    Raises:
+        MalformedMessage: If the body does not decode, the algorithm is unknown, or the message is
+            empty or has more than `limit` bytes.
+    """
+    algorithm, data = COMPRESSED.decode_untrusted(body)
+    if algorithm != ALGORITHM_LZW:
+        raise MalformedMessage(f"Cannot decompress unknown algorithm {algorithm}")
+    message = _decompress_untrusted(data or b"", limit)
+    if not message:
+        raise MalformedMessage("compressed message is empty")
+    return message
+
+
+def _decompress_untrusted(data: bytes, limit: int) -> bytes:
+    """`lzw.decompress_untrusted` with a cache for small results."""
+    message = _messages.get(data)
+    if message is not None and len(message) <= limit:
+        return message
+    if len(data) > _REPEATED_BYTES_MAX or limit < _REMEMBERED_BYTES_MAX:
+        return lzw.decompress_untrusted(data, limit)
+    message = _decompress_repeated(data)
+    return lzw.decompress_untrusted(data, limit) if message is None else message
+
+
+@lru_cache(maxsize=_REPEATED_COUNT)
+def _decompress_repeated(data: bytes) -> bytes | None:
+    """The expanded message; None if it is too long to be kept."""
+    try:
+        return lzw.decompress_untrusted(data, _REMEMBERED_BYTES_MAX)
+    except ExpandsTooFar:
+        return None

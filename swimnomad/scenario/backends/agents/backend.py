@@ -1,0 +1,501 @@
+"""Scenarios on real agents, whatever they run on: watched and controlled over HTTP.
+
+What a node believes comes from its event stream; an agent that was there before the stream was
+opened is asked once for its list. Times are those that the agents themselves stamp, all of one
+machine's clock.
+"""
+
+from __future__ import annotations
+
+import random
+import re
+import socket  # noqa: TID251 - junk comes from a real socket
+import time  # noqa: TID251 - real agents live in real time
+from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
+from contextlib import asynccontextmanager, suppress
+from typing import Any, cast
+
+import httpx
+import msgspec
+import trio  # noqa: TID251 - the live part of this room
+
+from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.names import Address
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.agent.host_counters import BusyMeter
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.nomad.config.gossip_keys import encode_key
+from swimnomad.protocol.serf.inputs import KeyAction
+from swimnomad.scenario.backends.agents.api import AgentApi
+from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent
+from swimnomad.scenario.backends.agents.fleet import Fleet
+from swimnomad.scenario.backends.agents.token_calls import ask_for_tokens
+from swimnomad.scenario.backends.agents.watch import AgentsWatch
+from swimnomad.scenario.backends.shared.junk import junk
+from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.runtime.backend import Backend, RaftInfo, Usage
+from swimnomad.scenario.runtime.facts import Facts, Seen
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.observer import NOBODY
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.runtime.tokens import Then, TokenRequest
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+
+HTTP_TIMEOUT = 10.0
+WATCH_TIMEOUT = 10.0
+"""Seconds until a new agent must have answered the request for its events."""
+STARVED_TURN = 0.01
+"""Seconds that a starved process runs between two stops."""
+RAFT_TIMEOUT = 0.5
+"""Seconds after which an agent that says nothing of Raft is passed over: it may be starved."""
+JUNK_PAUSE = 0.005
+"""Seconds between two handfuls of junk."""
+SEEN_BY_STATUS: dict[str, Seen] = {
+    "alive": "alive",
+    "leaving": "alive",
+    "left": "left",
+    "failed": "failed",
+}
+
+
+MakeFleet = Callable[[AgentApi], Fleet]
+MakeBackend = Callable[[Facts, Fleet, AgentApi, trio.Nursery], "AgentsBackend"]
+
+
+def run_on_fleet(
+    scenario: Scenario,
+    facts: Facts,
+    seed: int,
+    make_fleet: MakeFleet,
+    make_backend: MakeBackend | None = None,
+) -> Result:
+    """Run a scenario on real agents; none is left behind.
+
+    Args:
+        scenario: What to run.
+        facts: Where to note what nodes see.
+        seed: What steps draw their choices from.
+        make_fleet: Given the agents' API.
+        make_backend: For fleets whose nodes are not all agents of ours.
+
+    Raises:
+        OperationError: If the cluster could not be started.
+        UsageError: If the machine cannot run it: addresses in use, rights or tools missing.
+    """
+
+    async def main() -> Result:
+        async with agents_backend(facts, make_fleet, make_backend) as backend:
+            return await Runner(scenario, backend, facts, seed).run()
+
+    return trio.run(main)
+
+
+@asynccontextmanager
+async def agents_backend(
+    facts: Facts, make_fleet: MakeFleet, make_backend: MakeBackend | None = None
+) -> AsyncIterator[AgentsBackend]:
+    """A backend that can be opened, and what it needs while it runs; see `run_on_fleet`."""
+    limits = httpx.Limits(max_connections=None, max_keepalive_connections=0)
+    async with (
+        httpx.AsyncClient(timeout=HTTP_TIMEOUT, limits=limits, trust_env=False) as client,
+        plain_nursery() as nursery,
+    ):
+        api = AgentApi(client)
+        yield (make_backend or AgentsBackend)(facts, make_fleet(api), api, nursery)
+        nursery.cancel_scope.cancel()
+
+
+class AgentsBackend(Backend):
+    """A fleet of agents behind the interface of a backend."""
+
+    def __init__(self, facts: Facts, fleet: Fleet, api: AgentApi, nursery: trio.Nursery) -> None:
+        self.name = fleet.backend
+        self._facts = facts
+        self._fleet = fleet
+        self._api = api
+        self._nursery = nursery
+        self._zero = time.time()
+        self._busy = BusyMeter()
+        self._starving: dict[str, trio.CancelScope] = {}
+        self._later: set[trio.CancelScope] = set()
+        """What is to be done at some time, or is being done."""
+        self._members: dict[str, str] = {}
+        """Name in the pool to name in the scenario."""
+        self._real_serf: frozenset[str] = frozenset()
+        """The nodes that do not tell what they send."""
+        self._has_raft = False
+        self._watcher: AgentsWatch | None = None
+        """The observer of the run; None if there is none."""
+
+    @property
+    def now(self) -> float:
+        """Seconds since the cluster stood."""
+        return time.time() - self._zero
+
+    async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
+        """Start every agent, wait until all of a cluster see each other, and watch them."""
+        await self._fleet.up(cluster)
+        names = list(cluster.node_regions)
+        self._members = {self._fleet.member_name(name): name for name in names}
+        self._zero = time.time()
+        self._nursery.start_soon(self._busy.run)
+        self._real_serf = frozenset(cluster.real_serf)
+        self._has_raft = cluster.raft
+        self._facts.close_calls.is_followed = not self._real_serf  # which does not tell
+        if self._facts.observer is not NOBODY:
+            places = {name: self._fleet.place(name) for name in names}
+            self._watcher = AgentsWatch(self._facts, self._members, places, self.gossip)
+            self._nursery.start_soon(self._watcher.follow_traffic, lambda: self.now)
+        if self.name != "hosts":  # whose network nobody else is in
+            for name in names:
+                self._facts.observer.reachable(name, self._fleet.http_url(name))
+        for name in names:
+            await self._watch(name)
+
+    async def close(self) -> None:
+        """End every agent."""
+        for scope in (*self._starving.values(), *self._later):
+            scope.cancel()
+        try:
+            if self._watcher is not None:
+                await self._watcher.finish(lambda: self.now)
+        finally:
+            await self._fleet.down()
+        if self._watcher is not None:
+            journals = {name: self._fleet.journals(name) for name in self._members.values()}
+            self._watcher.tell_messages(journals)
+
+    async def _refuse(self, *_: object, **_named: object) -> None:
+        raise UsageError(f"this is not possible on {self.name}")
+
+    # The loader refuses steps that need these: a cluster of real agents does not grow, and nobody
+    # can set the clock or fill the disk of a process.
+    start = set_tags = skew = announce = start_twin = kill_twin = set_disk = _refuse
+
+    async def wait_until(self, time: float) -> None:
+        """Sleep."""
+        await trio.sleep(max(0.0, time - self.now))
+
+    def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Do something in a task of its own."""
+        self._nursery.start_soon(action)
+
+    def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Do something in a task of its own, later."""
+        scope = trio.CancelScope()
+
+        async def wait_and_act() -> None:
+            with scope:
+                await self.wait_until(time)
+                await action()
+            self._later.discard(scope)
+
+        self._later.add(scope)
+
+        self._nursery.start_soon(wait_and_act)
+
+    async def restart(
+        self,
+        name: str,
+        *,
+        same_data: bool,
+        new_address: bool,
+        join: Sequence[str],
+        label: str | None = None,
+    ) -> None:
+        """Start a dead agent again; it joins the nodes that its configuration names."""
+        assert not new_address, "the loader refuses this"
+        await self._fleet.start(name, wipe=not same_data, label=label)
+        await self._watch(name)
+
+    async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
+        """Let agents join others."""
+        addresses = [str(self._fleet.place(other).serf) for other in to]
+        for name in names:
+            answer = await self._request("PUT", name, "/v1/agent/join", {"address": addresses})
+            if not answer.get("num_joined"):
+                raise OperationError(
+                    f"{name} could not join: {answer.get('error')}", may_have_happened=False
+                )
+
+    async def leave(self, names: Sequence[str]) -> None:
+        """Let agents leave, all at once, and wait until they have stopped."""
+        for name in names:
+            await self.feed(name)
+        async with plain_nursery() as nursery:
+            for name in names:
+                nursery.start_soon(self._fleet.leave, name)
+        for name in names:
+            self._gone(name)
+
+    async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
+        """Let an agent declare another left, or erase it."""
+        member = self._fleet.member_name(name)
+        query = {"node": [member], "prune": ["true"]} if prune else {"node": [member]}
+        await self._request("PUT", by, "/v1/agent/force-leave", query)
+
+    async def kill(self, name: str) -> None:
+        """End it at once."""
+        await self.feed(name)
+        await self._fleet.kill(name)
+        self._gone(name)
+
+    async def pause(self, name: str) -> None:
+        """Stop its process."""
+        await self.feed(name)
+        await self._fleet.pause(name)
+        self._gone(name)
+
+    async def resume(self, name: str) -> None:
+        """Let it go on."""
+        await self._fleet.resume(name)
+
+    async def send_event(self, name: str, event: str, payload: bytes) -> None:
+        """Broadcast a user event."""
+        query = {"name": [event]}
+        await self._request("PUT", name, "/v1/swimnomad/event", query, payload)
+
+    async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
+        """Ask all nodes a query, and wait until its time is up."""
+        parameters = {"name": [query], "relay": [str(relay)]}
+        await self._request("PUT", name, "/v1/swimnomad/query", parameters, payload)
+
+    async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
+        """Ask all nodes to change their keys."""
+        path = f"/v1/agent/keyring/{action.value.removesuffix('-key')}"
+        body = msgspec.json.encode({"Key": encode_key(key)})
+        await self._request("PUT", name, path, content=body)
+
+    async def starve(self, name: str, delay: Latency) -> None:
+        """Stop the process again and again, each time for a delay, with a moment in between."""
+        await self.feed(name)
+        scope = self._starving[name] = trio.CancelScope()
+        rng = random.Random(f"starve {name}")
+
+        async def stop_and_go() -> None:
+            turn = 0
+            with scope:
+                while True:
+                    await self._fleet.pause(name)
+                    await trio.sleep(delay.sample(rng, turn))
+                    await self._fleet.resume(name)
+                    await trio.sleep(STARVED_TURN)
+                    turn += 1
+
+        self._nursery.start_soon(stop_and_go)
+
+    async def limit_cpu(self, name: str, share: float) -> None:
+        """Only hosts can: a process on loopback or in a container has no group of ours."""
+        await self._refuse()
+
+    async def feed(self, name: str) -> None:
+        """Let it run again."""
+        if scope := self._starving.pop(name, None):
+            scope.cancel()
+            await self._fleet.resume(name)
+
+    async def flood(
+        self, name: str, rate: int, size: int, duration: float, rng: random.Random
+    ) -> None:
+        """Send junk from a socket of this process."""
+        place = self._fleet.place(name).serf
+        self._nursery.start_soon(send_junk, place, rate, size, duration, rng)
+
+    async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
+        """Make a node's links worse."""
+        await self._fleet.set_fault(name, fault_name, fault)
+
+    async def clear_fault(self, name: str, fault_name: str) -> None:
+        """Remove it."""
+        await self._fleet.clear_fault(name, fault_name)
+
+    def host_of(self, name: str) -> str:
+        """An agent's IP address."""
+        return self._fleet.place(name).host
+
+    async def checksum(self, name: str) -> str:
+        """Digest of an agent's member list."""
+        return str((await self.gossip(name))["Checksum"])
+
+    async def health_score(self, name: str) -> int:
+        """An agent's local health."""
+        return int((await self.gossip(name))["HealthScore"])
+
+    async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
+        """What agents say of Raft, all asked at once."""
+        found: dict[str, RaftInfo] = {}
+
+        async def ask(name: str) -> None:
+            with trio.move_on_after(RAFT_TIMEOUT), suppress(OperationError):
+                answer = await self._request("GET", name, "/v1/agent/self")
+                found[name] = self._raft_view(answer["stats"])
+
+        async with plain_nursery() as nursery:
+            for name in names:
+                nursery.start_soon(ask, name)
+        return {name: found[name] for name in names if name in found}
+
+    def _raft_view(self, stats: Mapping[str, Mapping[str, str]]) -> RaftInfo:
+        raft, leader = stats["raft"], stats["nomad"]["leader_addr"]
+        by_address = {str(self._fleet.place(name).rpc): name for name in self._members.values()}
+        peers = re.findall(r"Address:(\S+)}", raft["latest_configuration"])
+        return RaftInfo(
+            leader=by_address.get(leader, leader) or None,
+            term=int(raft["term"]),
+            peers=tuple(by_address.get(peer, peer) for peer in peers),
+        )
+
+    def ask(self, name: str, request: TokenRequest, then: Then) -> None:
+        """Let a client ask an agent for something."""
+        self._nursery.start_soon(self._ask, name, request, then)
+
+    async def _ask(self, name: str, request: TokenRequest, then: Then) -> None:
+        then(await ask_for_tokens(self._api.client, self._fleet.http_url(name), request))
+
+    async def usage(self) -> dict[str, Usage]:
+        """What running agents of ours have sent since they were started."""
+        found: dict[str, Usage] = {}
+        for name in self._facts.running:
+            if name in self._real_serf:
+                continue
+            counters = (await self.gossip(name))["Counters"]
+            sent = counters.get("udp.sent", 0) + counters.get("tcp.sent", 0)
+            messages = counters.get("udp.datagrams", 0) + counters.get("tcp.connect", 0)
+            found[name] = Usage(int(messages), int(sent))
+        return found
+
+    async def collect_warnings(self) -> None:
+        """Ask the running agents how many probes succeeded only over TCP."""
+
+        async def ask(name: str) -> None:
+            with trio.move_on_after(RAFT_TIMEOUT), suppress(OperationError):
+                count = (await self.gossip(name))["Counters"].get("stream_only_contact", 0)
+                self._facts.warnings.add("tcp-only-probe", count=count)
+
+        async with plain_nursery() as nursery:
+            for name in self._facts.running:
+                if name not in self._real_serf:
+                    nursery.start_soon(ask, name)
+
+    def busy_seconds(self) -> float:
+        """For how long all processors of this machine were busy."""
+        return round(self._busy.seconds, 3)
+
+    def short_name(self, member: str) -> str:
+        """What the scenario calls a member; as the pool calls it if the scenario has none."""
+        return self._members.get(member, member)
+
+    async def gossip(self, name: str) -> Any:  # noqa: ANN401 - JSON
+        """What an agent shows of its gossip layer."""
+        return await self._request("GET", name, "/v1/swimnomad/gossip")
+
+    def _gone(self, name: str) -> None:
+        if self._facts.lives[name] != "paused":
+            self._facts.leadership.stepped_down(self.now, name)
+        if self._watcher is not None:
+            self._watcher.teller.leaders.gone(self.now, name)
+
+    async def _request(
+        self,
+        method: str,
+        name: str,
+        path: str,
+        query: Mapping[str, Sequence[str]] | None = None,
+        content: bytes | None = None,
+    ) -> Any:  # noqa: ANN401 - JSON
+        """What a node answers; see `AgentApi.request`."""
+        url = self._fleet.http_url(name) + path
+        try:
+            return await self._api.request(method, url, query, content)
+        except OperationError as error:
+            text = f"{name}: {error}"
+            raise OperationError(text, may_have_happened=error.may_have_happened) from None
+
+    async def _watch(self, name: str) -> None:
+        """Follow the agent's events from now on, then note what it knew before.
+
+        Raises:
+            OperationError: If it does not answer in time.
+        """
+        with trio.move_on_after(WATCH_TIMEOUT) as scope:
+            await self._nursery.start(self._follow, name)
+        if scope.cancelled_caught:
+            raise OperationError(f"{name} does not show its events", may_have_happened=True)
+        answer = await self._request("GET", name, "/v1/agent/members")
+        now = self.now
+        for member in answer["Members"]:
+            self._saw(now, name, member["Name"], SEEN_BY_STATUS.get(member["Status"]))
+        if self._watcher is not None:
+            await self._watcher.begin(name, self._zero)
+        if self._watcher is not None or self._has_raft:
+            for server, view in (await self.raft_views((name,))).items():
+                self._note_leadership(self.now, server, is_leader=view.leader == server)
+                if self._watcher is not None:
+                    self._watcher.name_leader(self.now, server, view)
+
+    def _note_leadership(self, time: float, name: str, *, is_leader: bool) -> None:
+        if is_leader and self._has_raft:
+            self._facts.leadership.elected(time, name, self._facts.pool_of(name))
+        else:
+            self._facts.leadership.stepped_down(time, name)
+
+    async def _follow(
+        self, name: str, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
+    ) -> None:
+        """Read one process' events until it ends."""
+        url = self._fleet.http_url(name) + "/v1/swimnomad/events"
+        is_started = False
+        try:
+            async with self._api.client.stream("GET", url, timeout=None) as answer:
+                async for line in answer.aiter_lines():
+                    if not is_started:
+                        is_started = True
+                        task_status.started()
+                    if line:
+                        self._note(name, msgspec.json.decode(line, type=AgentEvent))
+        except httpx.HTTPError:
+            pass  # the process died: that is what scenarios are about
+        if not is_started:
+            raise OperationError(f"{name} does not show its events", may_have_happened=True)
+
+    def _saw(self, time: float, observer: str, member: str, seen: Seen | None) -> None:
+        """Note how a node sees a member, if the scenario knows that one and the word."""
+        subject = self._members.get(member)
+        if subject and seen:
+            self._facts.saw(time, observer, subject, seen)
+
+    def _note(self, observer: str, event: AgentEvent) -> None:
+        word, time = event.event, event.time - self._zero
+        if word.startswith("member-"):
+            self._saw(time, observer, event.node, cast("Seen | None", SEEN_BY_EVENT.get(word)))
+        elif word == "user-event":
+            self._facts.saw_user_event(time, observer, event.name)
+        elif word == "query-replied" and (subject := self._members.get(event.node)):
+            self._facts.saw_reply(time, subject, event.name)
+        elif word == "self-refuted" and event.claim != "alive":
+            self._facts.warnings.add("refutation", observer)
+        elif word == "leader-changed":
+            is_leader = event.leader == str(self._fleet.place(observer).rpc)
+            self._note_leadership(time, observer, is_leader=is_leader)
+        if self._watcher is not None:
+            self._watcher.teller.note(time, observer, event)
+        elif word == "suspicion-ended" and (subject := self._members.get(event.node)):
+            self._facts.suspicion_ended(time, observer, event.ended(subject))
+
+
+async def send_junk(to: Address, rate: int, size: int, duration: float, rng: random.Random) -> None:
+    """Send `rate` datagrams of `size` bytes a second for `duration` seconds, as fast as it goes.
+
+    What the system does not take at once is lost, as in a full network.
+    """
+    family = socket.AF_INET6 if ":" in to.host else socket.AF_INET
+    with socket.socket(family, socket.SOCK_DGRAM) as sender:
+        sender.setblocking(False)
+        start = trio.current_time()
+        sent = 0
+        while (elapsed := trio.current_time() - start) < duration:
+            for _ in range(int(elapsed * rate) - sent):
+                sent += 1
+                with suppress(OSError):
+                    sender.sendto(junk(rng, size), to)
+            await trio.sleep(JUNK_PAUSE)

@@ -1,0 +1,4 @@
+"""Runs scenarios in containers, in a temporary Compose project.
+
+Start with `backend.py`.
+"""

@@ -1,0 +1,4 @@
+"""Runs scenarios with each agent in its own network namespace.
+
+Start with `backend.py`.
+"""

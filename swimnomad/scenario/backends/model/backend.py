@@ -1,0 +1,77 @@
+"""The modelled cluster of a scenario, and its clock."""
+
+from __future__ import annotations
+
+import numpy as np
+
+from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_settings
+from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.scenario.backends.model.facts import ModelFacts
+from swimnomad.scenario.backends.model.network import paths_of
+from swimnomad.scenario.backends.model.nodes import NodeNumbers
+from swimnomad.scenario.backends.model.sizes import message_sizes
+from swimnomad.scenario.backends.model.stalls import ModelStalls
+from swimnomad.scenario.runtime.backend import Usage
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.sim.model.cluster import ModelCluster
+
+
+class ModelBackend:
+    """The part of `Backend` that is not about single nodes; steps and checks use `facts`."""
+
+    name = "model"
+
+    def __init__(self, scenario: Scenario, facts: Facts, seed: int, excuse_grace: float) -> None:
+        spec, network = scenario.cluster, scenario.network
+        places = spec.node_places
+        swim = gossip_settings(spec.profile, spec.scale, spec.overrides)
+        serf = serf_settings(spec.overrides, SerfConfig(swim=swim))
+        self.cluster = ModelCluster(
+            len(places),
+            swim,
+            seed,
+            paths=paths_of(network, places),
+            sizes=message_sizes(len(places), is_compressed=swim.compression),
+            reconnect_interval=serf.reconnect_interval,
+        )
+        self.facts = ModelFacts(self.cluster, NodeNumbers(places, facts.hits), facts, excuse_grace)
+        self._stalls = [
+            ModelStalls(network, number, places, self.facts, seed)
+            for number in range(len(network.stalls))
+        ]
+        self.node_seconds = 0.0
+        """For how long all nodes together have run."""
+
+    @property
+    def now(self) -> float:
+        """Seconds since the cluster stood."""
+        return self.cluster.now
+
+    async def wait_until(self, time: float) -> None:
+        """Let time pass."""
+        running = int(np.count_nonzero(self.cluster.members.is_running))
+        self.node_seconds += (time - self.now) * running
+        while due := [one for one in self._stalls if one.next_time <= time]:
+            stalls = min(due, key=lambda one: one.next_time)
+            self.cluster.run_until(stalls.next_time)
+            stalls.begin()
+        self.cluster.run_until(time)
+
+    async def total_usage(self) -> Usage:
+        """What all nodes have sent."""
+        members = self.cluster.members
+        return Usage(members.datagrams + members.streams, round(members.bytes))
+
+    async def collect_warnings(self) -> None:
+        """Do nothing: warnings are not modelled."""
+
+    def journal_sha256(self) -> None:
+        """There is no journal."""
+
+    def busy_seconds(self) -> None:
+        """Virtual time waits for the processor."""
+
+    async def close(self) -> None:
+        """Stop following the cluster."""
+        self.cluster.claims.listeners.clear()

@@ -1,0 +1,150 @@
+"""What was seen in a run of the model. The definitions are those of `scenario/runtime/facts.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from weakref import WeakSet
+
+import numpy as np
+
+from swimnomad.scenario.backends.model.flaps import ModelFlaps
+from swimnomad.scenario.backends.model.nodes import MaskedNames, NodeNumbers
+from swimnomad.scenario.backends.model.reports import ModelOutage, ReportBatch, ViewWatch, Wanted
+from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.result import Detection, detection_of
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.sim.model.arrays import Mask, select
+from swimnomad.sim.model.claims import ViewChanges
+from swimnomad.sim.model.cluster import ModelCluster
+from swimnomad.sim.model.views import ALIVE, DEAD, SUSPECT
+
+
+class ModelFacts:
+    """Outages, false positives and close calls; `excuse_grace` as for `Facts`.
+
+    Faults and flaps are logged in the `shared` facts, as on every other backend.
+    """
+
+    def __init__(
+        self, cluster: ModelCluster, nodes: NodeNumbers, shared: Facts, excuse_grace: float
+    ) -> None:
+        self.flaps = ModelFlaps(cluster, nodes, shared.flaps, shared.faults)
+        self._faults = shared.faults
+        self.cluster = cluster
+        self.nodes = nodes
+        self.listeners: list[Callable[[ReportBatch], None]] = []
+        self.outage_followers: list[Callable[[ModelOutage], None]] = []
+        self.false_positives = 0
+        self.last_false_positive = ""
+        self.excused_reports = 0
+        self.close_calls = CloseCalls()
+        self._outages: list[ModelOutage] = []
+        # Weak, since the watch of a step that has stopped waiting must not go on counting.
+        self._watches: WeakSet[ViewWatch] = WeakSet()
+        self._grace = excuse_grace
+        self._excused_until = np.full(cluster.members.count, -np.inf)
+        self.converged = self.watch(self.truth)
+        cluster.claims.listeners.append(self._on_changes)
+
+    def truth(self) -> Wanted:
+        """The views that would be correct now; a paused member may be seen as anything."""
+        running = self.cluster.members.is_running.copy()
+        return Wanted(running, ~running & ~self.cluster.members.is_paused, running)
+
+    def watch(self, wanted: Callable[[], Wanted]) -> ViewWatch:
+        """Count wrong views, for as long as the caller keeps the watch."""
+        watch = ViewWatch(self.cluster, wanted)
+        self._watches.add(watch)
+        return watch
+
+    def recount(self) -> None:
+        """A step was done, which may have changed what is wanted."""
+        for watch in self._watches:
+            watch.recount()
+
+    def log_fault(self, word: str, nodes: Mask, other_side: Mask | None = None) -> Fault:
+        """Log a fault that starts now, and return its entry."""
+        is_everywhere = other_side is None and word not in ("kill", "pause") and nodes.all()
+        faulty = None if is_everywhere else MaskedNames(self.nodes, nodes)
+        far = None if other_side is None else MaskedNames(self.nodes, other_side)
+        return self._faults.add(Fault(word, self.cluster.now, faulty, far))
+
+    def begin_outage(self, cause: str, place: str, subjects: Mask, others: Mask) -> None:
+        """Those of `others` that run can no longer hear `subjects`."""
+        observers = others & self.cluster.members.is_running
+        outage = ModelOutage(self.cluster, cause, place, subjects, observers)
+        self._outages.append(outage)
+        for follow in self.outage_followers:
+            follow(outage)
+
+    def end_outages(self, cause: str, subjects: Mask) -> None:
+        """These can be heard again."""
+        for outage in self._outages:
+            if outage.cause == cause:
+                outage.is_silent &= ~subjects
+        self._outages = [one for one in self._outages if one.is_silent.any()]
+
+    def excuse(self, nodes: Mask) -> None:
+        """These are cut off or paused: reports of their failure are not false."""
+        self._excused_until[nodes] = np.inf
+
+    def end_excuse(self, nodes: Mask) -> None:
+        """Their disturbance is over."""
+        self._excused_until[nodes & (self._excused_until >= 0)] = self.cluster.now + self._grace
+
+    def detection(self) -> Detection:
+        """The times from each kill to each report of it."""
+        kills = [one for one in self._outages if one.cause == "kill"]
+        times = [its - one.time for one in kills for its in one.reports.of(one.subjects)]
+        return detection_of(np.sort(np.concatenate(times)).tolist() if times else ())
+
+    def _on_changes(self, changes: ViewChanges) -> None:
+        if (is_refuted := (changes.before == SUSPECT) & (changes.after == ALIVE)).any():
+            self._on_refuted(ViewChanges(*select(is_refuted, *changes)))
+        is_failed = changes.after == DEAD
+        if not (is_report := is_failed != (changes.before >= DEAD)).any():
+            return
+        reports = ReportBatch(*select(is_report, *changes[:3], is_failed))
+        self._count_false(reports)
+        self.flaps.listen(reports)
+        for outage in self._outages:
+            outage.listen(reports)
+        for watch in self._watches:
+            watch.listen(reports)
+        for listener in self.listeners:
+            listener(reports)
+
+    def _count_false(self, reports: ReportBatch) -> None:
+        members, subjects = self.cluster.members, reports.subjects
+        is_wrong = reports.is_failed & (members.is_running[subjects] | members.is_paused[subjects])
+        if not is_wrong.any():
+            return
+        if self.converged.holds_since is not None:
+            self._excused_until[self._excused_until <= self.cluster.now] = -np.inf
+        is_false = is_wrong & (self._excused_until[subjects] < 0)
+        self.excused_reports += int((is_wrong & ~is_false).sum())
+        if is_false.any():
+            self.false_positives += int(is_false.sum())
+            time, observer, subject, _ = (column[-1] for column in select(is_false, *reports))
+            who = f"{self.nodes.names[observer]} about {self.nodes.names[subject]}"
+            self.last_false_positive = f"{who} at {show_seconds(time)}"
+
+    def _on_refuted(self, refuted: ViewChanges) -> None:
+        timeouts, names = self.cluster.claims.timeouts, self.nodes.names
+        confirmations = refuted.confirmations
+        left = np.maximum(timeouts(confirmations) - refuted.lasted, 0.0)
+        reserve = np.where(confirmations, timeouts(2 * confirmations + 1) - refuted.lasted, left)
+        # Only the two extremes of a batch can matter; the others are just counted.
+        extremes = sorted({int(left.argmin()), int(reserve.argmin())})
+        self.close_calls.count += len(left) - len(extremes)
+        for one in extremes:
+            call = CloseCall(
+                round(float(refuted.times[one]), 6),
+                names[refuted.observers[one]],
+                names[refuted.subjects[one]],
+                round(float(left[one]), 6),
+                int(confirmations[one]),
+            )
+            self.close_calls.refuted(call, round(float(reserve[one]), 6))

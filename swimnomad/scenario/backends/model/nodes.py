@@ -1,0 +1,116 @@
+"""From targets to members of the model, which are numbers, and back to names."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cached_property
+
+import numpy as np
+
+from swimnomad.errors import UsageError
+from swimnomad.scenario.runtime.check_context import EXAMPLES_SHOWN_MAX
+from swimnomad.scenario.spec.targets import Places, matching, of_step, random_count
+from swimnomad.sim.model.arrays import Ints, Mask, where
+
+SEARCHED_MAX = 8
+"""So few names are found faster in the list than an index of all is built."""
+
+
+class NodeNumbers:
+    """The nodes of a run, in order of boot; `hits` maps the id of each step to its nodes."""
+
+    def __init__(self, places: Places, hits: Mapping[str, tuple[str, ...]]) -> None:
+        self.names = tuple(places)
+        self.everybody: Mask = np.ones(len(places), np.bool_)
+        self._places = places
+        self._hits = hits
+        self._globs = {"*": self.everybody}
+        self._steps: dict[str, tuple[tuple[str, ...], Mask]] = {}
+
+    def meant(self, targets: Sequence[str]) -> Mask:
+        """The nodes that names, globs and `of ID` mean now."""
+        found = ~self.everybody
+        for target in targets:
+            found |= self._one(target)
+        return found
+
+    def draw(self, targets: Sequence[str], eligible: Mask, rng: random.Random) -> Mask:
+        """As `targets.resolve`, with the same draws: a seed hits the same nodes as on `sim`.
+
+        Raises:
+            UsageError: If a target means nobody, or more at random than there are.
+        """
+        chosen = ~self.everybody
+        for target in targets:
+            if (count := random_count(target)) is not None:
+                free = where(eligible & ~chosen)
+                if count > len(free):
+                    raise UsageError(f"{target}: only {len(free)} nodes to choose from")
+                chosen[free[rng.sample(range(len(free)), count)]] = True
+                continue
+            is_group = target not in self._places and of_step(target) is None
+            found = self._one(target) & eligible if is_group else self._one(target)
+            if not found.any():
+                raise UsageError(f"{target}: there is no such node at this moment")
+            chosen |= found
+        return chosen
+
+    def names_of(self, nodes: Mask) -> tuple[str, ...]:
+        """The names of some nodes."""
+        if nodes.all():
+            return self.names
+        return tuple(self.names[number] for number in where(nodes).tolist())
+
+    def some(self, numbers: Ints) -> str:
+        """The first few names and the number of the others."""
+        shown = ", ".join(self.names[number] for number in numbers[:EXAMPLES_SHOWN_MAX])
+        more = len(numbers) - EXAMPLES_SHOWN_MAX
+        return f"{shown} and {more} more" if more > 0 else shown
+
+    def mask_of(self, names: Sequence[str]) -> Mask:
+        """The nodes with these names."""
+        number_of = self.names.index if len(names) <= SEARCHED_MAX else self._numbers.__getitem__
+        mask = ~self.everybody
+        mask[list(map(number_of, names))] = True
+        return mask
+
+    def number_of(self, name: str) -> int:
+        """Return the number of a node."""
+        return self._numbers[name]
+
+    def _one(self, target: str) -> Mask:
+        if (step := of_step(target)) is None:
+            if target not in self._globs:
+                self._globs[target] = self.mask_of(matching(target, self.names, self._places))
+            return self._globs[target]
+        if (hit := self._hits.get(step.step)) is None:
+            return ~self.everybody
+        known = self._steps.get(step.step)
+        if known is None or known[0] is not hit:
+            known = self._steps[step.step] = hit, self.mask_of(hit)
+        return ~known[1] if step.others else known[1]
+
+    @cached_property
+    def _numbers(self) -> dict[str, int]:
+        return {name: number for number, name in enumerate(self.names)}
+
+
+class MaskedNames(Collection[str]):
+    """The names of the nodes in a mask, without listing them."""
+
+    def __init__(self, nodes: NodeNumbers, mask: Mask) -> None:
+        self._nodes = nodes
+        self.mask = mask
+
+    def __contains__(self, name: object) -> bool:
+        """Return whether the mask has a node."""
+        return bool(self.mask[self._nodes.number_of(str(name))])
+
+    def __iter__(self) -> Iterator[str]:
+        """Yield the names in boot order."""
+        return (self._nodes.names[number] for number in where(self.mask))
+
+    def __len__(self) -> int:
+        """Return the number of nodes."""
+        return int(np.count_nonzero(self.mask))

@@ -1,0 +1,116 @@
+"""Runs a scenario on the model.
+
+When steps are done and expectations are judged is left to the runner of all backends. What that
+one does node by node or pair by pair is replaced: steps, checks, and the figures of the result.
+"""
+
+from __future__ import annotations
+
+from typing import cast
+
+from msgspec.structs import replace
+
+from swimnomad.scenario.backends.model.backend import ModelBackend
+from swimnomad.scenario.backends.model.checks import modelled
+from swimnomad.scenario.backends.model.steps import ModelSteps
+from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.runtime.backend import Backend
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.runtime.result import Load, Result
+from swimnomad.scenario.runtime.step_context import Args, StepContext
+from swimnomad.scenario.steps.loops import RollingStep
+
+
+class _Context(StepContext):
+    async def settled(self, args: Args) -> Args:
+        """Nothing to replace: there is no leader, and `NodeNumbers` knows the nodes of steps."""
+        return args
+
+
+class ModelRunner(Runner):
+    """One run of a scenario that was checked for `model`."""
+
+    def __init__(self, scenario: Scenario, seed: int, excuse_grace: float) -> None:
+        expect = tuple(replace(one, args=modelled(one.args)) for one in scenario.expect)
+        facts = Facts(
+            excuse_grace
+        )  # holds no member lists: only the nodes of steps, faults and flaps
+        self._model = ModelBackend(scenario, facts, seed, excuse_grace)
+        backend = cast("Backend", self._model)
+        super().__init__(replace(scenario, expect=expect), backend, facts, seed)
+        rng = self._context.rng
+        self._context = _Context(scenario.cluster, backend, facts, self._agenda, rng)
+        self._steps = ModelSteps(self._model.facts, self._agenda, rng)
+        self._counted_hits: dict[str, tuple[str, ...]] = {}
+
+    async def open(self) -> None:
+        """Let the cluster settle, and look at what is expected from the beginning."""
+        await self.wait_until(self._origin)
+        self._settled = await self._model.total_usage(), self._model.node_seconds
+        await self._checker.open()
+
+    async def wait_for(self, step: TimedStep, label: str) -> None:
+        """Wait until a step is due."""
+        if isinstance(step.after, Condition):
+            step = replace(step, after=Condition(modelled(step.after.args)))
+        await super().wait_for(step, label)
+
+    async def wait_until(self, time: float) -> None:
+        """Let time pass. A repeat notes its nodes between steps, and checks may be about them."""
+        if self._facts.hits != self._counted_hits:
+            self._recount()
+        await super().wait_until(time)
+
+    async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
+        hit = self._steps.do(step.args, step.id or f"step-{place}", place)
+        names = self._model.facts.nodes.names_of(hit)
+        if step.id:
+            self._facts.set_hits(self._model.now, step.id, names)
+        self._recount()
+        return names
+
+    def _recount(self) -> None:
+        self._counted_hits = dict(self._facts.hits)
+        self._model.facts.recount()
+
+    async def _select(self, args: RollingStep) -> tuple[str, ...]:
+        nodes = self._model.facts.nodes
+        names: dict[str, None] = {}
+        for target in args.target:  # One by one, to keep their order.
+            chosen = nodes.draw((target,), nodes.everybody, self._context.rng)
+            names.update(dict.fromkeys(nodes.names_of(chosen)))
+        return tuple(names)
+
+    def _node_count(self) -> int:
+        return self._model.cluster.members.count
+
+    def _converged_since(self) -> float | None:
+        return self._model.facts.converged.holds_since
+
+    def _figures(self) -> Result:
+        facts = self._model.facts
+        return replace(
+            super()._figures(),
+            detection=facts.detection(),
+            false_positives=facts.false_positives,
+            excused_reports=facts.excused_reports,
+            close_calls=facts.close_calls.count,
+            closest_call=facts.close_calls.closest,
+            reserve_s=facts.close_calls.reserve,
+            warnings=None,
+        )
+
+    async def _result(self) -> Result:
+        load = await self._load() if self._scenario.settle else None
+        return replace(await super()._result(), load=load)
+
+    async def _load(self) -> Load | None:
+        (before, since), usage = self._settled, await self._model.total_usage()
+        if not (seconds := self._model.node_seconds - since):
+            return None
+        return Load(
+            nodes=int(self._model.cluster.members.is_running.sum()),
+            messages=((usage.messages or 0) - (before.messages or 0)) / seconds,
+            bytes=(usage.bytes - before.bytes) / seconds,
+        )

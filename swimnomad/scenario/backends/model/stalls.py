@@ -1,0 +1,57 @@
+"""The `stalls` of a network on the model, with the same draws as in `scenario/runtime/stalls.py`."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Mapping
+
+import numpy as np
+
+from swimnomad.scenario.backends.model.facts import ModelFacts
+from swimnomad.scenario.runtime.fault_log import NETWORK_STALL
+from swimnomad.scenario.spec.cluster import NetworkSpec, Stalled
+from swimnomad.scenario.spec.wiring import places_of
+from swimnomad.sim.model.arrays import Mask, where
+from swimnomad.sim.model.network import ModelFault
+
+
+def stall_fault(targets: Mask, peers: Mask, packets: Stalled, until: float) -> ModelFault:
+    """Nothing gets through between some nodes and their peers."""
+    is_lost = packets == "lost"
+    return ModelFault(targets, peers, until=until, is_blocked=is_lost, is_held=not is_lost)
+
+
+class ModelStalls:
+    """One line of `stalls`, with its `number` from 0; `regions` maps each node to its region."""
+
+    def __init__(
+        self,
+        network: NetworkSpec,
+        number: int,
+        regions: Mapping[str, str],
+        facts: ModelFacts,
+        seed: int,
+    ) -> None:
+        self._spec = spec = network.stalls[number]
+        self._facts = facts
+        self._cluster = facts.cluster
+        self._rng = random.Random(f"{seed}/stalls/{number + 1}")
+        self._turn = 0
+        self._ends = [facts.nodes.everybody] * 2
+        if spec.between:
+            places = np.array(list(places_of(network, regions).values()))
+            self._ends = [(places == end) | facts.nodes.meant((end,)) for end in spec.between]
+        self.next_time = self._rng.expovariate(1 / spec.every)
+
+    def begin(self) -> None:
+        """Begin the stall that is due, and plan the next one."""
+        spec, cluster, (targets, peers) = self._spec, self._cluster, self._ends
+        self.next_time += self._rng.expovariate(1 / spec.every)
+        until = cluster.now + spec.lasting.sample(self._rng, self._turn)
+        self._turn += 1
+        if spec.of == "one":
+            targets = np.zeros_like(peers)
+            if len(running := where(cluster.members.is_running)):
+                targets[running[self._rng.randrange(len(running))]] = True
+        self._facts.log_fault(NETWORK_STALL, targets).end = until
+        cluster.network.faults.append(stall_fault(targets, peers, spec.packets, until))

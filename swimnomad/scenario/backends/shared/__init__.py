@@ -1,0 +1,4 @@
+"""Code that several backends use: junk packets, and descriptions of messages.
+
+Start with `message_texts.py`.
+"""

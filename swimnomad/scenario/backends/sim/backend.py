@@ -1,0 +1,575 @@
+"""Scenarios on the simulator: virtual time, no waiting, everything from one seed."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable, Coroutine, Mapping, Sequence
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from swimnomad.base.faults import Latency, LinkFault
+from swimnomad.base.names import Address, Operation, Value
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.journal.writer import Journal
+from swimnomad.live.hosts.cpu_groups import quota_of
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import GossipConfig
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.gossip.gossip_view import Checksums
+from swimnomad.protocol.serf.events import (
+    Outcome,
+)
+from swimnomad.protocol.serf.inputs import (
+    ChangeKeys,
+    ForceLeave,
+    KeyAction,
+    SendQuery,
+    SendUserEvent,
+    SetTags,
+)
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.events import JoinFinished
+from swimnomad.protocol.swim.inputs import Join, Leave
+from swimnomad.protocol.swim.remarks import (
+    BroadcastsDropped,
+    Remark,
+    StreamOnlyContact,
+    SuspicionEnded,
+)
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.scenario.backends.sim.clients import OutsideClients
+from swimnomad.scenario.backends.sim.events import SimEvents
+from swimnomad.scenario.backends.sim.junk_sender import JunkSender
+from swimnomad.scenario.backends.sim.server_cluster import ServerCluster
+from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTasks
+from swimnomad.scenario.files.capacity import guard_memory
+from swimnomad.scenario.runtime.backend import (
+    FIRST_KEY,
+    OPERATION_TIMEOUT,
+    Backend,
+    RaftInfo,
+    Usage,
+    run_to_end,
+)
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.observer import NOBODY
+from swimnomad.scenario.runtime.tokens import Then, TokenRequest
+from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.settings import TunedAgent
+from swimnomad.scenario.spec.wiring import default_link, links_of, sites_in_turn
+from swimnomad.sim.cluster import (
+    BOOT_SPACING,
+    CoreFactory,
+    GossipCore,
+    NodeSpec,
+    SimCluster,
+    node_id_of,
+    server_settings,
+)
+from swimnomad.sim.converged import converge
+from swimnomad.sim.host import Host
+from swimnomad.sim.invariants import Invariants
+from swimnomad.sim.servers.settings import RaftSettings
+from swimnomad.sim.world import World
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.backends.sim.watch import SimWatch
+
+TWIN_MARK = "+twin"
+"""Ends the name of the machine that runs a second node of a name; no node can be called so."""
+RECONNECT_ROUNDS = 8
+"""Serf's reconnect rounds until an invariant calls a disagreement final.
+
+The bound counts one. But Serf draws the members that it tries to reconnect to: in each round a
+failed one is tried once on average, so with probability 1/e not at all, and an attempt to reach a
+dead one is wasted. All eight rounds miss with probability e^-8, in the few runs that need one.
+"""
+Observe = Callable[[World], None]
+"""Shown the world after everything that happens in it; may raise to end the run."""
+
+
+class SimBackend(Backend):
+    """A `SimCluster` behind the interface of a backend."""
+
+    name = "sim"
+
+    def __init__(
+        self,
+        facts: Facts,
+        seed: int,
+        journal_path: Path | None = None,
+        make_core: CoreFactory | None = None,
+        *,
+        observe: Observe | None = None,
+        has_journal: bool = True,
+        on_disk_full: Callable[[OSError], None] | None = None,
+        has_invariants: bool = False,
+        is_driven: bool = False,
+    ) -> None:
+        self._facts = facts
+        self._journal = Journal(seed, journal_path, on_disk_full) if has_journal else None
+        self._observe = observe
+        self.world = World(seed, self._journal)
+        self.tasks = VirtualTasks(self.world.schedule) if is_driven else None
+        """What runs the world; None if it runs as soon as somebody waits."""
+        self.invariants: Invariants | None = None
+        """What looks at every node after each of its steps; None if nobody asked for it."""
+        if has_invariants:
+            self.invariants = Invariants(self.world, self._bound, self.patience)
+        self._core_factory = self._followed(make_core or self._make_core)
+        if self.invariants is not None:
+            self._core_factory = self.invariants.watch(self._core_factory)
+        self.cluster: SimCluster
+        """There from `open` on."""
+        self._clients: OutsideClients
+        self._spec = ScenarioCluster()
+        self._junk_sender: JunkSender | None = None
+        self._checksums = Checksums()
+        self._names: dict[str, str] = {}
+        self.watch: SimWatch | None = None
+        """The observer of the run; None if there is none."""
+        self._new_labels: dict[str, str] = {}
+        """Node to the label that a restart gave it."""
+        self._keys: dict[str, Sequence[bytes]] = {}
+        """Node to the gossip keys in its data, once they are not those it was configured with."""
+
+    @property
+    def now(self) -> float:
+        """Seconds since the cluster stood."""
+        return self.world.now
+
+    async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
+        """Set up the links and boot every node; time counts from the first boot."""
+        self._spec = cluster
+        guard_memory(self.world, sum(cluster.sizes.values()))
+        self.cluster = self._make_cluster(cluster)
+        self._clients = OutsideClients(self.cluster)
+        events = SimEvents(self._facts, self._names, self.host_of)
+        self.world.observers.append(events.on_event)
+        self._facts.close_calls.is_followed = True
+        if self._facts.observer is not NOBODY:
+            from swimnomad.scenario.backends.sim.watch import (
+                SimWatch,  # other runs need not load it
+            )
+
+            self.watch = SimWatch(self.world, self._facts.observer, self._names)
+            self.watch.follow_servers(self.cluster)
+            events.add_handlers(self.watch.handlers)
+        self._sites = sites_in_turn(network.sites)
+        if cluster.zones:
+            self.world.network.places.update(cluster.node_places)
+        self._stand(*cluster.node_regions)
+        self.world.network.default_link = default_link(network)
+        for way, link in links_of(network, cluster.node_places):
+            self.world.set_link(way.source, way.target, link, way.transport)
+        self._names.update(
+            {f"{name}.{region}": name for name, region in cluster.node_regions.items()}
+        )
+        if cluster.start == "converged":
+            for name, region in cluster.node_regions.items():
+                self.cluster.start(self._node_spec(name, region))
+            clusters: dict[str, list[Host]] = {}
+            for name, host in self.world.hosts.items():
+                clusters.setdefault(cluster.label_of(name), []).append(host)
+            for hosts in clusters.values():
+                converge(hosts)
+                self._facts.observer.all_see_all(0.0, [host.name for host in hosts])
+            self._facts.all_see_all(0.0)
+            return
+        firsts: dict[str, str] = {}
+        for name, region in cluster.node_regions.items():
+            spec = self._node_spec(name, region)
+            first = firsts.setdefault(cluster.label_of(name), name)
+            self.cluster.start(spec, join=(first,) if name != first else ())
+            await self._run_until(self.world.now + BOOT_SPACING)
+
+    def _make_cluster(self, cluster: ScenarioCluster) -> SimCluster:
+        if not cluster.raft:
+            return SimCluster(self.world, self._core_factory)
+        settings = RaftSettings(
+            cleanup_dead_servers=cluster.cleanup, protocol=int(cluster.raft_protocol)
+        )
+        made = ServerCluster(self.world, self._core_factory, settings, self._facts)
+        if self.invariants is not None and made.servers is not None:
+            made.servers.report = self.invariants.report
+        return made
+
+    def _node_spec(self, name: str, region: str) -> NodeSpec:
+        """What one of the nodes is that the cluster begins with."""
+        cluster = self._spec
+        expect = cluster.expected_servers(name) if cluster.raft else 0
+        return NodeSpec(name, region, cluster.profile, cluster.scale, expect)
+
+    async def close(self) -> None:
+        """End what still goes on, and close the journal."""
+        if self.tasks is not None:
+            self.tasks.close()
+        if self.watch is not None:
+            self.watch.finish()
+        if self._journal is not None:
+            self._journal.close()
+
+    async def wait_until(self, time: float) -> None:
+        """Run the world."""
+        if self.tasks is not None:
+            await TimePasses(time, is_cut_short=True)
+        else:
+            await self._run_until(time)
+
+    def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Do something in virtual time, beside the caller."""
+        assert self.tasks is not None, "a world that runs for one coroutine has no second one"
+        self.tasks.start(action())
+
+    def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
+        """Do something in the middle of the world's course."""
+        self.world.schedule.at(time, lambda: run_to_end(action()))
+
+    async def start(self, name: str, region: str, join: Sequence[str], copy_of: str = "") -> None:
+        """Boot a new node."""
+        spec = NodeSpec(name, region, self._spec.profile, self._spec.scale)
+        self._names[spec.member_name] = name
+        self._stand(name)
+        self.cluster.start(spec, join, copy_of)
+
+    def _stand(self, *names: str) -> None:
+        """Give nodes their sites, if the network has any."""
+        self.world.network.places.update(zip(names, self._sites, strict=False))
+
+    async def announce(self, name: str, count: int) -> None:
+        """Let a machine outside the cluster tell a node of servers that do not exist."""
+        region = self.cluster.specs[name].region
+        self._sender_outside.announce(self.cluster.host(name).address, region, count)
+
+    @property
+    def _sender_outside(self) -> JunkSender:
+        if self._junk_sender is None:
+            self._junk_sender = JunkSender(self.world)
+        return self._junk_sender
+
+    async def restart(
+        self,
+        name: str,
+        *,
+        same_data: bool,
+        new_address: bool,
+        join: Sequence[str],
+        label: str | None = None,
+    ) -> None:
+        """Boot a dead node again; the faults at its links died with its process."""
+        self.world.clear_faults(name)
+        if not same_data:
+            self._keys.pop(name, None)
+        if label is not None:
+            self._new_labels[name] = label
+        self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
+
+    async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
+        """Let nodes join others, and wait for the outcome."""
+        targets = self.cluster.join_targets(to)
+        outcomes = await self._finish(names, lambda operation: Join(operation, targets), "join")
+        for name, outcome in zip(names, outcomes, strict=True):
+            if isinstance(outcome, JoinFinished) and not outcome.joined:
+                reasons = "; ".join(reason for _, reason in outcome.failures)
+                raise OperationError(f"{name} could not join: {reasons}", may_have_happened=False)
+
+    async def leave(self, names: Sequence[str]) -> None:
+        """Let nodes leave, then end them as an agent does."""
+        if self.cluster.servers is None:
+            await self._finish(names, Leave, "leave")
+        else:
+            await self._leave_with_votes(names)
+        for name in names:
+            # A copied server may have ended by itself meanwhile.
+            if self.cluster.host(name).is_running:
+                self.cluster.stop(name)
+
+    async def _leave_with_votes(self, names: Sequence[str]) -> None:
+        """Let servers leave Raft and the pool, and run the world until all have."""
+        left: dict[str, None] = {}
+        for name in names:
+            self.cluster.leave(name, partial(left.setdefault, name))
+        limit = self.world.now + OPERATION_TIMEOUT * max(self._spec.scale, 1.0)
+        await self._run_until(limit, lambda: len(left) < len(names))
+        for name in names:
+            if name not in left:
+                text = f"leave at {name} did not end within {OPERATION_TIMEOUT:g} s"
+                raise OperationError(text, may_have_happened=True)
+
+    async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
+        """Let a node declare another left, or erase it."""
+        member = self.cluster.specs[name].member_name
+        await self._finish([by], lambda number: ForceLeave(number, member, prune), "force-leave")
+
+    async def kill(self, name: str) -> None:
+        """End a node at once."""
+        self.cluster.kill(name)
+
+    async def pause(self, name: str) -> None:
+        """Stop a node."""
+        self.cluster.host(name).pause()
+
+    async def resume(self, name: str) -> None:
+        """Let it go on."""
+        self.cluster.host(name).resume()
+
+    async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
+        """Change a node's tags."""
+        tags = {**self._core(name).serf.local_member.tags, **changes}
+        kept = tuple((key, value) for key, value in tags.items() if key not in remove)
+        await self._finish([name], lambda operation: SetTags(operation, kept), "tags")
+
+    async def send_event(self, name: str, event: str, payload: bytes) -> None:
+        """Broadcast a user event."""
+        await self._finish([name], lambda number: SendUserEvent(number, event, payload), "event")
+
+    async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
+        """Ask all nodes a query, and wait until its time is up."""
+        await self._finish(
+            [name],
+            lambda operation: SendQuery(
+                operation, query, payload, wants_acks=True, relay_factor=relay
+            ),
+            "query",
+        )
+
+    async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
+        """Ask all nodes to change their keys."""
+        await self._finish([name], lambda number: ChangeKeys(number, action, key), action.value)
+
+    async def starve(self, name: str, delay: Latency) -> None:
+        """Let a node read late."""
+        self.cluster.host(name).starve(delay)
+
+    async def limit_cpu(self, name: str, share: float) -> None:
+        """Give a node's process little time, in the rhythm of a control group."""
+        quota, period = quota_of(share)
+        self.cluster.host(name).limit_cpu(quota / 1e6, period / 1e6)
+
+    async def feed(self, name: str) -> None:
+        """Let it read in time again."""
+        self.cluster.host(name).feed()
+
+    async def skew(
+        self, name: str, *, rate: float | None, jump: float, drift: float, every: float
+    ) -> None:
+        """Let a node's clock run wrong."""
+        host = self.cluster.host(name)
+        if jump:
+            host.jump_clock(jump)
+        if rate is not None:
+            host.set_clock_rate(rate)
+        elif drift:
+            host.drift_clock(drift, every)
+
+    async def start_twin(self, name: str, join: Sequence[str]) -> None:
+        """Boot another node of the same name at another address."""
+        spec = self.cluster.specs[name]
+        twin = f"{name}{TWIN_MARK}"
+        if (host := self.world.hosts.get(twin)) is None:
+            self._stand(twin)
+            self.cluster.start(msgspec.structs.replace(spec, name=twin, expect=0), join)
+        elif not host.is_running:
+            self.cluster.restart(twin, same_data=False, new_address=True, join=join)
+        else:
+            raise UsageError(f"there is a second {name} already")
+
+    async def kill_twin(self, name: str) -> None:
+        """End it at once."""
+        self.cluster.kill(f"{name}{TWIN_MARK}")
+
+    async def flood(
+        self, name: str, rate: int, size: int, duration: float, rng: random.Random
+    ) -> None:
+        """Let a machine outside the cluster send junk."""
+        self._sender_outside.flood(self.cluster.host(name).address, rate, size, duration, rng)
+
+    async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
+        """Add a fault to a node's links."""
+        self.world.set_fault(name, fault_name, fault)
+
+    async def clear_fault(self, name: str, fault_name: str) -> None:
+        """Remove a fault."""
+        self.world.clear_faults(name, fault_name)
+
+    def host_of(self, name: str) -> str:
+        """A node's IP address."""
+        return self.cluster.host(name).address.host
+
+    async def checksum(self, name: str) -> str:
+        """Digest of a node's member list."""
+        return self._checksums.of(self._core(name).serf.table)
+
+    async def health_score(self, name: str) -> int:
+        """A node's local health."""
+        return self._core(name).serf.swim.health_score
+
+    async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
+        """What servers say of Raft."""
+        servers = {name: server for name in names if (server := self.cluster.server(name))}
+        if not servers:
+            return {}
+        addresses = {host.address.host: name for name, host in self.world.hosts.items()}
+
+        def name_of(address: Address) -> str:
+            return addresses.get(address.host, str(address))
+
+        return {
+            name: RaftInfo(
+                leader=None if server.leader is None else name_of(server.leader),
+                term=server.term,
+                peers=tuple(name_of(peer.address) for peer in server.configuration),
+            )
+            for name, server in servers.items()
+        }
+
+    def ask(self, name: str, request: TokenRequest, then: Then) -> None:
+        """Let a client ask a node for something."""
+        self._clients.ask(name, request, then)
+
+    async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
+        """Give a node's disk faults."""
+        disk = self.cluster.disk(name)
+        disk.lose_unsynced(crash == "lose")
+        disk.tear(crash == "tear")
+        disk.fill(full)
+        disk.slow(slow)
+
+    async def usage(self) -> dict[str, Usage]:
+        """What each node has sent."""
+        return {
+            name: Usage(
+                host.traffic.datagrams_sent + host.traffic.streams_opened,
+                host.traffic.datagram_bytes_sent + host.traffic.stream_bytes_sent,
+            )
+            for name, host in self.world.hosts.items()
+        }
+
+    async def total_usage(self) -> Usage | None:
+        """What all nodes have sent."""
+        usage = (await self.usage()).values()
+        return Usage(sum(one.messages or 0 for one in usage), sum(one.bytes for one in usage))
+
+    def violations(self) -> Sequence[str]:
+        """Invariants broken so far."""
+        return [str(one) for one in self.invariants.violations] if self.invariants else ()
+
+    def journal_sha256(self) -> str | None:
+        """Hash of the run's journal."""
+        return self._journal.sha256() if self._journal is not None else None
+
+    def _bound(self, nodes: int) -> float:
+        """Seconds within which so many nodes agree once nothing disturbs them, without bad luck."""
+        return self._spec.bound(nodes).total
+
+    def patience(self, nodes: int) -> float:
+        """Seconds after which so many nodes that do not agree never will."""
+        terms = self._spec.bound(nodes)
+        return terms.total + (RECONNECT_ROUNDS - 1) * terms.reconnect
+
+    def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
+        """The stack of a Nomad server with the settings of the scenario."""
+        cluster, name = self._spec, spec.name.removesuffix(TWIN_MARK)
+        config = TunedAgent(
+            name=name,
+            region=spec.region,
+            bind_addr=spec.address or AgentConfig().bind_addr,
+            server=server_settings(spec),
+            gossip=GossipConfig(
+                profile=spec.profile,
+                scale=spec.scale,
+                compat=cluster.compat,
+                label=self._new_labels.get(name, cluster.label_of(name)),
+            ),
+            overrides=cluster.overrides,
+        )
+        keys = self._keys.get(name, (FIRST_KEY,))
+        return NomadCore(
+            config,
+            rng,
+            node_id=node_id_of(spec, rng),
+            keyring=Keyring(keys, primary=keys[0]) if cluster.encrypt else None,
+            keep_keys=partial(self._keep_keys, name),
+        )
+
+    def _followed(self, make_core: CoreFactory) -> CoreFactory:
+        """A factory that makes the same cores, and has them tell how suspicions end."""
+
+        def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
+            core = make_core(spec, rng)
+            swim = core.serf.swim
+            swim.tell_remarks(partial(self._on_remark, spec.name))
+            if self.watch is not None:
+                self.watch.follow(spec.name, swim)
+            return core
+
+        return make
+
+    def _on_remark(self, node: str, remark: Remark) -> None:
+        if isinstance(remark, SuspicionEnded):
+            subject = self._names.get(remark.node)
+            if subject is not None:
+                ended = msgspec.structs.replace(remark, node=subject)
+                self._facts.suspicion_ended(self.now, node, ended)
+        elif isinstance(remark, StreamOnlyContact):
+            self._facts.warnings.add("tcp-only-probe", node, self._names.get(remark.node, ""))
+        elif isinstance(remark, BroadcastsDropped):
+            self._facts.warnings.add("queue", node)
+
+    def _keep_keys(self, name: str, keys: Sequence[bytes]) -> str:
+        self._keys[name] = keys
+        return ""
+
+    def _core(self, name: str) -> GossipCore:
+        core = self.cluster.core(name)
+        if core is None:
+            raise UsageError(f"{name} does not run")
+        return core
+
+    async def _finish(
+        self, names: Sequence[str], make: Callable[[Operation], Value], word: str
+    ) -> list[Event]:
+        """Give nodes a command and run the world until all have reported their outcome."""
+        cluster, world = self.cluster, self.world
+        operations = [cluster.command(name, make) for name in names]
+        outcomes: list[Event] = []
+        limit = world.now + OPERATION_TIMEOUT * self._spec.scale
+        for name, operation in zip(names, operations, strict=True):
+            await self._run_until(limit, partial(self._is_under_way, operation))
+            outcome = cluster.outcome(operation)
+            if outcome is None:
+                text = f"{word} at {name} reported nothing for {OPERATION_TIMEOUT:g} s"
+                raise OperationError(text, may_have_happened=True)
+            if isinstance(outcome, Outcome) and outcome.error:
+                text = f"{word} at {name}: {outcome.error}"
+                raise OperationError(text, may_have_happened=outcome.may_have_happened)
+            outcomes.append(outcome)
+        return outcomes
+
+    async def _run_until(self, time: float, condition: Callable[[], bool] | None = None) -> None:
+        """Run the world up to a time, or as long as a condition holds; show each step if wanted."""
+        if self.tasks is not None:
+            if condition is None or condition():
+                await TimePasses(time, condition)
+            return
+        world, observe = self.world, self._observe
+        if observe is None:
+            if condition is None:
+                world.run_until(time)
+            else:
+                world.run_while(condition, time)
+            return
+        schedule = world.schedule
+        while condition is None or condition():
+            due = schedule.next_time()
+            if due is None or due > time:
+                world.run_until(time)
+                return
+            schedule.step()
+            observe(world)
+
+    def _is_under_way(self, operation: Operation) -> bool:
+        return self.cluster.outcome(operation) is None

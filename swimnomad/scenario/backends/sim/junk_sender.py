@@ -1,0 +1,44 @@
+"""A machine outside the cluster that sends to it: what a misdirected or hostile sender does."""
+
+from __future__ import annotations
+
+import random
+from functools import partial
+
+from swimnomad.base.faults import FaultTable
+from swimnomad.base.names import Address
+from swimnomad.scenario.backends.shared.junk import announcement, junk
+from swimnomad.sim.world import World
+
+
+class JunkSender:
+    """Sends datagrams through a simulated network; nobody listens at its address."""
+
+    def __init__(self, world: World) -> None:
+        self.name = "stranger"
+        self.region = ""
+        self.address = world.new_address()
+        self.faults = FaultTable()
+        self._world = world
+        self._invented = 0
+
+    def receive_datagram(self, data: bytes, source: Address) -> None:
+        """It is never attached, so nothing arrives."""
+
+    def announce(self, to: Address, region: str, count: int) -> None:
+        """Tell a node of so many servers that do not exist, each new to the world."""
+        for _ in range(count):
+            self._invented += 1
+            name, at = f"invented-{self._invented}", self._world.new_address()
+            self._world.network.send_datagram(self, to, announcement(name, region, at))
+
+    def flood(self, to: Address, rate: int, size: int, duration: float, rng: random.Random) -> None:
+        """Send `rate` datagrams of `size` bytes a second, evenly, for `duration` seconds."""
+        self._send(to, 1 / rate, size, self._world.now + duration, rng)
+
+    def _send(self, to: Address, spacing: float, size: int, end: float, rng: random.Random) -> None:
+        schedule = self._world.schedule
+        if schedule.now >= end:
+            return
+        self._world.network.send_datagram(self, to, junk(rng, size))
+        schedule.at(schedule.now + spacing, partial(self._send, to, spacing, size, end, rng))

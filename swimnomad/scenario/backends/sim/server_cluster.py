@@ -1,0 +1,35 @@
+"""Simulated Raft servers that report to the facts of a run."""
+
+from __future__ import annotations
+
+from swimnomad.protocol.raft.effects import Event
+from swimnomad.protocol.raft.events import BecameLeader, LostLeadership
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.sim.cluster import CoreFactory, SimCluster
+from swimnomad.sim.servers.settings import RaftSettings
+from swimnomad.sim.world import World
+
+
+class ServerCluster(SimCluster):
+    """Reports leader changes, and servers that stop by themselves, as after a disk failure."""
+
+    def __init__(
+        self, world: World, make_core: CoreFactory, raft: RaftSettings, facts: Facts
+    ) -> None:
+        super().__init__(world, make_core, raft)
+        self._facts = facts
+        assert self.servers is not None
+        self.servers.observers.append(self._on_raft)
+
+    def stop(self, name: str) -> None:
+        """Shut a node down; one that stops without having left counts as killed."""
+        super().stop(name)
+        self._facts.leadership.stepped_down(self.world.now, name)
+        if self._facts.lives.get(name) == "running":
+            self._facts.set_lives(self.world.now, {name: "killed"})
+
+    def _on_raft(self, now: float, node: str, event: Event) -> None:
+        if isinstance(event, BecameLeader):
+            self._facts.leadership.elected(now, node, self._facts.pool_of(node))
+        elif isinstance(event, LostLeadership):
+            self._facts.leadership.stepped_down(now, node)

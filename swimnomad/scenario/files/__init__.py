@@ -1,0 +1,4 @@
+"""Reading, validating and writing scenario files.
+
+Start with `loader.py`.
+"""

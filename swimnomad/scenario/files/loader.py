@@ -1,0 +1,385 @@
+"""Reads scenario files, and refuses what cannot be run before anything runs.
+
+Two steps: what the text says becomes typed values here; whether these make sense together, and on
+this backend, is asked of `validate.py`, which knows no text. Problems from there get their lines
+here.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+from typing import Any, Literal, TypeVar
+
+import msgspec
+import yaml
+
+from swimnomad.base.suggestions import choices
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.files.errors import Errors, read_each
+from swimnomad.scenario.files.network_file import read_named
+from swimnomad.scenario.files.reading import Reader, is_empty, parse_or
+from swimnomad.scenario.files.validate import problems
+from swimnomad.scenario.files.validate_form import (
+    EXPECT_KEYS,
+    STEP_KEYS,
+    TOP_KEYS,
+    flow,
+    why_misplaced,
+    why_not_on_top,
+    why_not_one,
+    why_unknown,
+)
+from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
+from swimnomad.scenario.runtime.kinds import (
+    STEP_TIMEOUT,
+    CheckKind,
+    Condition,
+    Expectation,
+    Scenario,
+    StepKind,
+    TimedStep,
+)
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.problem import Problem, Problems
+from swimnomad.scenario.spec.quantities import Duration, Settings
+from swimnomad.scenario.spec.units import parse_duration
+from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.loops import LoopStep
+
+BACKENDS = ("sim", "live", "hosts", "compose")
+"""Where a scenario runs on the real protocol."""
+ALL_BACKENDS = (*BACKENDS, "model")
+RECURRENCES = 5
+"""Default of `times` for a fault with `every`, in a file that has no `duration`."""
+Word = TypeVar("Word", StepKind, CheckKind)
+_Entry = TypeVar("_Entry", TimedStep, Expectation)
+_ENTRY_KEY = re.compile(r"(steps|expect)\[(\d+)\]")
+
+
+def load_scenario(path: Path, on: str = "sim") -> Scenario:
+    """Read and check a scenario file for a backend.
+
+    Raises:
+        ConfigError: Naming file, line and key, what was found and what is allowed.
+    """
+    check_backend(on)
+    return load_tree(read_tree(path), path, on)
+
+
+def read_tree(path: Path) -> yaml.MappingNode:
+    """The YAML of a scenario file, for `load_tree`.
+
+    Raises:
+        ConfigError: If the file cannot be read, is no YAML, or passes a limit.
+    """
+    try:
+        with path.open("rb") as file:
+            data = file.read(TEXT_BYTES_MAX + 1)
+    except OSError as error:
+        raise ConfigError(f"{path}: {error.strerror or error}") from None
+    if len(data) > TEXT_BYTES_MAX:
+        raise ConfigError(f"{path}: larger than {TEXT_BYTES_MAX} bytes")
+    return compose(data, str(path))
+
+
+def load_tree(root: yaml.MappingNode, path: Path, on: str | None = "sim") -> Scenario:
+    """Read and check a scenario whose YAML may differ from that of its file.
+
+    Without a backend it is only read.
+
+    Raises:
+        ConfigError: As `load_scenario` does.
+    """
+    return _load(root, str(path), path.stem, on, path.parent)
+
+
+def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenario:
+    """Read and check a scenario from a text; `source` stands for the file in errors.
+
+    Such a scenario can name no trace files: there is no place from which to look for them.
+
+    Raises:
+        ConfigError: As `load_scenario` does.
+    """
+    check_backend(on)
+    root = compose(text.encode(errors="surrogatepass"), source)
+    return _load(root, source, source, on, None)
+
+
+def read_step(text: str, before: Scenario, on: str) -> TimedStep:
+    """Read and check a step that somebody does now, after those of a scenario.
+
+    Raises:
+        ConfigError: Naming the argument, what was found and what is allowed.
+    """
+    with _in_one_line():
+        node = compose(text.encode(errors="surrogatepass"), _HERE)
+        step = _Parser(Reader(_HERE)).step(node, "")
+    if step.at is not None or step.after is not None:
+        raise ConfigError("found a time beside the step; it is done now")
+    story = msgspec.structs.replace(before, steps=(*before.steps, step))
+    place = f"steps[{len(before.steps)}]."
+    for problem in problems(story, on):
+        if problem.key.startswith(place):
+            raise ConfigError(f"{problem.key.removeprefix(place)}: {problem.text}")
+    return step
+
+
+def read_overrides(text: str) -> dict[str, object]:
+    """Read settings that differ from a profile, as in `cluster.overrides`.
+
+    Raises:
+        ConfigError: Naming the setting, what was found and what is allowed.
+    """
+    with _in_one_line():
+        node = compose(text.encode(errors="surrogatepass"), _HERE)
+        found: dict[str, object] = Reader(_HERE).read(node, Settings, "")
+    return found
+
+
+_HERE = "here"
+
+
+@contextmanager
+def _in_one_line() -> Iterator[None]:
+    """Leave out of errors where in a file something stands: there is none."""
+    try:
+        yield
+    except ConfigError as error:
+        texts = (line.partition(": ")[2].lstrip(".: ") for line in str(error).split("\n"))
+        raise ConfigError("; ".join(texts)) from None
+
+
+def check_scenario(scenario: Scenario, on: str = "sim") -> None:
+    """Check a scenario that was made in memory, as a loaded one is.
+
+    Raises:
+        ConfigError: Naming the key, what was found and what is allowed.
+    """
+    check_backend(on)
+    for problem in problems(scenario, on):
+        raise ConfigError(f"{scenario.name}: {problem.key}: {problem.text}")
+
+
+def check_backend(on: str) -> None:
+    """Check that scenarios can be run there.
+
+    Raises:
+        ConfigError: If not; says where they can.
+    """
+    if on not in ALL_BACKENDS:
+        raise ConfigError(f"unknown backend {on!r}; allowed are {choices(on, ALL_BACKENDS)}")
+
+
+def _load(
+    root: yaml.MappingNode, source: str, name: str, on: str | None, folder: Path | None
+) -> Scenario:
+    reader = Reader(source, folder)
+    parser = _Parser(reader, folder)
+    scenario = parser.scenario(root, name)
+    with parser.errors.collect():
+        for places in ("regions", "zones"):
+            if getattr(scenario.cluster, places) and "cluster.nodes" in reader.lines:
+                reader.fail_at("cluster.nodes", f"found beside {places}; allowed is one of them")
+        if on:
+            reader.report(parser.certain(problems(scenario, on)))
+    parser.errors.raise_any()
+    return scenario
+
+
+def _read_parts(**readers: Callable[[], object]) -> dict[str, Any]:
+    """Call every reader and return the values by name, or raise the errors of all of them."""
+    return dict(zip(readers, read_each(readers.values(), lambda read: read()), strict=True))
+
+
+class _Parser:
+    """Builds the model from YAML nodes.
+
+    Attributes:
+        errors: The errors in the parts that `scenario` had to leave out.
+    """
+
+    def __init__(self, reader: Reader, folder: Path | None = None) -> None:
+        self._reader = reader
+        self._folder = folder
+        self.errors = Errors()
+        self._has_duration = False
+        self._is_complete = True
+        self._knows_nodes = True
+        """False if a part that was left out may define nodes."""
+        self._keys: dict[str, list[str]] = {"steps": [], "expect": []}
+        """Dotted names of the steps and checks that were read."""
+
+    def scenario(self, root: yaml.MappingNode, name: str) -> Scenario:
+        """Return the parts of a scenario that can be read, and record errors for the others."""
+        found = self._reader.pairs(root, "")
+        parts: dict[str, Any] = {"name": name}
+        self._has_duration = "duration" in found
+        for key, node in found.items():
+            with self.errors.collect():
+                parts[key] = self._section(found, key, node)
+            if key not in parts:
+                self._is_complete = False
+                self._knows_nodes &= key in TOP_KEYS and key != "cluster"
+        defaults = {"description": "", "cluster": ScenarioCluster(), "network": NetworkSpec()}
+        return Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
+
+    def certain(self, found: Problems) -> Problems:
+        """Yield the problems that cannot be caused by a part that was left out."""
+        for problem in found if self._knows_nodes else ():
+            if self._is_complete:
+                yield problem
+            elif problem.is_local:
+                key = problem.key
+                if entry := _ENTRY_KEY.match(key):
+                    key = self._keys[entry[1]][int(entry[2])] + key[entry.end() :]
+                yield Problem(key, problem.text)
+
+    def _section(self, found: Mapping[str, yaml.Node], key: str, node: yaml.Node) -> object:
+        if key not in TOP_KEYS:
+            self._reader.fail(node, key, f"unknown key; allowed are {why_not_on_top(key, node)}")
+        if key == "network":
+            return self._network(found)
+        if key == "steps":
+            return self._readable(node, key, self.step)
+        if key == "expect":
+            return self._readable(node, key, self._expectation)
+        kinds = {"name": str, "description": str, "cluster": ScenarioCluster, "duration": Duration}
+        return self._reader.read(node, kinds[key], key)
+
+    def _readable(
+        self, node: yaml.Node, section: str, read: Callable[[yaml.Node, str], _Entry]
+    ) -> tuple[_Entry, ...]:
+        """Return the steps or checks that can be read, and record errors for the others."""
+        entries = []
+        for place, item in enumerate(self._reader.items(node, section)):
+            key = f"{section}[{place}]"
+            with self.errors.collect():
+                entries.append(read(item, key))
+                self._keys[section].append(key)
+                continue
+            self._is_complete = False
+            self._knows_nodes &= re.search(r"\bstart\b", flow(item)) is None
+        return tuple(entries)
+
+    def _network(self, found: Mapping[str, yaml.Node]) -> NetworkSpec:
+        """What stands there, or in the file that is named there."""
+        node = found.get("network")
+        if not isinstance(node, yaml.ScalarNode) or is_empty(node):
+            network: NetworkSpec = self._read(found, "", "network", NetworkSpec, NetworkSpec())
+            if network.loss == 0 and "network.loss" in self._reader.lines:
+                # Where nothing gets lost, how much in a row does not matter: `sweep` sets only one.
+                network = msgspec.structs.replace(network, burst=0.0)
+            return network
+
+        def read(name: str) -> NetworkSpec:
+            return read_named(name, self._folder, self._reader)
+
+        named: NetworkSpec = self._reader.quantity(node, "network", read)
+        return named
+
+    def _read(
+        self, found: Mapping[str, yaml.Node], above: str, key: str, kind: object, default: object
+    ) -> Any:  # noqa: ANN401 - a `kind`, or the default
+        if key not in found:
+            return default
+        return self._reader.read(found[key], kind, f"{above}.{key}" if above else key)
+
+    def _entry(self, node: yaml.Node, key: str) -> dict[str, yaml.Node]:
+        """The keys of a step or a check; a bare word is one without arguments."""
+        if isinstance(node, yaml.ScalarNode) and not is_empty(node):
+            nothing = yaml.ScalarNode("", "", node.start_mark, node.end_mark)
+            return {node.value: nothing}
+        return self._reader.pairs(node, key)
+
+    def step(self, node: yaml.Node, key: str) -> TimedStep:
+        """One step; `key` is its dotted name."""
+        found = self._entry(node, key)
+        return TimedStep(
+            **_read_parts(
+                args=partial(self._word, "step", found, STEPS, STEP_KEYS, node, key),
+                at=partial(self._read, found, key, "at", Duration, None),
+                after=lambda: (
+                    self._after(found["after"], f"{key}.after") if "after" in found else None
+                ),
+                timeout=partial(self._read, found, key, "timeout", Duration, STEP_TIMEOUT),
+                id=partial(self._read, found, key, "id", str, ""),
+                background=partial(self._read, found, key, "background", bool, False),
+            )
+        )
+
+    def _after(self, node: yaml.Node, key: str) -> float | Condition:
+        """A duration, the name of a condition, or a mapping with one condition."""
+        is_word = isinstance(node, yaml.ScalarNode) and not is_empty(node)
+        if is_word and node.value not in CHECKS:
+            read = parse_or(parse_duration, f"or one of {choices(node.value, CONDITIONS)}")
+            return float(self._reader.quantity(node, key, read))
+        found = self._entry(node, key)
+        condition = Condition(self._word("condition", found, CHECKS, (), node, key))
+        if condition.word not in CONDITIONS:
+            text = f"found {condition.word}; allowed are {', '.join(CONDITIONS)}"
+            self._reader.fail(node, key, text)
+        return condition
+
+    def _word(
+        self,
+        kind: str,
+        found: Mapping[str, yaml.Node],
+        known: Mapping[str, type[Word]],
+        others: tuple[str, ...],
+        node: yaml.Node,
+        key: str,
+    ) -> Word:
+        """The step or check that a mapping has among its keys."""
+        reader = self._reader
+        words = [name for name in found if name not in others]
+        if len(words) != 1:
+            reader.fail(node, key, why_not_one(kind, found, known, others))
+        word = words[0]
+        where, key = found[word], f"{key}.{word}"
+        if reason := why_unknown(kind, word, known):
+            reader.fail(where, key, reason)
+        if reason := why_misplaced(kind, word, found, known[word], others):
+            reader.fail(where, key, reason)
+        special = {"steps": self._steps, "wait": self._after}
+        is_loop = issubclass(known[word], LoopStep)
+        args: Word = reader.struct(where, known[word], key, special if is_loop else None)
+        is_endless = (
+            isinstance(args, StepKind) and args.period and getattr(args, "times", 0) is None
+        )
+        if is_endless and not self._has_duration:
+            return msgspec.structs.replace(args, times=RECURRENCES)
+        return args
+
+    def _steps(self, node: yaml.Node, key: str) -> tuple[TimedStep, ...]:
+        """A list of steps, or one without its brackets."""
+        nodes = enumerate(self._reader.items(node, key))
+        return tuple(read_each(nodes, lambda one: self.step(one[1], f"{key}[{one[0]}]")))
+
+    def _expectation(self, node: yaml.Node, key: str) -> Expectation:
+        found = self._entry(node, key)
+        return Expectation(
+            **_read_parts(
+                args=partial(self._word, "check", found, CHECKS, EXPECT_KEYS, node, key),
+                at=lambda: self._at(found["at"], f"{key}.at") if "at" in found else None,
+                within=lambda: self._within(found["within"], key) if "within" in found else None,
+                of=partial(self._read, found, key, "of", str, ""),
+                always=partial(self._read, found, key, "always", bool, False),
+            )
+        )
+
+    def _at(self, node: yaml.Node, key: str) -> float | None:
+        """A time, or `end`."""
+        if isinstance(node, yaml.ScalarNode) and node.value == "end":
+            return None
+        return float(self._reader.quantity(node, key, parse_duration))
+
+    def _within(self, node: yaml.Node, key: str) -> float | Literal["bound"]:
+        if isinstance(node, yaml.ScalarNode) and node.value == "bound":
+            return "bound"
+        return float(self._reader.quantity(node, f"{key}.within", parse_duration))

@@ -1,0 +1,115 @@
+"""What the model knows of the scenario language. Everything else is refused by name."""
+
+from __future__ import annotations
+
+from collections.abc import Container, Sequence
+
+import msgspec
+
+from swimnomad.base.faults import Latency
+from swimnomad.errors import UsageError
+from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.spec.cluster import NetworkSpec
+from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
+from swimnomad.scenario.steps.links import LatencyStep, LossStep
+from swimnomad.scenario.steps.loops import LoopStep, RollingStep
+from swimnomad.scenario.steps.nodes import KillStep
+from swimnomad.sim.model.limits import check_settings
+
+STEP_WORDS = (
+    *("kill", "pause", "resume", "partition", "block", "stall", "loss", "latency"),
+    *("heal", "repeat", "rolling"),
+)
+CHECK_WORDS = (
+    *("converged", "agree", "status", "detected", "dissemination", "false-positives"),
+    *("flaps", "health-score"),
+)
+SETTINGS = (
+    *("probe_interval", "probe_timeout", "indirect_checks", "stream_pings", "round_robin"),
+    *("suspicion_mult", "suspicion_max_timeout_mult", "suspicion_confirmations"),
+    *("suspicion_min_fixed", "awareness_max_multiplier", "nack_fraction"),
+    *("lha_probe", "lha_probe_timeout", "lha_suspicion", "buddy"),
+    *("gossip_interval", "gossip_nodes", "gossip_to_the_dead_time", "retransmit_mult"),
+    *("packet_bytes_max", "compression", "push_pull_interval", "tcp_timeout", "reconnect_interval"),
+)
+CLUSTER_KEYS = ("nodes", "regions", "zones", "profile", "scale", "overrides", "start")
+NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls")
+LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
+NOT_POSSIBLE = "not possible on model"
+
+
+def model_problems(scenario: Scenario) -> Problems:
+    """What a scenario has that the model does not know."""
+    cluster = scenario.cluster
+    yield from _other_keys(cluster, "cluster", CLUSTER_KEYS)
+    for name in cluster.overrides:
+        yield from _word(name, "cluster.overrides", SETTINGS)
+    try:
+        if cluster.scale > 0:  # refused for every backend otherwise
+            config = gossip_settings(cluster.profile, cluster.scale, cluster.overrides)
+            check_settings(config, sum(cluster.sizes.values()))
+    except UsageError as error:
+        yield Problem("cluster.overrides", str(error))
+    yield from model_network_problems(scenario.network, cluster.zones or cluster.groups)
+    yield from _steps(scenario.steps, "steps")
+    for place, expectation in enumerate(scenario.expect):
+        yield from _word(expectation.word, f"expect[{place}]", CHECK_WORDS)
+    # Joins are not modelled. A file that only waits for them to be over loses nothing by that.
+    first = scenario.steps[0].after if scenario.steps else None
+    waits = isinstance(first, Condition) and first.word in ("converged", "agree")
+    if cluster.start == "empty" and not waits:
+        allowed = "write `start: converged`, or `after: converged` in the first step"
+        yield Problem("cluster.start", f"joins are {NOT_POSSIBLE}; {allowed}")
+
+
+def model_network_problems(network: NetworkSpec, regions: Container[str]) -> Problems:
+    """The same for a network in which a cluster has these regions."""
+    yield from _other_keys(network, "network", NETWORK_KEYS)
+    yield from _latency(network.latency, "network.latency")
+    for place, link in enumerate(network.links):
+        key = f"network.links[{place}]"
+        yield from _other_keys(link, key, LINK_KEYS)
+        yield from _latency(link.latency, f"{key}.latency")
+        for end in (*link.between, *link.source, *link.target):
+            if end not in (network.sites or regions):
+                yield Problem(
+                    key, f"found {end!r}; on model, links are between sites, zones or regions"
+                )
+
+
+def _steps(steps: Sequence[TimedStep], above: str) -> Problems:
+    for place, step in enumerate(steps):
+        key = f"{above}[{place}]"
+        if isinstance(step.after, Condition):
+            yield from _word(step.after.word, f"{key}.after", CHECK_WORDS)
+        yield from _word(step.word, key, STEP_WORDS)
+        if step.background:
+            yield Problem(f"{key}.background", NOT_POSSIBLE)
+        if isinstance(step.args, RollingStep) and isinstance(step.args.wait, Condition):
+            yield from _word(step.args.wait.word, f"{key}.rolling.wait", CHECK_WORDS)
+        if isinstance(step.args, LoopStep):
+            yield from _steps(step.args.steps, f"{key}.{step.word}.steps")
+        elif isinstance(step.args, KillStep) and step.args.lasting:
+            yield Problem(f"{key}.kill.for", f"{NOT_POSSIBLE}, which cannot restart nodes")
+        elif isinstance(step.args, LatencyStep):
+            yield from _latency(step.args.delay, f"{key}.latency.delay")
+        elif isinstance(step.args, LossStep) and step.args.burst:
+            yield Problem(f"{key}.loss.burst", f"{NOT_POSSIBLE}, where losses are independent")
+
+
+def _word(word: str, above: str, known: Sequence[str]) -> Problems:
+    if word not in known:
+        yield Problem(f"{above}.{word}", f"{NOT_POSSIBLE}; allowed are {', '.join(known)}")
+
+
+def _other_keys(section: msgspec.Struct, above: str, known: Sequence[str]) -> Problems:
+    usual = type(section)()
+    for key, field in fields_of(type(section)).items():
+        if getattr(section, field.name) != getattr(usual, field.name):
+            yield from _word(key, above, known)
+
+
+def _latency(latency: Latency | None, key: str) -> Problems:
+    if latency is not None and latency.kind == "trace" and not latency.shuffled:
+        yield Problem(key, f"trace is {NOT_POSSIBLE}; use shuffled")

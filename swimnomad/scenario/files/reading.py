@@ -1,0 +1,473 @@
+"""Turns YAML into typed values; every error names file, line and key, what was found and allowed.
+
+The type annotations of the model drive the reading:
+
+- a struct is a mapping with the struct's fields; its class may name a `SHORT` field that a bare
+  scalar or list stands for, so that `kill: node-3` is `kill: {target: node-3}`;
+- a tuple is a list, or one bare element;
+- a latency may be one of the `LATENCIES`, `TRACES` or `quantiles`, see `docs/scenarios.md`;
+- `Duration` and `Share` are floats written as `units.py` says.
+
+What YAML calls a boolean or a date means nothing here: text stays text until a type asks for more.
+"""
+
+from __future__ import annotations
+
+import re
+import types
+import typing
+from collections.abc import Callable, Iterable, Mapping
+from functools import cache, partial
+from itertools import pairwise
+from pathlib import Path
+from typing import Annotated, Any, Final, Literal, NoReturn
+
+import msgspec
+import yaml
+
+from swimnomad.base.faults import QUANTILES_MAX, Bandwidth, Latency
+from swimnomad.base.names import Value
+from swimnomad.base.suggestions import choices
+from swimnomad.base.texts import printable
+from swimnomad.errors import UsageError
+from swimnomad.nomad.config.gossip_settings import SET_ELSEWHERE
+from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
+from swimnomad.scenario.files.traces import Traces
+from swimnomad.scenario.spec.problem import Problem, fields_of, standard_key
+from swimnomad.scenario.spec.quantities import NODES_MAX
+from swimnomad.scenario.spec.settings import SETTING_KINDS
+from swimnomad.scenario.spec.units import (
+    comma_advice,
+    invalid,
+    parse_bytes,
+    parse_duration,
+    parse_share,
+    parse_signed,
+)
+
+_Node = yaml.Node
+LATENCIES: dict[str, tuple[str, str]] = {
+    "constant": ("duration", ""),
+    "uniform": ("duration", "duration"),
+    "normal": ("duration", "duration"),
+    "lognormal": ("duration", "number"),
+    "pareto": ("duration", "number"),
+}
+"""Name of each distribution to what its parameters are."""
+TRACES = ("trace", "shuffled")
+"""Latencies that are lists, or files of them: in their order, or drawn."""
+QUANTILES: Final = "quantiles"
+"""The latency that is a mapping of shares to delays."""
+DISTRIBUTIONS = (*LATENCIES, *TRACES, QUANTILES)
+MERGE_TAG = "tag:yaml.org,2002:merge"
+"""Of the key `<<`, which some YAML has and the standard of today has not."""
+
+
+class Reader:
+    """Reads the nodes of one document.
+
+    Args:
+        source: Stands in every error.
+        folder: From where files that the document names are looked for; None: it can name none.
+
+    Attributes:
+        lines: Dotted name of each value that was read to its line, for what is found out later.
+        traces: The traces that were read, and how many delays they have.
+    """
+
+    def __init__(self, source: str, folder: Path | None = None) -> None:
+        self.lines: dict[str, int] = {}
+        self._aliases: dict[str, str] = {}
+        """Dotted name of each field, in any spelling, to its spelling in the file."""
+        self._source = source
+        self.traces = Traces(folder)
+
+    def fail(self, node: _Node, key: str, text: str) -> NoReturn:
+        """Raise the error for a node of the document."""
+        raise self._error(node.start_mark.line + 1, key, text)
+
+    def fail_at(self, key: str, text: str) -> NoReturn:
+        """Raise the error for a value by its name: the line is its own or that of what holds it."""
+        place = key = self._aliases.get(key, key)
+        while place not in self.lines and place:
+            place = place[: max(place.rfind("."), place.rfind("["), 0)]
+        raise self._error(self.lines.get(place, 1), key, text)
+
+    def report(self, problems: Iterable[Problem]) -> None:
+        """Raise `InvalidFile` with the first problem of each value, if there are any."""
+        errors, seen = Errors(), set()
+        for problem in problems:
+            key = self._aliases.get(problem.key, problem.key)
+            if key not in seen:
+                seen.add(key)
+                with errors.collect():
+                    self.fail_at(problem.key, problem.text)
+        errors.raise_any()
+
+    def _error(self, line: int, key: str, text: str) -> InvalidFile:
+        return InvalidFile([(line, f"{self._source}:{line}: {printable(key)}: {printable(text)}")])
+
+    def pairs(self, node: _Node, key: str) -> dict[str, _Node]:
+        """A mapping's values by key; an empty value counts as a mapping without keys."""
+        self._note(node, key)
+        if is_empty(node):
+            return {}
+        if not isinstance(node, yaml.MappingNode):
+            self.fail(node, key, f"found {show(node)}; allowed is a mapping of keys to values")
+        self._check_commas(node, key)
+        pairs: dict[str, _Node] = {}
+        for name, value in node.value:
+            if not isinstance(name, yaml.ScalarNode):
+                where = key or "the outermost mapping"
+                self.fail(name, where, f"found {show(name)} as a key; allowed is text")
+            full = f"{key}.{name.value}" if key else name.value
+            if name.tag == MERGE_TAG:
+                self.fail(
+                    name, full, "keys are not merged here; allowed is an alias of a whole value"
+                )
+            if name.value in pairs:
+                self.fail(name, full, "found twice; a key is allowed once")
+            pairs[name.value] = value
+            self._note(name, full)
+        return pairs
+
+    def _check_commas(self, node: yaml.MappingNode, key: str) -> None:
+        """Reject `{after: 1,5s}`, which YAML reads as `after: 1` and a key `5s` with no value."""
+        for (name, value), (rest, nothing) in pairwise(node.value):
+            are_scalars = all(isinstance(one, yaml.ScalarNode) for one in (name, value, rest))
+            if node.flow_style and are_scalars and is_empty(nothing):
+                text = f"{value.value},{rest.value}"
+                if comma_advice(text):
+                    full = f"{key}.{name.value}" if key else name.value
+                    self.fail(value, full, str(invalid(text, "a number")))
+
+    def items(self, node: _Node, key: str) -> list[_Node]:
+        """The elements of a list; one may stand without its brackets."""
+        self._note(node, key)
+        if isinstance(node, yaml.SequenceNode):
+            return list(node.value)
+        return [] if is_empty(node) else [node]
+
+    def read(self, node: _Node, kind: Any, key: str) -> Any:  # noqa: ANN401 - any type of the model
+        """The value at a node as `kind`; `key` is its dotted name for errors."""
+        self._note(node, key)
+        origin = typing.get_origin(kind)
+        if origin is Annotated:
+            return self._annotated(node, key, typing.get_args(kind)[1])
+        if origin in (typing.Union, types.UnionType):
+            options = [one for one in typing.get_args(kind) if one is not type(None)]
+            assert len(options) == 1, f"{kind} is not a type of the model"
+            return None if is_empty(node) else self.read(node, options[0], key)
+        if origin is Literal:
+            return self._choice(node, key, typing.get_args(kind))
+        if origin is tuple:
+            return self._tuple(node, key, typing.get_args(kind)[0])
+        if origin is dict:
+            of = typing.get_args(kind)[1]
+            return self._mapping(node, key, lambda value, _, full: self.read(value, of, full))
+        if kind is Latency:
+            return self._latency(node, key)
+        if kind is Bandwidth:
+            return self._bandwidth(node, key)
+        if isinstance(kind, type) and issubclass(kind, Value):
+            return self.struct(node, kind, key)
+        return self.quantity(node, key, _SCALARS[kind])
+
+    def _annotated(self, node: _Node, key: str, marker: str) -> object:
+        if marker == "nodes":
+            if isinstance(node, yaml.ScalarNode):
+                return self.quantity(node, key, _parse_count)
+            return self.read(node, tuple[str, ...], key)
+        if marker == "settings":
+            return self._mapping(node, key, self._setting)
+        return self.quantity(node, key, _QUANTITIES[marker])
+
+    def _mapping(
+        self, node: _Node, key: str, read: Callable[[_Node, str, str], object]
+    ) -> dict[str, object]:
+        """Read every value of a mapping with `read(node, name, dotted name)`."""
+        found = self.pairs(node, key)
+        values = read_each(found, lambda name: read(found[name], name, f"{key}.{name}"))
+        return dict(zip(found, values, strict=True))
+
+    def _setting(self, node: _Node, name: str, key: str) -> object:
+        if name in SET_ELSEWHERE:
+            self.fail(node, key, f"is not set here; allowed is {SET_ELSEWHERE[name]}")
+        if name not in SETTING_KINDS:
+            self.fail(node, key, f"unknown setting; allowed are {choices(name, SETTING_KINDS)}")
+        value: object = self.read(node, SETTING_KINDS[name], key)
+        return value
+
+    def struct(
+        self,
+        node: _Node,
+        kind: type[msgspec.Struct],
+        key: str,
+        special: Mapping[str, Callable[[_Node, str], object]] | None = None,
+    ) -> Any:  # noqa: ANN401 - a `kind`
+        """The mapping at a node, or what its short form stands for, as a struct.
+
+        `special` has the readers of fields whose types this class does not know.
+        """
+        short = getattr(kind, "SHORT", None)
+        fields, hints = fields_of(kind), _types_of(kind)
+        if isinstance(node, yaml.MappingNode) or is_empty(node):
+            found = self.pairs(node, key)
+        elif short:
+            found = {standard_key(kind, short): node}
+        else:
+            nothing = "nothing, so leave this empty"
+            allowed = f"a mapping of keys to values: {', '.join(fields)}" if fields else nothing
+            self.fail(node, key, f"found {show(node)}; allowed is {allowed}")
+        errors = Errors()
+        values: dict[str, Any] = {}
+        given = [standard_key(kind, written) for written in found]
+        for name, (written, value) in zip(given, found.items(), strict=True):
+            full = f"{key}.{written}"
+            with errors.collect():
+                if name not in fields:
+                    known = f"allowed are {choices(name, fields)}" if fields else "none is allowed"
+                    self.fail(value, full, f"unknown key; {known}")
+                if name != written and name in found:
+                    self.fail(value, full, f"{written} is an alias of {name}; remove one of them")
+                field = fields[name]
+                self._aliases[f"{key}.{name}"] = self._aliases[f"{key}.{field.encode_name}"] = full
+                if special is not None and name in special:
+                    values[name] = special[name](value, full)
+                else:
+                    values[field.name] = self.read(value, hints[field.name], full)
+        # An unknown key is often the missing one, misspelled.
+        for name, field in fields.items() if fields.keys() >= set(given) else ():
+            if field.required and name not in given:
+                with errors.collect():
+                    self.fail(node, key, f"{name} is missing; allowed are {', '.join(fields)}")
+        errors.raise_any()
+        return kind(**values)
+
+    def _note(self, node: _Node, key: str) -> None:
+        # A node made up for a word without arguments has no place of its own.
+        if node.start_mark is not None:
+            self.lines.setdefault(key, node.start_mark.line + 1)
+
+    def _tuple(self, node: _Node, key: str, of: Any) -> tuple[Any, ...]:  # noqa: ANN401 - a type
+        if isinstance(node, yaml.SequenceNode):
+            items = {f"{key}[{place}]": item for place, item in enumerate(node.value)}
+            return tuple(read_each(items, lambda full: self.read(items[full], of, full)))
+        return () if is_empty(node) else (self.read(node, of, key),)
+
+    def _choice(self, node: _Node, key: str, allowed: tuple[str, ...]) -> str:
+        text = node.value if isinstance(node, yaml.ScalarNode) else None
+        if text not in allowed:
+            self.fail(node, key, f"found {show(node)}; allowed are {choices(text or '', allowed)}")
+        return str(text)
+
+    def quantity(self, node: _Node, key: str, parse: Callable[[str], Any]) -> Any:  # noqa: ANN401 - what `parse` returns
+        """What `parse` makes of the text at a node; its UsageError gets file, line and key."""
+        if not isinstance(node, yaml.ScalarNode):
+            self.fail(node, key, f"found {show(node)}; allowed is one value")
+        try:
+            return parse(node.value)
+        except InvalidFile as error:  # from a file that this value names
+            line = node.start_mark.line + 1
+            nested = (self._error(line, key, message).errors[0] for _, message in error.errors)
+            raise InvalidFile(nested) from None
+        except UsageError as error:
+            self.fail(node, key, str(error))
+
+    def _latency(self, node: _Node, key: str) -> Latency:
+        """`5ms`, or one distribution with its parameters: `{uniform: [1ms, 3ms]}`."""
+        if isinstance(node, yaml.ScalarNode) and not is_empty(node):
+            read = parse_or(parse_duration, f"or one of {', '.join(DISTRIBUTIONS)}")
+            latency = Latency("constant", self.quantity(node, key, read))
+            self._check_range(latency, node, key)
+            return latency
+        found = self.pairs(node, key)
+        for trace in TRACES:
+            if list(found) == [trace]:
+                return self._trace(found[trace], f"{key}.{trace}", trace)
+        if list(found) == [QUANTILES]:
+            return self._quantiles(found[QUANTILES], f"{key}.{QUANTILES}")
+        if len(found) != 1 or next(iter(found)) not in LATENCIES:
+            names = ", ".join(found) or "nothing"
+            allowed = choices(names, DISTRIBUTIONS)
+            self.fail(node, key, f"found {names}; allowed is 5ms or one of {allowed}")
+        ((name, value),) = found.items()
+        key = f"{key}.{name}"
+        parameters = value.value if isinstance(value, yaml.SequenceNode) else [value]
+        wanted = [one for one in LATENCIES[name] if one]
+        if len(parameters) != len(wanted):
+            what = " and a ".join(wanted)
+            self.fail(value, key, f"found {show(value)}; allowed is a {what} in a list")
+        numbers = [
+            self.quantity(item, key, _QUANTITIES[quantity])
+            for item, quantity in zip(parameters, wanted, strict=True)
+        ]
+        latency = msgspec.convert({"kind": name, "a": numbers[0]}, Latency)
+        if len(numbers) == 2:
+            latency = msgspec.structs.replace(latency, b=numbers[1])
+        self._check_range(latency, value, key)
+        return latency
+
+    def _quantiles(self, node: _Node, key: str) -> Latency:
+        """`{50%: 1ms, 99%: 4ms}`."""
+        delays: dict[float, float] = {}
+        for name, value in self.pairs(node, key).items():
+            try:
+                share = parse_share(name)
+            except UsageError as error:
+                self.fail(value, key, str(error))
+            if share in delays:
+                self.fail(value, f"{key}.{name}", "found twice; a share is allowed once")
+            delays[share] = self.quantity(value, f"{key}.{name}", parse_duration)
+        if not 2 <= len(delays) <= QUANTILES_MAX:
+            allowed = f"2 to {QUANTILES_MAX}, as {{50%: 1ms, 99%: 4ms}}"
+            self.fail(
+                node, key, f"found {len(delays)} shares with their delays; allowed are {allowed}"
+            )
+        shares = tuple(sorted(delays))
+        latency = Latency(QUANTILES, values=tuple(map(delays.__getitem__, shares)), shares=shares)
+        for (low, less), (high, more) in pairwise(zip(shares, latency.values, strict=True)):
+            if more < less:
+                found = f"{more:g} s for {high:.6g} after {less:g} s for {low:.6g}"
+                self.fail(node, key, f"found {found}; allowed are delays that do not fall")
+        self._check_range(latency, node, key)
+        return latency
+
+    def _trace(self, node: _Node, key: str, kind: str) -> Latency:
+        """`[1ms, 4ms]`, or the name of a file of delays."""
+        shuffled = kind == "shuffled"
+        if isinstance(node, yaml.SequenceNode) and node.value:
+            delays = tuple(
+                self.quantity(item, f"{key}[{place}]", parse_duration)
+                for place, item in enumerate(node.value)
+            )
+            latency = Latency("trace", values=delays, shuffled=shuffled)
+        elif isinstance(node, yaml.ScalarNode) and not is_empty(node):
+            read = partial(self.traces.from_file, shuffled=shuffled)
+            latency = self.quantity(node, key, read)
+        else:
+            found = "nothing" if is_empty(node) or not node.value else show(node)
+            allowed = "a list of durations, or the name of a file of them"
+            self.fail(node, key, f"found {found}; allowed is {allowed}")
+        self._check_range(latency, node, key)
+        try:
+            self.traces.add(latency)
+        except UsageError as error:
+            self.fail(node, key, str(error))
+        return latency
+
+    def _bandwidth(self, node: _Node, key: str) -> Bandwidth:
+        """`10Mbit`, or `{rate: 10Mbit, queue: 64kB}`."""
+        if isinstance(node, yaml.ScalarNode) and not is_empty(node):
+            found: dict[str, _Node] = {"rate": node}
+        else:
+            found = self.pairs(node, key)
+        for name, value in found.items():
+            if name not in ("rate", "queue"):
+                self.fail(value, f"{key}.{name}", "unknown key; allowed are rate, queue")
+        if "rate" not in found:
+            self.fail(node, key, "rate is missing; allowed are rate, queue")
+        bandwidth = Bandwidth(self.quantity(found["rate"], f"{key}.rate", parse_bytes))
+        if "queue" in found:
+            queue = self.quantity(found["queue"], f"{key}.queue", parse_bytes)
+            bandwidth = msgspec.structs.replace(bandwidth, queue_bytes=int(queue))
+        self._check_range(bandwidth, node, key)
+        return bandwidth
+
+    def _check_range(self, value: Latency | Bandwidth, node: _Node, key: str) -> None:
+        """Fail if a number of a distribution or a bandwidth is out of range."""
+        try:
+            value.validate("")
+        except UsageError as error:
+            match = _OUT_OF_RANGE.fullmatch(str(error))
+            if match is None:
+                self.fail(node, key, str(error))
+            field, allowed, found = match.groups()
+            place, unit = _PLACES.get(field, field.removeprefix("values")), ""
+            if isinstance(value, Latency):
+                place = "" if value.kind == "constant" else place
+                unit = "" if (field, value.kind) in _BARE else " s"
+            self.fail(node, f"{key}{place}", f"found {found}{unit}; allowed is {allowed}{unit}")
+
+
+_OUT_OF_RANGE = re.compile(r"\.(\S+) must be (\S+ to \S+), not (\S+)")
+_PLACES = {"a": "[0]", "b": "[1]", "rate": ".rate", "queue_bytes": ".queue"}
+"""Field of a latency or bandwidth to where its value stands in a file."""
+_BARE = (("b", "lognormal"), ("b", "pareto"))
+"""Parameters of latencies that are no durations."""
+
+
+@cache
+def _types_of(kind: type[msgspec.Struct]) -> dict[str, Any]:
+    return typing.get_type_hints(kind, include_extras=True)
+
+
+def is_empty(node: _Node) -> bool:
+    """Whether nothing stands at a node: `heal:` or `{converged}`."""
+    return (
+        isinstance(node, yaml.ScalarNode) and node.style is None and node.value in ("", "~", "null")
+    )
+
+
+def show(node: _Node) -> str:
+    """What was found, for an error: short and on one line."""
+    if isinstance(node, yaml.ScalarNode):
+        return repr(node.value[:80])
+    return "a list" if isinstance(node, yaml.SequenceNode) else "a mapping"
+
+
+def parse_or(parse: Callable[[str], float], others: str) -> Callable[[str], float]:
+    """The same parser, whose error also names what else may stand there."""
+
+    def read(text: str) -> float:
+        try:
+            return parse(text)
+        except UsageError as error:
+            if comma_advice(text):
+                raise
+            raise UsageError(f"{error}; {others}") from None
+
+    return read
+
+
+def _parse_bool(text: str) -> bool:
+    # As YAML 1.2 has them, so that an editor's schema and this program agree.
+    if text in ("true", "True", "TRUE"):
+        return True
+    if text in ("false", "False", "FALSE"):
+        return False
+    raise UsageError(f"found {text!r}; allowed are true, false")
+
+
+def _parse_int(text: str, allowed: str = "a whole number of up to 9 digits") -> int:
+    # A narrower range is for `validate.py` to know: what is said here must be true of all fields.
+    if not (text.isascii() and text.isdigit() and len(text) <= 9):
+        raise UsageError(f"found {text[:80]!r}; allowed is {allowed}")
+    return int(text)
+
+
+_parse_count = partial(_parse_int, allowed=f"a whole number, 1 to {NODES_MAX}, or a list of names")
+
+
+def _parse_number(text: str) -> float:
+    try:
+        number = float(text)
+    except ValueError:
+        number = -1.0
+    if not 0 <= number <= 1e12:
+        raise invalid(text, "a number, 0 to 1e12")
+    return number
+
+
+_SCALARS: dict[Any, Callable[[str], Any]] = {
+    str: str,
+    int: _parse_int,
+    float: _parse_number,
+    bool: _parse_bool,
+}
+_QUANTITIES: dict[str, Callable[[str], float]] = {
+    "duration": parse_duration,
+    "signed": parse_signed,
+    "share": parse_share,
+    "number": _parse_number,
+}

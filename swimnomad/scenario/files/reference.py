@@ -1,0 +1,45 @@
+"""The reference of steps and checks, made from their classes: tables in docs, and the JSON Schema.
+
+    python -m swimnomad.scenario.files.reference
+
+writes both anew.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+from collections.abc import Mapping
+from pathlib import Path
+
+from swimnomad.scenario.expect import CHECKS
+from swimnomad.scenario.files.schema import schema_text
+from swimnomad.scenario.runtime.kinds import CheckKind, StepKind
+from swimnomad.scenario.steps import STEPS
+
+DOCS = Path(__file__).resolve().parents[3] / "docs"
+_TABLE = re.compile(r"(<!-- (steps|checks)(?: (\w+))? -->\n).*?(?=<!-- end -->)", re.DOTALL)
+
+
+def with_tables(text: str) -> str:
+    """A page with its tables as they are today: `<!-- steps links -->` … `<!-- end -->`."""
+    return _TABLE.sub(lambda match: match[1] + _table(match[2], match[3]), text)
+
+
+def _table(what: str, file: str | None) -> str:
+    """The steps of one file, or all checks."""
+    known: Mapping[str, type[StepKind] | type[CheckKind]] = STEPS if what == "steps" else CHECKS
+    head = "| Step | What it does |" if what == "steps" else "| Check | What must hold |"
+    rows = [f"{head} On real agents |", "|---|---|---|"]
+    for word, kind in known.items():
+        if file is None or kind.__module__.endswith(f".{file}"):
+            entry = " ".join((inspect.getdoc(kind) or "").split())
+            live = "yes" if kind.LIVE is True else kind.LIVE or "no"
+            rows.append(f"| `{word}` | {entry} | {live} |")
+    return "\n".join(rows) + "\n"
+
+
+if __name__ == "__main__":
+    page = DOCS / "scenarios.md"
+    page.write_text(with_tables(page.read_text()))
+    (DOCS / "scenario.schema.json").write_text(schema_text())

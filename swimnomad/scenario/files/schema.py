@@ -1,0 +1,266 @@
+"""The format of scenario files as a JSON Schema, for editors that complete and check while typing.
+
+Made from the same annotations that drive the reading. What one value must be is said here; what
+values must be together is said by `validate.py` alone, when a file is loaded. `reference.py` writes
+the schema into docs.
+"""
+
+from __future__ import annotations
+
+import inspect
+import json
+import types
+import typing
+from collections.abc import Mapping
+from typing import Annotated, Any, Literal
+
+import msgspec
+
+from swimnomad.base.faults import Bandwidth, Latency
+from swimnomad.base.names import Value
+from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.files.reading import LATENCIES, QUANTILES, TRACES
+from swimnomad.scenario.runtime.kinds import CheckKind, Condition, StepKind, TimedStep
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.problem import fields_of
+from swimnomad.scenario.spec.settings import SETTING_KINDS
+from swimnomad.scenario.spec.units import BYTES_PATTERN, DURATION_PATTERN, NUMBER_PATTERN
+from swimnomad.scenario.steps import STEPS
+
+DIALECT = "https://json-schema.org/draft/2020-12/schema"
+Json = dict[str, Any]
+Word = type[StepKind] | type[CheckKind]
+
+_DURATION = rf"^\s*({DURATION_PATTERN}|0)\s*$"
+DEFINITIONS: Mapping[str, Json] = {
+    "duration": {
+        "description": "a duration: 200ms, 5s, 5min, 1m30s",
+        "oneOf": [{"type": "string", "pattern": _DURATION}, {"const": 0}],
+    },
+    "signed": {
+        "description": "a duration that may be below 0: -5s",
+        "oneOf": [{"type": "string", "pattern": rf"^\s*-?{_DURATION[1:]}"}, {"const": 0}],
+    },
+    "share": {
+        "description": "a percentage or fraction: 5% or 0.05",
+        "oneOf": [
+            {"type": "string", "pattern": rf"^\s*{NUMBER_PATTERN}\s*%?\s*$"},
+            {"type": "number", "minimum": 0, "maximum": 1},
+        ],
+    },
+    "number": {"type": "number", "minimum": 0},
+    "bytes": {
+        "description": "bytes, or bytes per second: 1500B, 64kB, 1MiB, 10Mbit",
+        "type": "string",
+        "pattern": rf"^\s*{BYTES_PATTERN}\s*$",
+    },
+}
+_NOTHING: Json = {"type": "null"}
+_FILE: Json = {"description": "a file, as seen from this one", "type": "string"}
+
+
+def scenario_schema() -> Json:
+    """The whole schema; the same at every call."""
+    definitions = {name: dict(value) for name, value in DEFINITIONS.items()}
+    definitions["latency"] = _latency()
+    definitions["bandwidth"] = _bandwidth()
+    definitions["settings"] = _mapping({name: _kind(kind) for name, kind in SETTING_KINDS.items()})
+    definitions["after"] = _after()
+    definitions["step"] = _words(STEPS, _step_keys())
+    definitions["expectation"] = _words(CHECKS, _expectation_keys())
+    return {
+        "$schema": DIALECT,
+        "title": "A scenario of swimnomad",
+        "description": "What happens to a cluster and what must hold; see docs/scenarios.md.",
+        **_mapping(
+            {
+                "name": _kind(str),
+                "description": _kind(str),
+                "cluster": {"anyOf": [_struct(ScenarioCluster), _NOTHING]},
+                "network": {"anyOf": [_struct(NetworkSpec), _FILE, _NOTHING]},
+                "duration": _ref("duration"),
+                "steps": {
+                    "anyOf": [{"type": "array", "items": _ref("step")}, _ref("step"), _NOTHING]
+                },
+                "expect": {
+                    "anyOf": [
+                        {"type": "array", "items": _ref("expectation")},
+                        _ref("expectation"),
+                        _NOTHING,
+                    ]
+                },
+            },
+        ),
+        "$defs": definitions,
+    }
+
+
+def _after() -> Json:
+    """Return the schema of a duration or a condition to wait for."""
+    condition = {word: _arguments(CHECKS[word]) for word in CONDITIONS}
+    return {
+        "oneOf": [
+            _ref("duration"),
+            {"enum": list(CONDITIONS)},
+            {**_mapping(condition), "minProperties": 1, "maxProperties": 1},
+        ]
+    }
+
+
+def _step_keys() -> Json:
+    return {
+        "at": _ref("duration"),
+        "after": _ref("after"),
+        "timeout": _ref("duration"),
+        "id": _kind(str),
+        "background": _kind(bool),
+    }
+
+
+def _expectation_keys() -> Json:
+    return {
+        "at": {"oneOf": [_ref("duration"), {"const": "end"}]},
+        "within": {"oneOf": [_ref("duration"), {"const": "bound"}]},
+        "of": _kind(str),
+        "always": {"type": "boolean"},
+    }
+
+
+def _words(known: Mapping[str, Any], others: Json) -> Json:
+    """An object with exactly one word of the vocabulary, and what may stand beside it.
+
+    A word without required arguments may stand alone.
+    """
+    properties = {word: _arguments(one) for word, one in known.items()}
+    entry = {
+        **_mapping({**others, **properties}),
+        "oneOf": [{"required": [word]} for word in known],
+    }
+    return {"anyOf": [entry, {"enum": [word for word, one in known.items() if not _required(one)]}]}
+
+
+def _one_or_more(name: str) -> Json:
+    """A list of entries, or one without its brackets."""
+    return {"anyOf": [{"type": "array", "items": _ref(name), "minItems": 1}, _ref(name)]}
+
+
+def _required(word: Word) -> set[str]:
+    """The arguments that must be given."""
+    return {field.encode_name for field in msgspec.structs.fields(word) if field.required}
+
+
+def _arguments(word: Word) -> Json:
+    """Arguments of a step or check: a mapping, its short form, or nothing if none is required."""
+    form = _struct(word)
+    for name, (least, most) in getattr(word, "RANGES", {}).items():
+        form["properties"][name] |= {"minimum": least, "maximum": most}
+    forms = [form]
+    if word.SHORT and _required(word) <= {word.SHORT}:
+        forms.append(form["properties"][word.SHORT])
+    if not _required(word):
+        forms.append(_NOTHING)
+    return {"description": first_line(word), "anyOf": forms}
+
+
+def _struct(kind: type[msgspec.Struct]) -> Json:
+    hints = typing.get_type_hints(kind, include_extras=True)
+    fields = fields_of(kind)
+    properties = {key: _kind(hints[field.name]) for key, field in fields.items()}
+    for key, field in fields.items():
+        if key != field.encode_name:
+            properties[field.encode_name] = {**properties[key], "description": f"alias of {key}"}
+    return _mapping(properties, [key for key, field in fields.items() if field.required])
+
+
+def _kind(kind: Any) -> Json:  # noqa: ANN401 - any type of the model
+    origin, arguments = typing.get_origin(kind), typing.get_args(kind)
+    if origin is Annotated:
+        return _annotated(arguments[1])
+    if Condition in arguments:
+        return _ref("after")
+    if origin in (typing.Union, types.UnionType):
+        options = [one for one in arguments if one is not type(None)]
+        return {"anyOf": [*map(_kind, options), _NOTHING]}
+    if origin is Literal:
+        # YAML reads digits as a number.
+        return {"enum": [*arguments, *(int(one) for one in arguments if one.isdecimal())]}
+    if origin is tuple and arguments[0] is TimedStep:
+        return _one_or_more("step")
+    if origin is tuple:
+        one = _kind(arguments[0])
+        return {"anyOf": [one, {"type": "array", "items": one}]}
+    if origin is dict:
+        return {"type": "object", "additionalProperties": _kind(arguments[1])}
+    if kind is Latency:
+        return _ref("latency")
+    if kind is Bandwidth:
+        return _ref("bandwidth")
+    if isinstance(kind, type) and issubclass(kind, Value):
+        return _struct(kind)
+    return dict(_SCALARS[kind])
+
+
+def _annotated(marker: str) -> Json:
+    if marker == "nodes":
+        names = {"type": "array", "items": _kind(str), "minItems": 1}
+        return {"anyOf": [{"type": "integer", "minimum": 1}, names]}
+    return _ref(marker)
+
+
+def _latency() -> Json:
+    forms: Json = {}
+    for name, parameters in LATENCIES.items():
+        wanted = [_ref(one) for one in parameters if one]
+        listed = {
+            "type": "array",
+            "prefixItems": wanted,
+            "minItems": len(wanted),
+            "maxItems": len(wanted),
+        }
+        forms[name] = listed if len(wanted) > 1 else {"anyOf": [wanted[0], listed]}
+    for name in TRACES:
+        listed = {"type": "array", "items": _ref("duration"), "minItems": 1}
+        forms[name] = {"anyOf": [listed, _FILE]}
+    shares = {"type": "object", "additionalProperties": _ref("duration"), "minProperties": 2}
+    forms[QUANTILES] = {"description": "share of all delays to the longest of these", **shares}
+    distribution = {**_mapping(forms), "minProperties": 1, "maxProperties": 1}
+    return {"anyOf": [_ref("duration"), distribution]}
+
+
+def _bandwidth() -> Json:
+    parts = {"rate": _ref("bytes"), "queue": _ref("bytes")}
+    return {"anyOf": [_ref("bytes"), _mapping(parts, ["rate"])]}
+
+
+def _mapping(properties: Json, required: list[str] | None = None) -> Json:
+    found: Json = {
+        "type": "object",
+        "properties": properties,
+        "additionalProperties": False,
+    }
+    if required:
+        found["required"] = required
+    return found
+
+
+def _ref(name: str) -> Json:
+    return {"$ref": f"#/$defs/{name}"}
+
+
+def first_line(kind: type) -> str:
+    """The first line of a docstring."""
+    return (inspect.getdoc(kind) or "").partition("\n")[0]
+
+
+_SCALARS: Mapping[Any, Json] = {
+    # A number or a word such as yes stands for itself where a text is wanted.
+    str: {"type": ["string", "number", "boolean"]},
+    int: {"type": "integer", "minimum": 0},
+    float: {"type": "number", "minimum": 0},
+    bool: {"type": "boolean"},
+}
+
+
+def schema_text() -> str:
+    """The schema as the file in docs has it."""
+    return json.dumps(scenario_schema(), indent=2, ensure_ascii=False) + "\n"

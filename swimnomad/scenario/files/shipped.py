@@ -1,0 +1,130 @@
+"""The scenarios that come with the program, found by name: `kill-one`, `hosts/hundred-hosts`.
+
+A wheel has them in the package, beside the JSON Schema of scenario files. A checkout has them where
+people look for them, in `scenarios/`; `pyproject.toml` maps one to the other.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass
+from functools import cache
+from pathlib import Path
+
+from swimnomad.base.suggestions import did_you_mean
+from swimnomad.errors import UsageError
+
+ENDING = ".yaml"
+NETWORKS = "networks"
+"""The folder of the descriptions of networks."""
+SCHEMA_NAME = "scenario.schema.json"
+TOPICS = (
+    "crashes and restarts",
+    "leaving and pruning",
+    "slow nodes and wrong clocks",
+    "bad networks",
+    "leaders and writes",
+    "events, queries and keys",
+    "names and neighbouring clusters",
+    "clusters to explore",
+)
+"""In the order in which they are listed."""
+_PACKAGE = Path(__file__).resolve().parents[2]
+_ABOUT = re.compile(r"^# Topic: (.+)\. Backends: (.+)\.$", re.MULTILINE)
+
+
+@dataclass(frozen=True)
+class ShippedScenario:
+    """What the comments of a shipped file say of it.
+
+    Attributes:
+        name: Its path in the library without the ending.
+        topic: What it is about; one of `TOPICS`.
+        backends: What it is meant for: `all`, `sim` or `hosts`.
+        lesson: The question that it answers.
+        path: The file.
+    """
+
+    name: str
+    topic: str
+    backends: str
+    lesson: str
+    path: Path
+
+
+def library_folder() -> Path:
+    """Where the shipped scenarios are, with the traces that they name."""
+    packaged = _PACKAGE / "shipped"
+    return packaged if packaged.is_dir() else _PACKAGE.parent / "scenarios"
+
+
+def schema_path() -> Path:
+    """The JSON Schema of scenario files."""
+    packaged = _PACKAGE / "shipped" / SCHEMA_NAME
+    return packaged if packaged.is_file() else _PACKAGE.parent / "docs" / SCHEMA_NAME
+
+
+@cache
+def scenario_names() -> tuple[str, ...]:
+    """The name of every shipped scenario; no file is read."""
+    folder = library_folder()
+    found = (path.relative_to(folder) for path in folder.rglob(f"*{ENDING}"))
+    names = (path.with_suffix("").as_posix() for path in found if path.parts[0] != NETWORKS)
+    return tuple(sorted(names, key=_order))
+
+
+@cache
+def network_names() -> tuple[str, ...]:
+    """The name of every shipped description of a network; no file is read."""
+    return tuple(sorted(path.stem for path in (library_folder() / NETWORKS).glob(f"*{ENDING}")))
+
+
+def find_network(name: str) -> Path | None:
+    """The file of a shipped description, with or without its ending; None if there is none."""
+    bare = name.removesuffix(ENDING)
+    return library_folder() / NETWORKS / f"{bare}{ENDING}" if bare in network_names() else None
+
+
+def _order(name: str) -> tuple[int, str]:
+    return name.count("/"), name
+
+
+def find_scenario(name: str) -> Path | None:
+    """The file of a shipped scenario, named with or without its ending; None if there is none."""
+    bare = name.removesuffix(ENDING)
+    return library_folder() / f"{bare}{ENDING}" if bare in scenario_names() else None
+
+
+def suggest_scenario(word: str) -> str:
+    """`did_you_mean` for a name, or for the path of a file that was moved or never there."""
+    return did_you_mean(Path(word).name.removesuffix(ENDING), scenario_names())
+
+
+def shipped_scenarios() -> list[ShippedScenario]:
+    """Every shipped scenario, by topic.
+
+    Raises:
+        UsageError: If the program was built without them.
+    """
+    if not scenario_names():
+        raise UsageError("this program was built without the scenarios that come with it")
+    found = [_read_head(name) for name in scenario_names()]
+    return sorted(found, key=lambda one: TOPICS.index(one.topic))
+
+
+def _read_head(name: str) -> ShippedScenario:
+    path = library_folder() / f"{name}{ENDING}"
+    text = path.read_text(encoding="utf-8")
+    about = _ABOUT.search(text)
+    assert about is not None, f"{path} does not name its topic and backends"
+    lesson = text.partition("\n")[0].removeprefix("# ")
+    return ShippedScenario(name, about[1], about[2], lesson, path)
+
+
+def traces_of(path: Path) -> dict[str, Path]:
+    """The files that a shipped scenario names, as it names them."""
+    text = path.read_text(encoding="utf-8")
+    traces = sorted((library_folder() / "traces").iterdir())
+    named = {Path(os.path.relpath(trace, path.parent)).as_posix(): trace for trace in traces}
+    return {name: trace for name, trace in named.items() if name in text}

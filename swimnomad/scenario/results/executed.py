@@ -1,0 +1,124 @@
+"""The steps that a run has executed, and one sentence that describes them."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from typing import NamedTuple
+
+from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.kinds import Scenario, StepKind, word_of
+from swimnomad.scenario.spec.cluster import NetworkSpec
+from swimnomad.scenario.spec.prose import all_of, listed, plural, times
+from swimnomad.scenario.spec.targets import some_names
+from swimnomad.scenario.spec.units import show_seconds, write_share
+
+PHRASES_MAX = 5
+ENDINGS = ("heal", "resume")
+"""Steps that are described by the duration of the fault that they end."""
+_PAST_TENSE = {
+    "drop": "dropped",
+    "stop": "stopped",
+    "send": "sent",
+    "run": "ran",
+    "hold": "held",
+    "make": "made",
+}
+_WHO = "\0"
+
+
+class ExecutedStep(NamedTuple):
+    """One execution of a step."""
+
+    args: StepKind
+    time: float
+    nodes: tuple[str, ...]
+    fault: Fault | None
+    """The first fault that it injected."""
+
+    @property
+    def word(self) -> str:
+        """The step's word in scenario files."""
+        return word_of(type(self.args))
+
+
+def describe_steps(
+    scenario: Scenario, steps: Sequence[ExecutedStep], nodes: int, now: float
+) -> str:
+    """Return a sentence that says what was done to a cluster of `nodes` nodes up to `now`."""
+    cluster = f"cluster of {plural(nodes, 'node')}{_network(scenario.network)}"
+    phrases = list(_phrases(scenario, steps, nodes, now))
+    if not phrases:
+        is_clean = not _network(scenario.network)
+        return f"A {cluster} ran for {show_seconds(now)}{' without faults' if is_clean else ''}"
+    if len(phrases) > PHRASES_MAX:
+        more = plural(len(phrases) - PHRASES_MAX + 1, "more kind")
+        phrases[PHRASES_MAX - 1 :] = [f"ran {more} of step"]
+    return f"In a {cluster}, the scenario {listed(phrases)}"
+
+
+def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> str:
+    """Name some of `total` nodes: as a zone or region if they are one, otherwise by name."""
+    cluster = scenario.cluster
+    if len(nodes) == total > 1:
+        return all_of(total, "node")
+    if len(nodes) > 1 and (cluster.zones or cluster.regions):
+        places: Mapping[str, str] = cluster.node_places
+        (place, count), *others = Counter(map(places.get, nodes)).items()
+        if not others and count == sum(one == place for one in places.values()):
+            return f"{'zone' if cluster.zones else 'region'} {place}"
+    return some_names(list(nodes))
+
+
+def _phrases(
+    scenario: Scenario, steps: Sequence[ExecutedStep], total: int, now: float
+) -> Iterator[str]:
+    """Yield one phrase for each group of steps that differ only in their nodes."""
+    groups: dict[str, list[ExecutedStep]] = {}
+    for step in steps:
+        if step.word not in ENDINGS:
+            groups.setdefault(step.args.text(_WHO), []).append(step)
+    previous: Collection[str] = ()
+    for text, group in groups.items():
+        nodes = dict.fromkeys(name for step in group for name in step.nodes).keys()
+        verb, _, rest = text.partition(" ")
+        phrase = f"{_PAST_TENSE.get(verb) or verb.removesuffix('e') + 'ed'} {rest}"
+        if nodes == previous and group[0].word in ("restart", "force-leave"):
+            yield phrase.replace(_WHO, "it" if len(nodes) == 1 else "them")
+        else:
+            who = describe_nodes(nodes, scenario, total)
+            yield phrase.replace(_WHO, who) + _duration(group, now) + _count(group, len(nodes))
+        previous = nodes
+
+
+def _duration(group: Sequence[ExecutedStep], now: float) -> str:
+    args = group[0].args
+    if args.ENDED_BY not in ENDINGS:
+        return f" for {show_seconds(args.length)}" if args.length else ""
+    faults = [step.fault for step in group if step.fault is not None]
+    # Jumps of a clock, for example, have no duration.
+    lengths = [fault.end - fault.start for fault in faults if fault.start < fault.end <= now]
+    if not lengths or (group[0].word == "skew" and not args.length):
+        return ""
+    shortest, longest = show_seconds(min(lengths)), show_seconds(max(lengths))
+    return f" for {longest}" if shortest == longest else f" for up to {longest}"
+
+
+def _count(group: Sequence[ExecutedStep], nodes: int) -> str:
+    if len(group) == 1:
+        return ""
+    if sum(len(step.nodes) for step in group) > nodes:
+        return f" ({times(len(group))})"
+    are_batches = all(len(step.nodes) <= len(group[0].nodes) for step in group)
+    return " in turn" if are_batches else ""
+
+
+def _network(network: NetworkSpec) -> str:
+    troubles = []
+    if worst := max((link.loss for link in network.links), default=0.0):
+        troubles.append(f"up to {write_share(max(worst, network.loss))} packet loss")
+    elif network.loss:
+        troubles.append(f"{write_share(network.loss)} packet loss")
+    if network.stalls:
+        troubles.append("random network stalls")
+    return f" with {listed(troubles)}" if troubles else ""

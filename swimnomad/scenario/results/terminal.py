@@ -1,0 +1,129 @@
+"""A result as text for a terminal."""
+
+from __future__ import annotations
+
+import re
+import textwrap
+from collections.abc import Iterator
+from typing import TYPE_CHECKING
+
+from swimnomad.base.texts import printable
+from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
+from swimnomad.scenario.runtime.flap_text import flap_rows
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.units import show_seconds
+
+if TYPE_CHECKING:
+    from rich.console import Console
+
+WIDTH = 80
+FLAP_ROWS_MAX = 10
+INDENT = " " * len("PASS  ")
+_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|min|h)\b)")
+_NO_BREAK = "\N{NO-BREAK SPACE}"
+
+
+def print_report(result: Result, console: Console | None = None, *, verbose: bool = False) -> None:
+    """Print the summary, the checks and the figures of a run.
+
+    `verbose` adds detection percentiles, traffic totals and the journal's hash.
+    """
+    # Importing rich takes longer than everything else that a small command does.
+    from rich.console import Console
+    from rich.text import Text
+
+    console = console or Console()
+    for line in report_lines(result, min(console.width, WIDTH), verbose=verbose):
+        text = Text(line)  # Names may contain what rich would read as markup.
+        text.highlight_regex("^PASS(?=  )", "green")
+        text.highlight_regex("^FAIL(?=  )|^FAILED(?=:)", "bold red")
+        console.print(text, soft_wrap=True)
+
+
+def report_lines(result: Result, width: int = WIDTH, *, verbose: bool = False) -> list[str]:
+    """Return the lines that `print_report` prints, wrapped at `width` columns."""
+
+    def wrap(text: str, indent: str = "") -> list[str]:
+        # Keep numbers with their units, and do not break node names at their hyphens.
+        text = _BEFORE_UNIT.sub(_NO_BREAK, text)
+        lines = textwrap.wrap(
+            text, max(width, 20), subsequent_indent=indent, break_on_hyphens=False
+        )
+        return [line.replace(_NO_BREAK, " ") for line in lines]
+
+    blocks = [
+        [line for sentence in result.summary for line in wrap(sentence)],
+        [
+            line
+            for check in result.checks
+            for text in check_lines(check)
+            for line in wrap(text, INDENT)
+        ],
+        [line for text in _flap_table(result) for line in wrap(text, INDENT)],
+        [line for text in _warning_list(result) for line in wrap(text, INDENT + "  ")],
+        [line for text in _figures(result, verbose) for line in wrap(text, "  ")],
+    ]
+    return [line for block in blocks if block for line in (*block, "")][:-1]
+
+
+def check_lines(check: CheckResult) -> list[str]:
+    """Return a check's status with what was measured and, if it failed, what was expected."""
+    if not check.passed:
+        return [f"FAIL  {check.name}: {check.measured}", f"{INDENT}expected: {check.expected}"]
+    limit = "" if check.limit_s is None else f" (limit {show_seconds(check.limit_s)})"
+    return [f"PASS  {check.measured}{limit}"]
+
+
+def _flap_table(result: Result) -> Iterator[str]:
+    rows = flap_rows([flap for flap in result.flap_episodes if not flap.across_partition])
+    if len(rows) < 2:  # The summary already says everything about a single node.
+        return
+    shown = [("Node", "Flaps", "Longest", "Cause"), *rows[:FLAP_ROWS_MAX]]
+    names, times = (max(len(str(row[column])) for row in shown) for column in (0, 2))
+    for node, count, longest, cause in shown:
+        yield printable(f"{node:{names}}  {count:>5}  {longest:>{times}}  {cause}")
+    if len(rows) > FLAP_ROWS_MAX:
+        yield f"and {plural(len(rows) - FLAP_ROWS_MAX, 'more node')}; --json lists every flap"
+
+
+def _warning_list(result: Result) -> Iterator[str]:
+    if result.warnings:
+        logged = "would have logged" if result.backend == "sim" else "logged"
+        yield f"Warnings that agents {logged}:"
+        for kind, count in result.warnings.items():
+            yield f"{count:>6,}  {WARNING_TEXTS[kind].log_line}"
+
+
+def _figures(result: Result, verbose: bool) -> Iterator[str]:
+    counts = f"flaps: {result.flaps:,}, false positives: {result.false_positives:,}"
+    yield counts if result.close_calls is None else f"{counts}, close calls: {result.close_calls:,}"
+    if verbose:
+        yield from _details(result)
+    if result.busy_seconds:
+        saturated = show_seconds(result.busy_seconds)
+        yield f"warning: the CPU was saturated for {saturated}; timings may be inflated"
+    status = "FAILED" if not result.passed else "passed" if result.checks else "no checks"
+    length = show_seconds(result.cluster_seconds)
+    if result.backend in ("sim", "model"):
+        length = f"{length} simulated in {show_seconds(result.wall_seconds)}"
+    yield printable(
+        f"{status}: {result.scenario} on {result.backend}, seed {result.seed}, {length}"
+    )
+
+
+def _details(result: Result) -> Iterator[str]:
+    detection = result.detection
+    if detection.p50_s is not None and detection.p99_s is not None and detection.max_s is not None:
+        yield (
+            f"detection: {plural(detection.count, 'failure event')}, "
+            f"p50 {show_seconds(detection.p50_s)}, p99 {show_seconds(detection.p99_s)}, "
+            f"max {show_seconds(detection.max_s)}"
+        )
+    if result.excused_reports:
+        events = plural(result.excused_reports, "failure event")
+        yield f"during a fault: {events} about paused, partitioned or restarted nodes"
+    if result.messages is not None:
+        yield f"sent: {result.messages} messages, {result.bytes} bytes"
+    if result.journal_sha256:
+        yield f"journal: sha256 {result.journal_sha256}"

@@ -1,0 +1,151 @@
+"""What a check is given, and what it answers."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+
+from swimnomad.base.names import Value
+from swimnomad.scenario.runtime.backend import Backend, Usage
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.pair_watch import PairWatch
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.targets import Names, OfStep, of_step, some_names
+from swimnomad.scenario.spec.units import show_seconds
+
+EXAMPLES_SHOWN_MAX = 3
+
+
+class Judgement(Value, frozen=True):
+    """What a check says at one moment.
+
+    `since`: from when on it has held, if that is known better than now. `broken`: when it first
+    did not hold since the check began, for `always`. `looked`: whether there was anything to look
+    at; a check that never had anything fails, whatever it says.
+    """
+
+    holds: bool
+    since: float | None = None
+    broken: float | None = None
+    looked: bool = True
+
+
+class Scene(Value, frozen=True):
+    """What a check can look at, as it stands when the check begins."""
+
+    facts: Facts
+    backend: Backend
+    cluster: ScenarioCluster
+    start: float
+    """When the check begins: the time of its step, or 0."""
+    usage: Mapping[str, Usage] | None = None
+    """What nodes had sent when the check began."""
+    word: str = ""
+    """What the step does that the check counts from; empty if it counts from none."""
+    place: str = ""
+    """Where that step stands."""
+
+
+def some(items: Sequence[str], between: str = ", ") -> str:
+    """The first few of a list and the number of the others, for people."""
+    more = len(items) - EXAMPLES_SHOWN_MAX
+    if more <= 1:
+        return between.join(items)
+    return f"{between.join(items[:EXAMPLES_SHOWN_MAX])} and {more} more"
+
+
+def grouped(claims: Iterable[tuple[str, str, str]], form: str, plural: str = "") -> str:
+    """What nodes say of each other, in as few phrases as possible, for people.
+
+    Args:
+        claims: The node that says it, the one it is about, and what it says, which may be empty.
+        form: How they are put together: `{} sees {}{}`.
+        plural: The same for several who say it: `{} see {}{}`; as `form` if empty.
+    """
+    observers: dict[tuple[str, str], list[str]] = {}
+    for observer, subject, what in claims:
+        observers.setdefault((subject, what), []).append(observer)
+    subjects: dict[tuple[tuple[str, ...], str], list[str]] = {}
+    for (subject, what), names in observers.items():
+        subjects.setdefault((tuple(names), what), []).append(subject)
+    phrases = [
+        (plural or form if len(names) > 1 else form).format(some(names), some(about), what)
+        for (names, what), about in subjects.items()
+    ]
+    return some(phrases, "; ")
+
+
+class TargetNodes:
+    """The nodes that targets mean at present; before its step is done, `of crash` means nobody."""
+
+    def __init__(self, targets: Sequence[str], facts: Facts) -> None:
+        self.targets = tuple(targets)
+        self._facts = facts
+        self._names = Names([one for one in targets if of_step(one) is None], facts.places)
+        self._steps = [step for one in targets if (step := of_step(one)) is not None]
+        self._hits: dict[OfStep, tuple[tuple[str, ...], frozenset[str]]] = {}
+
+    @property
+    def follows_steps(self) -> bool:
+        """Whether it is about nodes that steps act upon."""
+        return bool(self._steps)
+
+    def may_be(self, name: str) -> bool:
+        """Whether a node is meant, or may turn out to be: steps name their nodes when done."""
+        return self.follows_steps or name in self
+
+    def __contains__(self, name: str) -> bool:
+        """Whether a node is meant; quick, for it is asked of every pair of nodes."""
+        return name in self._names or any(self._is_hit(name, step) for step in self._steps)
+
+    def _is_hit(self, name: str, step: OfStep) -> bool:
+        hits = self._facts.hits.get(step.step)
+        if hits is None:
+            return False
+        known = self._hits.get(step)
+        if known is None or known[0] is not hits:
+            known = self._hits[step] = hits, frozenset(hits)
+        return (name in known[1]) != step.others
+
+
+def since_text(seconds: float) -> str:
+    """Return `after 4.87 s`, or `throughout` for a check that has passed since it started."""
+    return f"after {show_seconds(seconds)}" if seconds > 0 else "throughout"
+
+
+def wrong_views(watch: PairWatch, facts: Facts) -> str:
+    """Describe the first few views that a watch does not allow."""
+    wrong = [
+        (observer, _with_life(subject, facts), _status_text(observer, subject, seen, facts))
+        for observer, subject, seen in watch.differences(facts.lives)
+    ]
+    listed = grouped([one for one in wrong if one[2]], "{} lists {}{}", "{} list {}{}")
+    missing = [one for one in wrong if not one[2]]
+    absent = grouped(missing, "{} does not list {}{}", "{} do not list {}{}")
+    return "; ".join(filter(None, (listed, absent)))
+
+
+def _with_life(name: str, facts: Facts) -> str:
+    life = facts.lives[name]
+    return name if life == "running" else f"{name} ({life})"
+
+
+def _status_text(observer: str, subject: str, seen: str, facts: Facts) -> str:
+    if seen == "none":
+        return ""
+    at = " at an outdated address" if facts.has_wrong_address(observer, subject) else ""
+    return f" as {seen}{at}"
+
+
+def named(targets: Sequence[str], facts: Facts, everyone: str = "all nodes") -> str:
+    """Return targets as part of a sentence, with the names of the nodes if there are few."""
+    if tuple(targets) == ("*",):
+        return everyone
+    meant = TargetNodes(targets, facts)
+    names = [name for name in facts.lives if name in meant]
+    return some_names(names) if names else ", ".join(map(_named, targets))
+
+
+def _named(target: str) -> str:
+    if (step := of_step(target)) is None:
+        return target
+    return f"all but the nodes of {step.step}" if step.others else f"the nodes of {step.step}"

@@ -1,0 +1,395 @@
+"""What is true in a run and what each node was seen to believe, with times.
+
+Two streams come together here, both stamped in seconds since the cluster stood: what the runner did
+to the nodes (their lives) and what each running node reported about the others (views). Checks read
+the facts; nothing here knows where they come from.
+
+False positives. A report that a member failed is false if the member's process ran, unless it was
+paused, cut off or restarted lately: such a member is excused until the disturbance is over, the
+longest suspicion that may have begun before has run out, and all views agree with the truth again.
+Loss, latency and other network trouble excuse nothing.
+
+Labels. Nodes with different labels are different clusters: of a node that has gone over to another
+cluster, the members of its old one should in time see nothing but its death.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import (
+    Callable,
+    Container,
+    Hashable,
+    Iterable,
+    Iterator,
+    Mapping,
+    MutableMapping,
+)
+from contextlib import contextmanager
+from typing import Literal, TypeVar
+
+from swimnomad.base.names import Value
+from swimnomad.base.overlay import Overlay
+from swimnomad.protocol.swim.remarks import SuspicionEnded
+from swimnomad.scenario.runtime.agent_warnings import AgentWarnings
+from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
+from swimnomad.scenario.runtime.fault_log import Fault, FaultLog
+from swimnomad.scenario.runtime.flaps import FlapLog, FlapTracker
+from swimnomad.scenario.runtime.leadership import Leadership
+from swimnomad.scenario.runtime.observer import NOBODY, Life, OnProgress, say_nothing
+from swimnomad.scenario.runtime.outages import Cause, Outage, Outages
+from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
+from swimnomad.scenario.runtime.tokens import History
+from swimnomad.scenario.spec.targets import OfStep
+
+Seen = Literal["alive", "failed", "left", "none"]
+"""How an observer sees a member; `none`: not in its list."""
+DEAD: Container[str] = frozenset(("failed", "left", "none"))
+ALIVE: Container[str] = frozenset(("alive",))
+FAULT_OF_LIFE: Mapping[Life, str] = {"paused": "pause", "killed": "kill", "left": "leave"}
+ERRORS_KEPT_MAX = 1000
+Begun = TypeVar("Begun")
+
+
+class Report(Value, frozen=True):
+    """An observer's view of a subject changed."""
+
+    time: float
+    observer: str
+    subject: str
+    seen: Seen
+
+
+class Facts:
+    """Lives, views, kills, false positives, user events and errors of one run.
+
+    Args:
+        excuse_grace: Seconds after a disturbance in which a suspicion begun before may still
+            run out.
+    """
+
+    def __init__(self, excuse_grace: float) -> None:
+        self.lives: dict[str, Life] = {}
+        self.labels: dict[str, str] = {}
+        """Labels of nodes that have one; nodes with different labels are in different clusters."""
+        self.regions: dict[str, str] = {}
+        """Region of every node."""
+        self.places: dict[str, str] = {}
+        """Zone of every node, or its region if it is in no zone."""
+        self.hits: dict[str, tuple[str, ...]] = {}
+        """Id of a step to the nodes it acted upon, when it was done last."""
+        self.ended: set[str] = set()
+        """Nodes whose process has ended at least once, even if they run again."""
+        self.views: dict[str, MutableMapping[str, Seen]] = {}
+        self.outages = Outages()
+        """Kills, pauses and partitions, and who noticed."""
+        self.detections: list[float] = []
+        """Seconds from a kill to each observer's report, of all kills."""
+        self.kills_detected = 0
+        """Number of kills that at least one peer reported."""
+        self.false_positives: list[Report] = []
+        self.excused_reports = 0
+        """Reports that a living member failed which are no false positives: it was disturbed."""
+        self.close_calls = CloseCalls()
+        self.faults = FaultLog(excuse_grace)
+        self.life_faults: dict[str, Fault] = {}
+        """The pause, kill or leave of each node that is not running."""
+        self.flaps = FlapLog()
+        self.leadership = Leadership()
+        self.warnings = AgentWarnings()
+        self.wrong_addresses: dict[str, set[str]] = {}
+        """Nodes whose name has had several addresses, each with the peers that have a wrong one."""
+        self.observer = NOBODY
+        """The observer of the run. Notified here of lives, errors and ends of suspicions.
+        Backends, which know more about that, report to it what nodes see of each other."""
+        self.on_progress: OnProgress = say_nothing
+        self.asked: dict[tuple[str, str], float] = {}
+        """Step (`event`, `query`) and its name to when it was begun last."""
+        self.deliveries: dict[str, dict[str, list[float]]] = {}
+        """User event to node to the times at which it arrived."""
+        self.replies: dict[str, dict[str, list[float]]] = {}
+        """Query to node to the times at which a reply of it arrived."""
+        self.errors: list[tuple[float, str, str]] = []
+        self.error_count = 0
+        self.watches: list[PairWatch] = []
+        self.listeners: list[Callable[[Report], None]] = []
+        self.history = History()
+        """What clients have written and read."""
+        self._flap_tracker = FlapTracker(self.flaps, self.faults, self.peer_views)
+        self._grace = excuse_grace
+        self._excused: dict[str, float] = {}
+        self.converged = self.watch(self.expected_view, 0.0, self.kind_of)
+
+    @property
+    def running(self) -> list[str]:
+        """Names of the nodes that run and are not paused, in order of appearance."""
+        return [name for name, life in self.lives.items() if life == "running"]
+
+    def set_label(self, name: str, label: str) -> None:
+        """Note the label that a node will boot with; no view of it is judged while it is down."""
+        assert self.lives.get(name) not in ("running", "paused")
+        if label or self.labels:
+            self.labels[name] = label
+
+    def is_apart(self, one: str, other: str) -> bool:
+        """Whether two nodes are in different clusters: they have different labels."""
+        labels = self.labels
+        return bool(labels) and labels.get(one, "") != labels.get(other, "")
+
+    def running_with(self, name: str) -> list[str]:
+        """Names of the nodes that run and are in the cluster of a node, itself included."""
+        return [one for one in self.running if not self.is_apart(one, name)]
+
+    def peer_views(self, name: str) -> list[Seen]:
+        """Return the status that each running peer gives a node."""
+        peers = (one for one in self.running_with(name) if one != name)
+        return [self.views[peer].get(name, "none") for peer in peers]
+
+    def hit_by(self, step: OfStep) -> list[str]:
+        """The nodes that a step acted upon, or all others; nobody before it was done."""
+        hit = self.hits.get(step.step)
+        if hit is None:
+            return []
+        return [name for name in self.lives if (name in hit) != step.others]
+
+    def set_hits(self, now: float, step: str, names: tuple[str, ...]) -> None:
+        """Note the nodes that a step acts upon."""
+        if self.hits.get(step) == names:
+            return
+        self.hits[step] = names
+        for watch in self.watches:
+            if watch.follows_steps:
+                watch.recount(now)
+
+    def pool_of(self, name: str) -> str:
+        """Return the name of the servers that elect a leader with this one: region and label."""
+        return "/".join(filter(None, (self.regions.get(name), self.labels.get(name))))
+
+    def groups(self, names: Iterable[str]) -> list[list[str]]:
+        """The nodes that are servers of one region, and of one cluster, with each other."""
+        found: dict[tuple[str, str], list[str]] = {}
+        for name in names:
+            key = self.regions.get(name, ""), self.labels.get(name, "")
+            found.setdefault(key, []).append(name)
+        return list(found.values())
+
+    def set_lives(self, now: float, lives: Mapping[str, Life], place: str = "") -> None:
+        """Note what has become of some nodes, at the moment it is done to them.
+
+        Args:
+            now: That moment.
+            lives: What they are from now on.
+            place: Where the step stands that does it, if it is one.
+        """
+        counted = [watch.count_pairs_of(lives) for watch in self.watches]
+        for name, life in lives.items():
+            before = self.lives.get(name, "absent")
+            if life in ("killed", "paused"):
+                others = tuple(one for one in self.running_with(name) if one != name)
+                cause: Cause = "kill" if life == "killed" else "pause"
+                self.outages.begin(Outage(name, cause, place, now, others, {}))
+            elif life == "running":
+                self.outages.end(name, "kill", "pause")
+            if life == "running" and before != "paused":
+                self.views[name] = {}
+            if life == "running" and before == "killed":
+                self.close_calls.restarted(name, now + self._grace)
+            if life == "paused" or (life == "running" and before in ("killed", "left")):
+                self.excuse((name,))
+            if life == "running" and before != "absent":
+                self.end_excuse(now, (name,))
+            if life in ("killed", "left"):
+                self.ended.add(name)
+            self._note_life(now, name, life)
+            self.lives[name] = life
+            self.observer.life(now, name, self.regions.get(name, ""), life)
+        for watch, before_it in zip(self.watches, counted, strict=True):
+            watch.add_pairs(now, watch.count_pairs_of(lives), before_it)
+
+    def _note_life(self, now: float, name: str, life: Life) -> None:
+        """Update the faults, flaps and leadership of a node whose process changes state."""
+        if (ended := self.life_faults.pop(name, None)) is not None:
+            ended.end = now
+        if life in FAULT_OF_LIFE:
+            self.life_faults[name] = self.faults.add(Fault(FAULT_OF_LIFE[life], now, (name,)))
+        self.leadership.set_paused(now, name, is_paused=life == "paused")
+        if life == "paused":
+            self._flap_tracker.paused(now, name)
+        elif life in ("killed", "left"):
+            self._flap_tracker.exited(now, name)
+            for observers in self.wrong_addresses.values():
+                observers.discard(name)
+        if life == "killed":  # A leader that leaves keeps leading until it has handed over.
+            self.leadership.stepped_down(now, name)
+
+    def moves(self, name: str) -> None:
+        """Note that a dead node is about to restart at a new address."""
+        self.wrong_addresses[name] = {one for one, views in self.views.items() if name in views}
+
+    def saw_address(self, now: float, observer: str, subject: str, *, is_right: bool) -> None:
+        """Note whether a peer has the current address of a node in `wrong_addresses`."""
+        observers = self.wrong_addresses[subject]
+        if (observer not in observers) == is_right or observer == subject:
+            return
+        observers ^= {observer}
+        # With any other status the view is wrong, or right, at either address.
+        if self.views.get(observer, {}).get(subject) == "alive":
+            for watch in self.watches:
+                watch.recount(now)
+
+    def has_wrong_address(self, observer: str, subject: str) -> bool:
+        """Return whether a peer has a running node at an address where it is not."""
+        is_wrong = observer in self.wrong_addresses.get(subject, ())
+        return is_wrong and self.lives.get(subject) == "running"
+
+    def all_see_all(self, now: float) -> None:
+        """The running nodes begin with views that are true."""
+        clusters: dict[str, dict[str, Seen]] = {}
+        for observer in self.running:
+            label = self.labels.get(observer, "")
+            if label not in clusters:
+                clusters[label] = dict.fromkeys(self.running_with(observer), "alive")
+            self.views[observer] = Overlay(clusters[label])
+            del self.views[observer][observer]
+        for watch in self.watches:
+            watch.recount(now)
+
+    def cut_off(self, now: float, side: Iterable[str], others: Iterable[str], place: str) -> None:
+        """A partition begins: neither side hears the other."""
+        running = self.running
+        sides = [[name for name in running if name in names] for names in (set(side), set(others))]
+        for subjects, observers in (sides, reversed(sides)):
+            for name in subjects:
+                near = tuple(one for one in observers if not self.is_apart(one, name))
+                self.outages.begin(Outage(name, "partition", place, now, near, {}))
+
+    def excuse(self, names: Iterable[str]) -> None:
+        """These nodes are cut off or stopped: reports of their failure are not false."""
+        for name in names:
+            self._excused[name] = math.inf
+
+    def end_excuse(self, now: float, names: Iterable[str]) -> None:
+        """Their disturbance is over."""
+        for name in names:
+            if name in self._excused:
+                self._excused[name] = now + self._grace
+
+    def saw(self, now: float, observer: str, subject: str, seen: Seen) -> None:
+        """An observer reports what it now sees a member as."""
+        if observer == subject:
+            return
+        views = self.views.setdefault(observer, {})
+        before = views.get(subject, "none")
+        if before == seen:
+            return
+        report = Report(now, observer, subject, seen)
+        if seen == "failed":
+            self._on_failed(report)
+        elif before == "failed":
+            self._flap_tracker.unmarked(now, observer, subject)
+        views[subject] = seen
+        for watch in self.watches:
+            watch.observe(now, observer, subject, before, seen)
+        for listener in self.listeners:
+            listener(report)
+
+    def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
+        """An observer no longer suspects a member; see `RunObserver.suspicion_ended`."""
+        is_close_call = False
+        if ended.outcome == "refuted" and not self.is_apart(observer, ended.node):
+            left = round(max(ended.left, 0.0), 6)
+            call = CloseCall(round(now, 6), observer, ended.node, left, ended.confirmations)
+            is_close_call = self.close_calls.refuted(call, round(ended.reserve, 6))
+        self.observer.suspicion_ended(now, observer, ended, is_close_call)
+
+    def saw_user_event(self, now: float, observer: str, name: str) -> None:
+        """A user event arrived at a node."""
+        self.deliveries.setdefault(name, {}).setdefault(observer, []).append(now)
+
+    def saw_reply(self, now: float, node: str, query: str) -> None:
+        """A node's reply arrived at the node that had sent the query."""
+        self.replies.setdefault(query, {}).setdefault(node, []).append(now)
+
+    def saw_error(self, now: float, observer: str, text: str) -> None:
+        """A node complained about something; the first are kept, all are counted."""
+        self.error_count += 1
+        self.observer.error(now, observer, text)
+        if len(self.errors) < ERRORS_KEPT_MAX:
+            self.errors.append((now, observer, text))
+
+    def watch(
+        self,
+        allowed: Allowed,
+        now: float,
+        kind_of: KindOf | None = None,
+        *,
+        follows_steps: bool = False,
+    ) -> PairWatch:
+        """Begin to count views that are not as allowed; see `PairWatch`."""
+        watch = PairWatch(
+            self.lives, self.views, allowed, now, kind_of, follows_steps=follows_steps
+        )
+        self.watches.append(watch)
+        return watch
+
+    @contextmanager
+    def briefly(self, begin: Callable[[], Begun]) -> Iterator[Begun]:
+        """What `begin` returns; its watches and listeners are gone after the block.
+
+        Those that others begin meanwhile stay: a run goes on while a step waits.
+        """
+        watches, listeners = len(self.watches), len(self.listeners)
+        begun = begin()
+        own_watches, own_listeners = self.watches[watches:], self.listeners[listeners:]
+        try:
+            yield begun
+        finally:
+            for watch in own_watches:
+                self.watches.remove(watch)
+            for listener in own_listeners:
+                self.listeners.remove(listener)
+
+    def _on_failed(self, report: Report) -> None:
+        subject, observer = report.subject, report.observer
+        life = self.lives.get(subject, "absent")
+        if self.lives.get(observer) != "running":
+            return
+        for outage in self.outages.report(report.time, observer, subject):
+            if outage.cause == "kill":
+                self.detections.append(outage.reported[observer])
+                self.kills_detected += len(outage.reported) == 1
+        if life in ("absent", "killed") or self.is_apart(observer, subject):
+            return
+        self._flap_tracker.marked_failed(report.time, observer, subject)
+        if life == "left":
+            return
+        if life == "paused" or self._is_excused(subject, report.time):
+            self.excused_reports += 1
+        else:
+            self.false_positives.append(report)
+
+    def _is_excused(self, name: str, now: float) -> bool:
+        if self._excused and self.converged.holds_since is not None:
+            self._excused = {one: end for one, end in self._excused.items() if end > now}
+        return name in self._excused
+
+    def kind_of(self, subject: str) -> Hashable:
+        """All that `expected_view` asks about a subject."""
+        if subject in self.wrong_addresses:
+            return subject
+        return self.lives.get(subject), self.labels.get(subject, "")
+
+    def expected_view(self, observer: str, subject: str) -> Container[str] | None:
+        """The views that would be correct now; a paused member may be seen as anything."""
+        lives = self.lives
+        if lives.get(observer) != "running" or observer == subject:
+            return None
+        match lives.get(subject, "absent"):
+            case "running":
+                if self.is_apart(observer, subject):
+                    return DEAD
+                return () if observer in self.wrong_addresses.get(subject, ()) else ALIVE
+            case "killed" | "left":
+                return DEAD
+            case _:
+                return None

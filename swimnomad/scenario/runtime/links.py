@@ -1,0 +1,253 @@
+"""From a step that makes links worse to the faults of each node, so that every backend does alike.
+
+A step concerns the links between its targets and their peers. The fault stands at the targets, on
+what they receive and what they send; but a link between two targets must not be made worse twice,
+so sending is left alone where the receiver is a target, too.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from typing import Literal
+
+from msgspec.structs import replace
+
+from swimnomad.base.faults import Direction, LinkFault, partition_faults
+from swimnomad.base.names import Value
+from swimnomad.scenario.spec.cluster import LinkFields, NetworkSpec, Stalled
+from swimnomad.scenario.spec.targets import some_names
+from swimnomad.scenario.spec.units import write_share
+from swimnomad.scenario.spec.wiring import (
+    TRANSPORTS,
+    Way,
+    ends_of,
+    given_of,
+    link_fields,
+    make_link,
+    nodes_at,
+    places_of,
+)
+
+
+class LinkRule(Value, frozen=True):
+    """What is wrong with some links: what must be at which node until it is healed."""
+
+    fault: LinkFault
+    """What happens to packets, wherever they come from."""
+    targets: tuple[str, ...]
+    peers: tuple[str, ...]
+    """Never empty; with the others of a partition, or all nodes."""
+    direction: Direction = "both"
+    """As the targets see it."""
+    is_partition: bool = False
+    """Whether it cuts the two groups apart."""
+    for_all: bool = False
+    """Whether everybody is a target, those included that are started later."""
+    with_all: bool = False
+    """Whether everybody is a peer."""
+    is_stall: bool = False
+    """Whether it is a failing of the network that nodes must live with: if one is reported failed,
+    that is a false positive."""
+    tcp_fault: LinkFault | None = None
+    """What happens to TCP in addition, if `fault` is about UDP only."""
+
+    @property
+    def is_cut(self) -> bool:
+        """Whether it is a partition, or blocks all traffic in both directions as one does."""
+        is_total = self.fault.blocked and self.fault.transport == self.direction == "both"
+        return self.is_partition or (is_total and not self.is_stall)
+
+    @property
+    def faulty(self) -> tuple[str, ...] | None:
+        """The nodes that it singles out; None if it affects the whole network."""
+        if self.is_cut or not self.for_all:
+            return self.targets
+        return None if self.with_all else self.peers
+
+    def faults(
+        self, host_of: Callable[[str], str], everybody: Sequence[str]
+    ) -> dict[tuple[str, str], LinkFault]:
+        """Node and suffix of the fault's name to fault; nodes and addresses as they are now."""
+        if self.is_partition:
+            found = partition_faults(
+                {name: host_of(name) for name in self.targets},
+                {name: host_of(name) for name in self.peers},
+                one_way=self.direction == "out",
+            )
+            return {(name, "cut"): fault for name, fault in found.items()}
+        targets = everybody if self.for_all else self.targets
+        if self.is_stall and self.with_all:
+            # Nothing passes, whether one end says so or both.
+            return {(name, "stall"): self.fault for name in targets}
+        # No hosts means all of them: a thousand nodes must not list each other a thousand times.
+        peers = None if self.with_all else self.peers
+        outside = list(everybody) if peers is None else list(peers)
+        if self.direction != "out":
+            within = dict.fromkeys(targets)
+            outside = [name for name in outside if name not in within]
+        faults: dict[tuple[str, str], LinkFault] = {}
+
+        def add(name: str, direction: Direction, others: Sequence[str] | None) -> None:
+            hosts = tuple(host_of(peer) for peer in others or () if peer != name)
+            if hosts or others is None:  # no hosts would mean all hosts
+                faults[name, direction] = replace(self.fault, hosts=hosts, direction=direction)
+                if self.tcp_fault is not None:
+                    tcp_fault = replace(self.tcp_fault, hosts=hosts, direction=direction)
+                    faults[name, f"{direction}-tcp"] = tcp_fault
+
+        for name in targets:
+            if self.direction != "out":
+                add(name, "in", peers)
+            if self.direction != "in":
+                add(name, "out", peers if self.direction == "out" else outside)
+        return faults
+
+
+def lossy_links(
+    network: NetworkSpec, names: Mapping[str, str]
+) -> Iterator[tuple[str, Sequence[str]]]:
+    """Yield a description of each packet loss in a `network` section, with the affected nodes.
+
+    `names` maps each node to its zone or region.
+    """
+    if network.loss:
+        yield f"{write_share(network.loss)} packet loss", tuple(names)
+    places = places_of(network, names)
+    for link in network.links:
+        if not link.loss:
+            continue
+        ends: list[Sequence[str]]
+        if link.between:
+            ends, where = [(end,) for end in link.between], f"between {some_names(link.between)}"
+        else:
+            ends = [link.source or ("*",), link.target or ("*",)]
+            where = f"from {some_names(ends[0])} to {some_names(ends[1])}"
+        # A link between one node and all others is a fault of that node.
+        sides = [side for end in ends if len(side := nodes_at(end, places)) < len(names)]
+        nodes = tuple(dict.fromkeys(name for side in sides or [tuple(names)] for name in side))
+        yield f"{write_share(link.loss)} packet loss {where}", nodes
+
+
+def stall_rule(
+    targets: Sequence[str],
+    packets: Stalled,
+    *,
+    peers: Sequence[str] | None = None,
+    for_all: bool = False,
+) -> LinkRule:
+    """Nothing gets through between some nodes and their peers, or all others."""
+    fault = LinkFault(blocked=True) if packets == "lost" else LinkFault(held=True)
+    return LinkRule(
+        fault,
+        tuple(targets),
+        tuple(targets if peers is None else peers),
+        for_all=for_all,
+        with_all=peers is None,
+        is_stall=True,
+    )
+
+
+def stall_text(packets: Stalled, who: str, others: str = "") -> str:
+    """Describe a stall: `drop all packets to and from node-1`."""
+    whose = f"between {who} and {others}" if others else f"to and from {who}"
+    return f"{'drop' if packets == 'lost' else 'hold'} all packets {whose}"
+
+
+def standing_rules(
+    network: NetworkSpec, names: Mapping[str, str], *, has_links: bool
+) -> dict[str, LinkRule]:
+    """What a network does to packets from the beginning to the end.
+
+    Args:
+        network: What the file says.
+        names: Node to region, of the nodes there are.
+        has_links: Whether the backend has links that do their part: these rules do the rest.
+    """
+    everybody = tuple(names)
+    rules: dict[str, LinkRule] = {}
+    if not has_links:
+        rules = {f"link.{number}": rule for number, rule in enumerate(link_rules(network, names))}
+    names = places_of(network, names)
+    for fault in _faults(network):
+        rule = LinkRule(fault, everybody, everybody, "in", for_all=True, with_all=True)
+        rules[f"network.{len(rules)}"] = rule
+    for spec in network.links:
+        for sources, targets in ends_of(spec):
+            first, second = nodes_at(sources, names), nodes_at(targets, names)
+            for fault in _faults(spec):
+                rules[f"network.{len(rules)}"] = LinkRule(fault, second, first, "in")
+    return rules
+
+
+def link_rules(network: NetworkSpec, names: Mapping[str, str]) -> Iterator[LinkRule]:
+    """What simulated links do, as faults at those who receive: for agents on a real network.
+
+    Arguments as of `standing_rules`. What the file does not say is left to the real network.
+    """
+    everybody = tuple(names)
+    usual = _link_faults(given_of(network), given_of(network))
+    if not network.links:
+        for fault in usual:
+            yield LinkRule(fault, everybody, everybody, "in", for_all=True, with_all=True)
+        return
+    places, ways = places_of(network, names), dict(link_fields(network, names))
+    known: dict[tuple[Way | None, ...], tuple[LinkFault, ...]] = {}
+    groups: dict[tuple[LinkFault, tuple[str, ...]], list[str]] = {}
+    for target in names:
+        senders: dict[LinkFault, list[str]] = {}
+        for source in names:
+            nearest = tuple(_nearest(ways, places, source, target, one) for one in TRANSPORTS)
+            if nearest not in known:
+                udp, tcp = (ways[way] if way else given_of(network) for way in nearest)
+                known[nearest] = _link_faults(udp, tcp)
+            for fault in known[nearest]:
+                senders.setdefault(fault, []).append(source)
+        for fault, sources in senders.items():
+            groups.setdefault((fault, tuple(sources)), []).append(target)
+    for (fault, peers), targets in groups.items():
+        yield LinkRule(fault, tuple(targets), peers, "in")
+
+
+def _nearest(
+    ways: Mapping[Way, object],
+    places: Mapping[str, str],
+    source: str,
+    target: str,
+    transport: Literal["udp", "tcp"],
+) -> Way | None:
+    """The narrowest rule for a way, as the simulated network looks it up."""
+    for one in (source, places[source]):
+        for other in (target, places[target]):
+            if (way := Way(one, other, transport)) in ways:
+                return way
+    return None
+
+
+def _link_faults(udp: Mapping[str, object], tcp: Mapping[str, object]) -> tuple[LinkFault, ...]:
+    """What links with these fields do to datagrams and to streams."""
+    first, second = _link_fault(udp), _link_fault(tcp)
+    faults = [replace(first, transport="udp"), replace(second, transport="tcp")]
+    if first == second:
+        faults = [first]
+    if mtu := make_link(udp).mtu:
+        faults.append(LinkFault(transport="udp", mtu=mtu))
+    return tuple(
+        fault for fault in faults if fault.loss or fault.burst or fault.latency or fault.mtu
+    )
+
+
+def _link_fault(fields: Mapping[str, object]) -> LinkFault:
+    link = make_link(fields)
+    latency = link.latency if "latency" in fields else None
+    # As on a simulated link, a burst hits every sender.
+    return LinkFault(loss=link.loss, burst=link.burst, latency=latency, shared=True)
+
+
+def _faults(fields: LinkFields) -> Iterator[LinkFault]:
+    """At those who receive: a datagram passes one of them, and that once."""
+    if fields.duplicate:
+        yield LinkFault(transport="udp", duplicate=fields.duplicate)
+    if fields.reorder:
+        yield LinkFault(transport="udp", reorder=fields.reorder, reorder_delay=fields.reorder_delay)
+    if fields.corrupt:
+        yield LinkFault(transport="udp", corrupt=fields.corrupt)

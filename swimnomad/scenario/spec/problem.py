@@ -1,0 +1,52 @@
+"""What is wrong with a value of a scenario."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cache
+
+import msgspec
+from msgspec.structs import FieldInfo
+
+from swimnomad.base.names import Value
+
+STANDARD_KEYS = {"share": "rate"}
+"""Released name of a field to its standard name in files. Files may use either."""
+
+
+class Problem(Value, frozen=True):
+    """A validation error.
+
+    Attributes:
+        key: Dotted name of the value, such as `steps[2].kill.target`.
+        text: What is wrong, and how to fix it.
+        is_local: Whether the error is certain even if another step could not be read.
+    """
+
+    key: str
+    text: str
+    is_local: bool = False
+
+
+Problems = Iterator[Problem]
+
+
+def key_of(args: msgspec.Struct, field: str) -> str:
+    """What files call a field of the model: `seen-by` for `by`."""
+    return next(key for key, one in fields_of(type(args)).items() if one.name == field)
+
+
+def standard_key(kind: type[msgspec.Struct], key: str) -> str:
+    """Return the standard name of a key that may be an alias in this class."""
+    field = fields_of(kind).get(STANDARD_KEYS.get(key, ""))
+    return STANDARD_KEYS[key] if field and field.encode_name == key else key
+
+
+@cache
+def fields_of(kind: type[msgspec.Struct]) -> dict[str, FieldInfo]:
+    """The fields of a class of the model, by what files call them.
+
+    Kept, since msgspec takes longer to find out than a scenario takes to be read.
+    """
+    fields = msgspec.structs.fields(kind)
+    return {STANDARD_KEYS.get(one.encode_name, one.encode_name): one for one in fields}

@@ -1,0 +1,120 @@
+"""A modelled cluster: it begins converged and advances tick by tick.
+
+The exact simulator runs one event at a time through the real protocol core. The model applies the
+same rules to all events of a tick at once, in arrays. Events keep their own times within the tick,
+so ticks can be long: a quarter of the shortest interval, or all of it while nothing happens.
+Timeouts and limits come from the formulas of `swim`. Nothing is fitted to measurements.
+
+`docs/scale.md` lists what is left out, and compares the results with the exact simulator's.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+
+import numpy as np
+
+from swimnomad.errors import UsageError
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.sim.model.arrays import Ints
+from swimnomad.sim.model.broadcasts import Broadcasts
+from swimnomad.sim.model.claims import Claims
+from swimnomad.sim.model.gossip import Dissemination
+from swimnomad.sim.model.limits import MEMBERS_MAX, MEMBERS_MIN, check_settings
+from swimnomad.sim.model.members import MessageSizes, Population
+from swimnomad.sim.model.network import LOCAL_LINK, ModelLink, ModelNetwork, Topology
+from swimnomad.sim.model.probes import Probes
+from swimnomad.sim.model.pushpull import PushPulls
+from swimnomad.sim.model.views import Views
+
+ROUNDING = 1e-9
+TICKS_PER_INTERVAL = 4
+TICKS_PER_RELEASE = 16
+"""How often rows are looked at that may be free again."""
+
+
+class ModelCluster:
+    """One run of the model; the same arguments and calls give the same run.
+
+    Args:
+        count: Members.
+        config: The settings of all of them.
+        seed: Determines every draw.
+        paths: One link between all members, or regions; None for a quiet local network.
+        sizes: Of messages; None for the defaults.
+        reconnect_interval: That of Serf; 0 for the gossip layer alone.
+
+    Raises:
+        UsageError: If the size or a setting is out of range.
+    """
+
+    def __init__(
+        self,
+        count: int,
+        config: SwimConfig,
+        seed: int,
+        *,
+        paths: Topology | ModelLink | None = None,
+        sizes: MessageSizes | None = None,
+        reconnect_interval: float = 0.0,
+    ) -> None:
+        if not MEMBERS_MIN <= count <= MEMBERS_MAX:
+            raise UsageError(f"found {count} members; allowed are {MEMBERS_MIN} to {MEMBERS_MAX}")
+        check_settings(config, count)
+        self.now = 0.0
+        rng = np.random.Generator(np.random.SFC64(seed))  # the fastest that numpy has
+        self.network = ModelNetwork(paths or LOCAL_LINK, rng)
+        members = Population(count, config, sizes or MessageSizes(), self.network, rng)
+        self.members = members
+        self.views = views = Views(members)
+        broadcasts = Broadcasts(members, views)
+        self.claims = claims = Claims(members, views, broadcasts)
+        self._gossip = Dissemination(members, views, broadcasts, claims)
+        self._probes = Probes(members, views, claims, self._gossip)
+        self._push_pulls = PushPulls(members, views, claims, reconnect_interval)
+        intervals = config.gossip_interval, config.probe_interval, config.push_pull_interval
+        self._interval = min(filter(None, intervals), default=1.0)
+        self._ticks = 0
+
+    @property
+    def tick(self) -> float:
+        """The length of the next tick in seconds: short while there is news, or may soon be."""
+        if self._probes.is_calm(self.now + self._interval):
+            return self._interval
+        return self._interval / TICKS_PER_INTERVAL
+
+    def run_until(self, time: float) -> None:
+        """Let time pass.
+
+        Raises:
+            TooManySubjects: If there is news of too many members; the run cannot go on.
+        """
+        while (rest := time - self.now) > 0:
+            ticks = math.ceil(rest / self.tick - ROUNDING)
+            start, end = self.now, self.now + rest / ticks if ticks > 1 else time
+            self.network.faults = [one for one in self.network.faults if one.until > start]
+            self._probes.tick(start, end)
+            self._push_pulls.tick(start, end)
+            self._gossip.tick(start, end)
+            self._ticks += 1
+            if self._ticks % TICKS_PER_RELEASE == 0:
+                self.claims.release_settled()
+            self.now = end
+
+    def kill(self, members: Ints | Sequence[int]) -> None:
+        """End the processes of members for good."""
+        self.members.is_running[members] = self.members.is_paused[members] = False
+
+    def pause(self, members: Ints | Sequence[int]) -> None:
+        """Stop running members; their timers wait, and what arrives is queued."""
+        self.members.is_paused[members] |= self.members.is_running[members]
+        self.members.is_running[members] = False
+
+    def resume(self, members: Ints | Sequence[int]) -> None:
+        """Let paused members go on."""
+        resumed = np.asarray(members)[self.members.is_paused[members]]
+        self.members.is_running[resumed], self.members.is_paused[resumed] = True, False
+        self.claims.resume(self.now)
+        self._probes.resume(resumed, self.now)
+        self._push_pulls.resume(resumed, self.now)

@@ -1,0 +1,58 @@
+"""What all parts of the model share: settings, the members' own state, and what they have sent."""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+import numpy as np
+
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.sim.model.arrays import Ints, Mask
+from swimnomad.sim.model.network import ModelNetwork
+
+
+class MessageSizes(NamedTuple):
+    """Bytes of each kind of message. The model encodes nothing; it only adds these up.
+
+    The defaults are those of names of ten characters and 64 bytes of metadata, uncompressed.
+    """
+
+    ping: int = 78
+    ack: int = 18
+    indirect_ping: int = 104
+    alive: int = 131
+    accusation: int = 47
+    """A suspect or dead message."""
+    record: float = 137.0
+    """One member in a push/pull."""
+
+
+class Population:
+    """The members of one run, numbered from 0."""
+
+    def __init__(
+        self,
+        count: int,
+        config: SwimConfig,
+        sizes: MessageSizes,
+        network: ModelNetwork,
+        rng: np.random.Generator,
+    ) -> None:
+        self.count = count
+        self.config = config
+        self.sizes = sizes
+        self.network = network
+        self.rng = rng
+        self.is_running: Mask = np.ones(count, np.bool_)
+        self.is_paused: Mask = np.zeros(count, np.bool_)
+        self.incarnation: Ints = np.ones(count, np.int32)
+        self.health: Ints = np.zeros(count, np.int32)
+        """Lifeguard's local health score; 0 is healthy."""
+        self.datagrams = 0
+        self.streams = 0
+        self.bytes = 0.0
+
+    def change_health(self, members: Ints, delta: Ints | int) -> None:
+        """Add to the scores of distinct members, within the allowed range."""
+        worst = self.config.awareness_max_multiplier - 1
+        self.health[members] = np.minimum(np.maximum(self.health[members] + delta, 0), worst)

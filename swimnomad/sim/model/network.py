@@ -1,0 +1,159 @@
+"""The network of the model: when packets arrive, if they do.
+
+Every member is in a region, and every pair of regions has a link with a latency and a loss. Faults
+lie on top of that. Each packet is lost or delayed independently of all others. TCP turns a loss
+into a delay, with Linux's timeouts, as in `sim/network.py` and `sim/streams.py`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+import numpy as np
+
+from swimnomad.base.faults import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
+from swimnomad.sim.model.arrays import Ints, Mask, Times, where
+
+Delay = Callable[[np.random.Generator, int], Times]
+"""Draws a number of one-way delays."""
+Transport = Literal["udp", "tcp"]
+
+DIAL_WAITS = (1.0, 2.0, 4.0, 8.0, 16.0, 32.0, np.inf)
+"""Seconds after each unanswered SYN."""
+
+
+class ModelLink(NamedTuple):
+    """The path from one region to another."""
+
+    delay: Delay
+    loss: float = 0.0
+    longest: float = np.inf
+    """No delay is longer."""
+
+
+LOCAL_LINK = ModelLink(lambda rng, count: 0.0002 + 0.0006 * rng.random(count), longest=0.0008)
+"""A quiet local network."""
+
+
+class Topology(NamedTuple):
+    """The region of each member, and the number of the link from each region to each."""
+
+    links: Sequence[ModelLink]
+    regions: Ints
+    udp: Ints
+    tcp: Ints
+
+
+@dataclass(frozen=True, eq=False)
+class ModelFault:
+    """What happens to packets from `senders` to `receivers` that are sent before `until`."""
+
+    senders: Mask
+    receivers: Mask
+    is_mutual: bool = True
+    """Whether it also applies in the other direction."""
+    until: float = np.inf
+    transport: Literal["udp", "tcp", "both"] = "both"
+    loss: float = 0.0
+    """Fraction of lost packets. A TCP segment is retransmitted, so it is only late."""
+    delay: Delay | None = None
+    is_blocked: bool = False
+    is_held: bool = False
+    """Whether datagrams wait for its end; TCP is blocked."""
+
+
+class ModelNetwork:
+    """Draws the fate of packets. It does not know whether their receivers run."""
+
+    def __init__(self, paths: Topology | ModelLink, rng: np.random.Generator) -> None:
+        self.faults: list[ModelFault] = []
+        self._paths = paths
+        self._rng = rng
+        links = [paths] if isinstance(paths, ModelLink) else paths.links
+        self._longest = max(np.inf if link.loss else link.longest for link in links)
+
+    def is_reliable(self, timeout: float) -> bool:
+        """Whether every round trip succeeds within a timeout at present."""
+        return not self.faults and 2 * self._longest < timeout
+
+    def datagrams(self, sent: Times, senders: Ints, receivers: Ints) -> Times:
+        """When datagrams arrive."""
+        arrival = self._travel("udp", sent, senders, receivers)
+        for fault, hit in self._hits("udp", sent, senders, receivers):
+            if fault.is_blocked:
+                arrival[hit] = np.inf
+            elif fault.is_held:
+                arrival[hit] += fault.until - sent[hit]
+            elif fault.loss:
+                arrival[hit[self._rng.random(len(hit)) < fault.loss]] = np.inf
+        return arrival
+
+    def exchanges(self, dialled: Times, callers: Ints, callees: Ints) -> tuple[Times, Times]:
+        """When requests over new TCP connections arrive, and when their answers do."""
+        time = dialled.copy()
+        there, back = (callers, callees), (callees, callers)
+        for wait in DIAL_WAITS:
+            is_blocked = np.zeros(len(time), np.bool_)
+            for way in (there, back):
+                for fault, hit in self._hits("tcp", time, *way):
+                    is_blocked[hit] |= fault.is_blocked or fault.is_held
+            if not is_blocked.any():
+                break
+            time[is_blocked] += wait
+        connected = self._travel("tcp", self._travel("tcp", time, *there), *back)
+        # The request waits for the last segment of the handshake, which may be lost as well.
+        request = np.maximum(*(self._travel("tcp", connected, *there) for _ in range(2)))
+        return request, self._travel("tcp", request, *back)
+
+    def _travel(self, transport: Transport, sent: Times, senders: Ints, receivers: Ints) -> Times:
+        paths = self._paths
+        if isinstance(paths, ModelLink):
+            delays = self._delays(paths, transport, len(sent))
+        else:
+            table = paths.udp if transport == "udp" else paths.tcp
+            links = table[paths.regions[senders], paths.regions[receivers]]
+            delays = np.empty(len(sent))
+            for number in where(np.bincount(links) > 0):
+                chosen = where(links == number)
+                delays[chosen] = self._delays(paths.links[number], transport, len(chosen))
+        has_loss = transport == "tcp" and any(fault.loss for fault in self.faults)
+        if has_loss or any(fault.delay for fault in self.faults):
+            for fault, hit in self._hits(transport, sent, senders, receivers):
+                if fault.delay is not None:
+                    delays[hit] += fault.delay(self._rng, len(hit))
+                if has_loss and fault.loss:
+                    self._retransmit(
+                        delays, hit[self._rng.random(len(hit)) < fault.loss], fault.loss
+                    )
+        return sent + delays
+
+    def _delays(self, link: ModelLink, transport: Transport, count: int) -> Times:
+        delays = link.delay(self._rng, count)
+        if not link.loss:
+            return delays
+        lost = where(self._rng.random(count) < link.loss)
+        if transport == "udp":
+            delays[lost] = np.inf
+        else:
+            self._retransmit(delays, lost, link.loss)
+        return delays
+
+    def _retransmit(self, delays: Times, lost: Ints, loss: float) -> None:
+        """Add the timeouts of lost TCP segments to their delays; each may be lost again."""
+        for attempt in range(LOSSES_IN_A_ROW_MAX if len(lost) else 0):
+            delays[lost] += RETRANSMISSION_TIMEOUT * 2**attempt
+            lost = lost[self._rng.random(len(lost)) < loss]
+
+    def _hits(
+        self, transport: Transport, sent: Times, senders: Ints, receivers: Ints
+    ) -> Iterator[tuple[ModelFault, Ints]]:
+        """Each fault with the indices of the packets that it applies to."""
+        for fault in self.faults:
+            if fault.transport in (transport, "both"):
+                is_hit = fault.senders[senders] & fault.receivers[receivers]
+                if fault.is_mutual:
+                    is_hit |= fault.senders[receivers] & fault.receivers[senders]
+                if len(hit := where(is_hit & (sent < fault.until))):
+                    yield fault, hit

@@ -1,0 +1,206 @@
+"""The probe rounds of all members, with the rules of `protocol/swim/probe.py` and `protocol/swim/relays.py`.
+
+A round is looked at up to three times. When it begins, the ping and its ack are drawn, which ends
+nearly all rounds. For the rest, the indirect probes and the TCP ping are drawn at the timeout, and
+the round is judged at its first ack or at its deadline. Each draw sees the faults of its moment.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from swimnomad.sim.model.arrays import BATCH, EventQueue, Ints, Mask, Times, select, where
+from swimnomad.sim.model.claims import Claims
+from swimnomad.sim.model.gossip import Dissemination
+from swimnomad.sim.model.members import Population
+from swimnomad.sim.model.probe_order import ProbeOrder
+from swimnomad.sim.model.tickers import Tickers
+from swimnomad.sim.model.views import ACCUSER_BITS, ALIVE, DEAD, SUSPECT, Views
+
+_ROUND = np.dtype(
+    [
+        ("prober", np.intp),
+        ("target", np.intp),
+        ("rank", np.int32),  # the prober's view of the target when the round began
+        ("timeout", np.float64),  # infinity once the helpers are asked
+        ("deadline", np.float64),
+        ("ack", np.float64),
+        ("has_contact", np.bool_),  # whether the TCP ping is answered in time
+        ("penalty", np.int32),  # what a failure adds to the health score
+    ]
+)
+
+
+class Probes:
+    """Starts and judges rounds."""
+
+    def __init__(
+        self, members: Population, views: Views, claims: Claims, gossip: Dissemination
+    ) -> None:
+        self._members = members
+        self._views = views
+        self._claims = claims
+        self._gossip = gossip
+        self._order = ProbeOrder(members, views, claims)
+        self._tickers = Tickers(members.count, members.config.probe_interval, members.rng)
+        self._is_free: Mask = np.ones(members.count, np.bool_)
+        """Whether a member has no open round."""
+        self._open = np.zeros(0, _ROUND)
+        """Rounds without a direct ack in time."""
+        self._unread = EventQueue()
+        """Pings in the sockets of paused members."""
+        self._carries_news = False
+        """Whether datagrams of this tick may carry broadcasts. Even the ping that follows a failed
+        round counts: it is the first hop of the suspicion."""
+
+    def is_calm(self, until: float) -> bool:
+        """Whether there is no news, and no open round or suspicion can make any before `until`."""
+        if self._gossip.has_news or self._claims.next_timeout <= until:
+            return False
+        is_running = self._members.is_running[self._open["prober"]]
+        return not (self._open["deadline"][is_running] <= until).any()
+
+    def tick(self, start: float, end: float) -> None:
+        """Do what is due before `end`; what is overdue after a pause, at `start`."""
+        self._carries_news = not self.is_calm(end)
+        due, times = self._tickers.due(start, end, self._members.is_running & self._is_free)
+        for first in range(0, len(due), BATCH):
+            self._begin(due[first : first + BATCH], times[first : first + BATCH])
+        self._go_on(start, end)
+
+    def resume(self, resumed: Ints, now: float) -> None:
+        """These members run again: they probe, and answer the pings that have waited for them."""
+        members = self._members
+        self._carries_news = True
+        self._begin(*self._tickers.catch_up(resumed[self._is_free[resumed]], now))
+        if not (pings := self._unread.take()):
+            return
+        self._unread.add(*select(members.is_paused[pings[2]], *pings))
+        times, senders, targets = select(members.is_running[pings[2]], *pings)
+        acks = self._send(np.maximum(times, now), targets, senders, members.sizes.ack)
+        rounds = self._open
+        # Only a prober's latest ping belongs to its open round.
+        latest = dict(zip(zip(senders.tolist(), targets.tolist(), strict=True), acks, strict=True))
+        pairs = zip(rounds["prober"].tolist(), rounds["target"].tolist(), strict=True)
+        rounds["ack"] = np.minimum(rounds["ack"], [latest.get(pair, np.inf) for pair in pairs])
+
+    def _begin(self, probers: Ints, times: Times) -> None:
+        if not len(probers):
+            return
+        members, config = self._members, self._members.config
+        interval = config.probe_interval
+        patience = min(config.probe_timeout, interval)
+        targets, states = self._order.next_targets(probers, float(times[0]))
+        matters = states < DEAD
+        if members.network.is_reliable(patience) and not self._carries_news:
+            # A round that cannot fail and changes nothing is only counted.
+            is_idle = members.is_running.take(targets) & (states == ALIVE)
+            is_idle &= members.health.take(probers) == 0
+            matters &= ~is_idle
+            idle = int(np.count_nonzero(is_idle))
+            members.datagrams += 2 * idle
+            members.bytes += (members.sizes.ping + members.sizes.ack) * idle
+        if not matters.any():
+            return
+        probers, times, targets, states = select(matters, probers, times, targets, states)
+        acks = self._ping(times, probers, targets, (states == SUSPECT) & config.buddy)
+        health = members.health[probers]
+        is_quick = acks - times < patience
+        if health.any():
+            members.change_health(probers[is_quick & (health > 0)], -1)
+        if is_quick.all():
+            return
+        probers, times, targets, acks, health = select(
+            ~is_quick, probers, times, targets, acks, health
+        )
+        rounds = np.zeros(len(probers), _ROUND)
+        rounds["prober"], rounds["target"], rounds["ack"] = probers, targets, acks
+        rounds["rank"], rounds["penalty"] = self._views.ranks(probers, targets), 1
+        rounds["deadline"] = times + interval * (1 + health * config.lha_probe)
+        rounds["timeout"] = times + config.probe_timeout * (1 + health * config.lha_probe_timeout)
+        self._is_free[probers] = False
+        self._open = np.concatenate((self._open, rounds))
+
+    def _go_on(self, start: float, end: float) -> None:
+        rounds = self._open
+        if not len(rounds):
+            return
+        is_running = self._members.is_running[rounds["prober"]]
+        over = np.minimum(rounds["ack"], rounds["deadline"])
+        if len(late := where(is_running & (rounds["timeout"] < np.minimum(over, end)))):
+            self._ask_others(late, np.maximum(rounds["timeout"][late], start))
+            over = np.minimum(rounds["ack"], rounds["deadline"])
+        is_over = is_running & (over < end)
+        if is_over.any():
+            self._judge(is_over, np.maximum(over[is_over], start))
+
+    def _ask_others(self, late: Ints, times: Times) -> None:
+        """Draw the indirect probes and the TCP pings of some open rounds."""
+        members, rounds = self._members, self._open
+        config, sizes = members.config, members.sizes
+        probers, targets = rounds["prober"][late], rounds["target"][late]
+        rounds["timeout"][late] = np.inf
+        if config.stream_pings:
+            _, answers = members.network.exchanges(times, probers, targets)
+            has_contact = members.is_running[targets] & (answers < rounds["deadline"][late])
+            rounds["has_contact"][late] = has_contact
+            members.streams += len(late)
+            members.bytes += len(late) * sizes.ping + int(has_contact.sum()) * sizes.ack
+        drawn = self._views.draw_alive(probers, config.indirect_checks, targets)
+        places, helpers = (drawn >= 0).nonzero()[0], drawn[drawn >= 0]
+        late, probers, targets = late[places], probers[places], targets[places]
+        asked = self._send(times[places], probers, helpers, sizes.indirect_ping)
+        asked = np.where(members.is_running[helpers], asked, np.inf)
+        acks = self._ping(asked, helpers, targets)
+        acks = np.where(acks < asked + config.probe_timeout, acks, np.inf)
+        np.minimum.at(rounds["ack"], late, self._send(acks, helpers, probers, sizes.ack))
+        nacks = asked + config.probe_timeout * config.nack_fraction
+        nacks = self._send(np.where(acks < nacks, np.inf, nacks), helpers, probers, sizes.ack)
+        # With helpers, only their missing nacks speak against the prober itself.
+        rounds["penalty"][late] = 0
+        np.add.at(rounds["penalty"], late, nacks >= rounds["deadline"][late])
+
+    def _judge(self, is_over: Mask, times: Times) -> None:
+        rounds, self._open = self._open[is_over], self._open[~is_over]
+        probers = rounds["prober"]
+        has_failed = (rounds["ack"] >= rounds["deadline"]) & ~rounds["has_contact"]
+        self._members.change_health(probers, np.where(has_failed, rounds["penalty"], -1))
+        if len(failed := rounds[has_failed]):
+            pairs = failed["prober"], failed["target"]
+            accusations = self._claims.accusations(*pairs, failed["rank"])
+            self._claims.send(times[has_failed], *pairs, accusations)
+        self._is_free[probers] = True
+        self._begin(*self._tickers.catch_up(probers, times))
+
+    def _ping(
+        self, sent: Times, senders: Ints, targets: Ints, is_buddy: Mask | None = None
+    ) -> Times:
+        """Send pings and their acks; return when the acks arrive."""
+        members = self._members
+        arrival = self._send(sent, senders, targets, members.sizes.ping, is_buddy)
+        if len(silent := where(~members.is_running.take(targets))):
+            unread = silent[members.is_paused[targets[silent]]]
+            self._unread.add(arrival[unread], senders[unread], targets[unread])
+            arrival = arrival.copy()
+            arrival[silent] = np.inf
+        return self._send(arrival, targets, senders, members.sizes.ack)
+
+    def _send(
+        self, sent: Times, senders: Ints, receivers: Ints, size: int, is_buddy: Mask | None = None
+    ) -> Times:
+        """Send the datagrams that have a time; return when they arrive."""
+        members = self._members
+        count = int(np.count_nonzero(sent < np.inf))
+        members.datagrams += count
+        members.bytes += count * size
+        arrival = members.network.datagrams(sent, senders, receivers)
+        if is_buddy is not None and is_buddy.any():
+            # A ping to a suspect carries the suspicion in place of broadcasts.
+            times, accusers, suspects = select(is_buddy, arrival, senders, receivers)
+            ranks = self._views.ranks(accusers, suspects)
+            self._claims.send(times, suspects, suspects, ranks << ACCUSER_BITS)
+            members.bytes += len(times) * members.sizes.accusation
+            sent = np.where(is_buddy, np.inf, sent)
+        if self._carries_news:
+            self._gossip.piggyback(sent, senders, receivers, arrival)
+        return arrival

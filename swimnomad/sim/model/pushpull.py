@@ -1,0 +1,82 @@
+"""Push/pull, with the rules of `protocol/swim/pushpull.py`, and Serf's attempts to reach failed members.
+
+Only views of subjects can differ, so only those are exchanged; the bytes of the whole table are
+counted. Reconnecting belongs to Serf, but without it the two sides of a long partition would never
+talk to each other again.
+"""
+
+from __future__ import annotations
+
+import numpy as np
+
+from swimnomad.protocol.swim.pushpull import push_pull_interval
+from swimnomad.sim.model.arrays import Ints, Times, select, where
+from swimnomad.sim.model.claims import Claims
+from swimnomad.sim.model.members import Population
+from swimnomad.sim.model.tickers import Tickers
+from swimnomad.sim.model.views import ACCUSER_BITS, DEAD, FORGOTTEN, STATE, SUSPECT, Views
+
+
+class PushPulls:
+    """The exchanges of all members; a `reconnect_interval` of 0 turns reconnecting off."""
+
+    def __init__(
+        self, members: Population, views: Views, claims: Claims, reconnect_interval: float
+    ) -> None:
+        self._members = members
+        self._views = views
+        self._claims = claims
+        interval = push_pull_interval(members.config.push_pull_interval, members.count)
+        self._tickers = Tickers(members.count, interval, members.rng)
+        self._reconnect_interval = reconnect_interval
+        # Serf counts from its start, and all members start together.
+        self._next_reconnect = reconnect_interval or np.inf
+
+    def tick(self, start: float, end: float) -> None:
+        """Do what is due before `end`."""
+        self._call(*self._tickers.due(start, end, self._members.is_running))
+        while self._next_reconnect < end:
+            self._reconnect(self._next_reconnect)
+            self._next_reconnect += self._reconnect_interval
+
+    def resume(self, resumed: Ints, now: float) -> None:
+        """These members run again, and make up for an exchange that they missed."""
+        self._call(*self._tickers.catch_up(resumed, now))
+
+    def _call(self, callers: Ints, times: Times) -> None:
+        if len(callers):
+            peers = self._views.draw_alive(callers, 1)[:, 0]
+            self._exchange(*select(peers >= 0, times, callers, peers))
+
+    def _reconnect(self, now: float) -> None:
+        """Each member calls a failed one with the probability failed / alive (`protocol/serf/joins.py`)."""
+        members, rows = self._members, self._views.rows
+        is_dead = self._views.holds_dead(rows)
+        failed = is_dead.sum(0)
+        tries = members.rng.random(members.count) * (members.count - failed) < failed
+        if len(callers := where(tries & members.is_running)):
+            lots = is_dead[:, callers] * members.rng.random((len(rows), len(callers)))
+            peers = self._views.subject_of[rows[lots.argmax(0)]]
+            self._exchange(np.full(len(callers), now), callers, peers)
+
+    def _exchange(self, times: Times, callers: Ints, peers: Ints) -> None:
+        members = self._members
+        requests, answers = members.network.exchanges(times, callers, peers)
+        deadlines = times + members.config.tcp_timeout
+        is_answered = members.is_running[peers] & (answers < deadlines)
+        members.streams += len(callers)
+        states = len(callers) + int(is_answered.sum())
+        members.bytes += states * members.count * members.sizes.record
+        self._push(*select(requests < deadlines, requests, callers, peers))
+        self._push(*select(is_answered, answers, peers, callers))
+
+    def _push(self, arrival: Times, senders: Ints, receivers: Ints) -> None:
+        views, rows = self._views, self._views.rows
+        ranks = views.rank[views.cells(rows[:, None], senders)]
+        differs = ranks != views.rank[views.cells(rows[:, None], receivers)]
+        which, places = (differs & (ranks != FORGOTTEN)).nonzero()
+        ranks = ranks[which, places]
+        # A remote death becomes a suspicion: it may be wrong, and the member must get to refute.
+        ranks[ranks & STATE == DEAD] += SUSPECT - DEAD
+        subjects = views.subject_of[rows[which]]
+        self._claims.send(arrival[places], receivers[places], subjects, ranks << ACCUSER_BITS)

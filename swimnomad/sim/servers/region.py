@@ -1,0 +1,138 @@
+"""The servers of a simulated cluster that run Raft, their disks, and who watches them."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Callable
+from functools import partial
+
+from swimnomad.protocol.raft.effects import PersistCompaction, PersistEntries, PersistTerm
+from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.raft.stored import Stored
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.sim.cores import nomad_core_of
+from swimnomad.sim.host import Host
+from swimnomad.sim.servers.disk import Disk
+from swimnomad.sim.servers.invariants import RaftInvariants, Report
+from swimnomad.sim.servers.server import MakeNode, Place, RaftObserver, SimServer
+from swimnomad.sim.servers.settings import RaftSettings
+from swimnomad.sim.world import World
+
+
+class Servers:
+    """Starts the server part of each node beside its gossip core.
+
+    Args:
+        world: Where they run.
+        settings: What they have in common.
+        force_leave: Lets a node (first) turn a failed member (second) into a left one.
+        stop: Ends the process of a node whose disk failed.
+
+    Attributes:
+        observers: Called with Raft's events; to be filled before a server boots.
+        make_node: Makes their Raft cores.
+        report: Called with broken invariants; None: they are not checked, which is faster.
+    """
+
+    def __init__(
+        self,
+        world: World,
+        settings: RaftSettings,
+        force_leave: Callable[[str, str], None],
+        stop: Callable[[str], None],
+    ) -> None:
+        self.settings = settings
+        self.observers: list[RaftObserver] = []
+        self.make_node: MakeNode = RaftNode
+        self.report: Report | None = None
+        self._world = world
+        self._force_leave = force_leave
+        self._stop = stop
+        self._running: dict[str, SimServer] = {}
+        self._disks: dict[str, Disk] = {}
+        self._regions: dict[str, RaftInvariants] = {}
+
+    def get(self, name: str) -> SimServer | None:
+        """The server part of a running node."""
+        return self._running.get(name)
+
+    def disk(self, name: str) -> Disk:
+        """The disk of a node's machine."""
+        disk = self._disks.get(name)
+        if disk is None:
+            rng = random.Random(f"{self._world.seed}/{name}/disk")
+            disk = self._disks[name] = Disk(rng, partial(self._note, name))
+        return disk
+
+    def copy_disk(self, origin: Disk, target: str) -> None:
+        """Give a new machine a copy of what another disk holds at this moment."""
+        copy = self.disk(target)
+        copy.begin(
+            (
+                PersistTerm(origin.term, origin.voted_for),
+                PersistCompaction(origin.base),
+                PersistEntries(tuple(origin.entries)),
+            )
+        )
+        copy.finish()
+        copy.snapshots.update(origin.snapshots)
+
+    def invariants(self, region: str) -> RaftInvariants | None:
+        """What watches a region; None if nobody looks."""
+        if self.report is None:
+            return None
+        found = self._regions.get(region)
+        if found is None:
+            found = self._regions[region] = RaftInvariants(self._on_broken)
+        return found
+
+    def boot(self, host: Host, region: str, expect: int, stored: Stored) -> None:
+        """Begin beside the gossip core that was just booted; `stored` is what the disk holds."""
+        assert host.core is not None
+        name, disk, watch = host.name, self.disk(host.name), self.invariants(region)
+        place = Place(
+            self._world,
+            host,
+            disk,
+            self.settings,
+            force_leave=partial(self._soon, host, self._force_leave, name),
+            on_failure=partial(self._soon, host, self._stop, name),
+            make_node=self.make_node,
+            watch=watch,
+            observers=self.observers,
+        )
+        server = SimServer(place, nomad_core_of(host.core), stored, expect)
+        if watch is not None and disk.number > 1:
+            watch.note_emptied(str(server.address))
+        self._running[name] = server
+        server.start()
+
+    def end(self, name: str, *, in_good_order: bool) -> None:
+        """The process of a node is about to end."""
+        server = self._running.pop(name, None)
+        if server is not None and in_good_order:
+            server.shut_down()
+
+    def on_gossip(self, node: str, event: Event) -> None:
+        """Gossip announced something at a node."""
+        if server := self._running.get(node):
+            server.duties.on_gossip(event)
+
+    def _soon(self, host: Host, action: Callable[..., None], *arguments: str) -> None:
+        """Do something to a node that is in the middle of a step."""
+        schedule = self._world.schedule
+        schedule.at(schedule.now, self._do, host, host.boots, action, arguments)
+
+    def _do(
+        self, host: Host, boot: int, action: Callable[..., None], arguments: tuple[str, ...]
+    ) -> None:
+        if host.is_running and host.boots == boot:
+            action(*arguments)
+
+    def _on_broken(self, invariant: str, server: str, expected: str, found: str) -> None:
+        if self.report is not None:
+            self.report(invariant, server.partition("/")[0], expected, found)
+
+    def _note(self, node: str, fault: str, **details: object) -> None:
+        if self._world.journal is not None:
+            self._world.journal.fault(self._world.now, node, fault, **details)

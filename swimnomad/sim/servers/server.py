@@ -1,0 +1,375 @@
+"""Raft, the replicated state and the leader's duties of one simulated server process.
+
+The same cores as a live server's, driven by virtual time. `SimServer` lives as long as its process
+does; what outlives that is on its `Disk`.
+"""
+
+from __future__ import annotations
+
+import itertools
+import random
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import Any, Final, NamedTuple
+
+from swimnomad.base.names import Address, Operation, Value
+from swimnomad.errors import OperationError
+from swimnomad.journal.recipe import raft_recipe_of
+from swimnomad.journal.writer import Journal
+from swimnomad.nomad.api import operations as api
+from swimnomad.nomad.api.operators import AutopilotConfig
+from swimnomad.nomad.api.status import StatusPeers, SwimnomadIdentity
+from swimnomad.nomad.duties.heartbeats import HeartbeatDeadlines, HeartbeatSettings
+from swimnomad.nomad.duties.node import DutyNode
+from swimnomad.nomad.duties.view import ServerView
+from swimnomad.nomad.duty_executor import ServerDuties
+from swimnomad.nomad.gossip.core import NomadCore
+from swimnomad.nomad.interfaces.raft_api import address_of, raft_stats_of, voters_of
+from swimnomad.nomad.requests.status import identity_of
+from swimnomad.nomad.server_core.consensus import ConsensusCore
+from swimnomad.nomad.server_core.operations import Then
+from swimnomad.nomad.server_core.view import ConsensusView
+from swimnomad.nomad.state.cluster_id import cluster_id_of
+from swimnomad.nomad.state.commands import Command, encode_command
+from swimnomad.nomad.state.machine import Applier
+from swimnomad.nomad.state.store import StateStore
+from swimnomad.protocol.raft.config import RaftConfig
+from swimnomad.protocol.raft.effects import (
+    Answer,
+    Change,
+    Effect,
+    Event,
+    PersistEntries,
+    PersistTerm,
+    ReceiveSnapshot,
+    Send,
+)
+from swimnomad.protocol.raft.events import (
+    OperationFailed,
+    ProposalDone,
+    ReadReady,
+    TransferDone,
+)
+from swimnomad.protocol.raft.inputs import (
+    Failure,
+    Propose,
+    RaftInput,
+    ReadIndex,
+    ReplyReceived,
+    RequestFailed,
+    RequestReceived,
+    Ticket,
+)
+from swimnomad.protocol.raft.log import EntryKind
+from swimnomad.protocol.raft.messages import InstallSnapshot, Request
+from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.raft.stored import Stored
+from swimnomad.sim.host import Host
+from swimnomad.sim.servers.disk import Disk
+from swimnomad.sim.servers.invariants import RaftInvariants
+from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.servers.settings import RaftSettings, server_id_of
+from swimnomad.sim.servers.storage import DiskAccess, WatchedApplier
+from swimnomad.sim.servers.transport import Failed, RequestPort, Visitor
+from swimnomad.sim.world import World
+
+EPOCH: Final = 1_600_000_000.0
+"""What wall clocks show when a world begins, in seconds since 1970."""
+
+MakeNode = Callable[[RaftConfig, random.Random, Stored], RaftNode]
+RaftObserver = Callable[[float, str, Event], None]
+"""Called with Raft's events: time, name of the node, event. Must not call back into the world."""
+
+
+class Place(NamedTuple):
+    """Where a server process runs, and who looks at it."""
+
+    world: World
+    host: Host
+    disk: Disk
+    settings: RaftSettings
+    force_leave: Callable[[str], None]
+    """Turns a failed member into a left one, soon."""
+    on_failure: Callable[[], None]
+    """Called when the disk failed: the process is to end, soon."""
+    make_node: MakeNode = RaftNode
+    """Makes the Raft core."""
+    watch: RaftInvariants | None = None
+    """The invariants of the region."""
+    observers: Iterable[RaftObserver] = ()
+    """Called with Raft's events."""
+
+
+class SimServer(ConsensusView):
+    """The server part of one process, from its boot to its end.
+
+    Attributes:
+        name: Of its node.
+        core: Raft, and what it is for.
+        state: The replicated state as it is here.
+        duties: What it does on its own.
+        loop: The time of its process.
+    """
+
+    def __init__(self, place: Place, core: NomadCore, stored: Stored, expect: int) -> None:
+        """Begin beside the gossip core that was just booted; what it does comes with `start`.
+
+        Args:
+            place: Where it runs.
+            core: The gossip core.
+            stored: What the disk held.
+            expect: `bootstrap_expect`.
+
+        Raises:
+            UsageError: What the disk held cannot be used.
+        """
+        world, host = place.world, place.host
+        self.name = host.name
+        self.state = StateStore()
+        self._place = place
+        self._core = core
+        self._world = world
+        self._disk = place.disk
+        self._watch = place.watch
+        self._watched_name = f"{host.name}/{place.disk.number}"
+        self._process_name = f"{self._watched_name}/{host.boots}"
+        self._started = int(1000 * (EPOCH + world.now))
+        self._journal: Journal | None = world.journal
+        self.loop = ProcessLoop(host, world.schedule, self._end)
+        self._port = RequestPort(host, self.loop, world.network, world.streams, self._serve)
+        self._tickets = itertools.count(1)
+        self._visitors: dict[Ticket, tuple[Visitor, Request]] = {}
+        seed = f"{world.seed}/{host.name}/raft/{host.boots}"
+        config = place.settings.config(self._port.address, server_id_of(core))
+        if self._journal is not None:
+            recipe = raft_recipe_of(config, seed, stored)
+            self._journal.fault(world.now, self.name, "raft-boot", recipe=recipe)
+        node = place.make_node(config, random.Random(seed), stored)
+        self._storage = DiskAccess(self._disk, self.loop, world.schedule)
+        applier = Applier(self.state)
+        if self._watch is not None:
+            self._watch.begin(self._watched_name)
+            self._disk.observer = self._note_written
+            applier = WatchedApplier(self.state, self._watch, self._watched_name)
+        self.core = ConsensusCore(
+            node, applier, self._storage, self.loop, self, stored.snapshot, self._handle
+        )
+        super().__init__(node, self.core.lead, applier, self.loop)
+        cluster_id = cluster_id_of(self.state, stored.log)
+        self._view = ServerView(core, self, self.state, cluster_id)
+        rng = random.Random(f"{seed}/duties")
+        autopilot = AutopilotConfig(cleanup_dead_servers=place.settings.cleanup_dead_servers)
+        heartbeats = HeartbeatDeadlines(HeartbeatSettings(), rng)
+        node_of_duties = DutyNode(expect, self._view, heartbeats, rng, self.wall_time, autopilot)
+        self.duties = ServerDuties(node_of_duties, self.core, core, self)
+
+    def start(self) -> None:
+        """Run from now on."""
+        self.core.start()
+        self.duties.introduce()
+        # Not at once: a cluster that begins converged receives its roster at this very moment.
+        self._world.schedule.at(self._world.now, self.loop.read, self.duties.start)
+
+    # --- what anybody may look at -----------------------------------------------------------------
+
+    @property
+    def address(self) -> Address:
+        """Where this server speaks Raft."""
+        return self._port.address
+
+    @property
+    def term(self) -> int:
+        """Raft's term here."""
+        return self.node.term
+
+    @property
+    def applied_index(self) -> int:
+        """The last entry that the state here knows."""
+        return self.applier.applied_index
+
+    # --- what anybody may ask ---------------------------------------------------------------------
+
+    def propose(self, command: Command, seconds: float, then: Then) -> None:
+        """Have a command kept and applied.
+
+        Args:
+            command: What to do.
+            seconds: After this time it is given up, and `then` is called within a second more,
+                whatever this server does meanwhile.
+            then: Called with the outcome.
+
+        Raises:
+            UsageError: The command cannot be written down.
+        """
+        self.core.propose(encode_command(command), seconds, then)
+
+    def read(self, seconds: float, then: Then) -> None:
+        """Have it confirmed that the state here is at least as new as all acknowledged writes."""
+        self.core.read(seconds, then)
+
+    # --- the process ------------------------------------------------------------------------------
+
+    def shut_down(self) -> None:
+        """The process is about to end in good order."""
+        self.core.shut_down()
+        self._disk.settle()
+
+    def _end(self) -> None:
+        """The process is dead."""
+        self._port.close()
+        self._disk.crash()
+        self.core.end()
+
+    def stop(self, reason: str) -> None:
+        """See `ServerProcess`."""
+        self._place.on_failure()
+
+    # --- what the duties need: see `ServerSurroundings` -------------------------------------------
+
+    def wall_time(self) -> float:
+        """Seconds since the epoch."""
+        return EPOCH + self.loop.now
+
+    def ask(
+        self, server: Address, region: str, request: api.Request[Any], seconds: float, then: Then
+    ) -> Callable[[], None]:
+        """Ask another server of this region; others are never asked, since there is no ACL."""
+        waiting = [then]
+        key = object()  # a timer of its own
+
+        def report(answer: object) -> None:
+            self.loop.cancel_timer(key)
+            if waiting:
+                if isinstance(answer, Failed):
+                    answer = OperationError(answer.reason, may_have_happened=True)
+                waiting.pop()(answer)
+
+        late = Failed(Failure.LOST, f"no answer within {seconds:g} s")
+        self.loop.set_timer(key, self.loop.now + seconds, partial(report, late))
+        self._port.ask_status(server, request, report)
+        return waiting.clear
+
+    def force_leave(self, name: str) -> None:
+        """Turn a failed member into a left one, soon."""
+        self._place.force_leave(name)
+
+    def gossip_as(self, region: str) -> None:
+        """No real Nomad server is simulated."""
+
+    def write_log(self, level: str, text: str) -> None:
+        """Nobody reads it."""
+
+    # --- the core ---------------------------------------------------------------------------------
+
+    def post(self, command: RaftInput) -> None:
+        """See `ServerProcess`."""
+        if self._watch is not None:
+            if isinstance(command, Propose) and command.kind is EntryKind.COMMAND:
+                self._watch.note_proposed((self._process_name, command.operation), command.data)
+            elif isinstance(command, ReadIndex):
+                self._watch.note_read((self._process_name, command.operation))
+        self.loop.read(partial(self.core.give, command))
+
+    def _handle(self, inputs: Sequence[RaftInput], now: float) -> list[Effect]:
+        """Give the node an input, so that the journal and the invariants see it."""
+        (incoming,) = inputs
+        node, journal = self.node, self._journal
+        if journal is not None:
+            clock = None if now == self._world.now else now
+            journal.raft_input(self._world.now, self.name, incoming, clock)
+        try:
+            effects = node.handle(incoming, now)
+        except Exception as error:
+            error.add_note(f"Raft at {self.name}, {self._world.now!r} s, given {incoming!r}"[:2000])
+            raise
+        if journal is not None:
+            journal.raft_effects(self._world.now, self.name, effects)
+        if isinstance(self.applier, WatchedApplier):
+            self.applier.look_at(node, effects)
+        return effects
+
+    # --- other servers ----------------------------------------------------------------------------
+
+    def _serve(self, request: Any, visitor: Visitor) -> None:  # noqa: ANN401 - Raft's or not
+        if isinstance(request, Request):
+            ticket = Ticket(next(self._tickets))
+            self._visitors[ticket] = visitor, request
+            self.core.give(RequestReceived(ticket, request, str(visitor.remote)))
+            return
+        if isinstance(request, StatusPeers):
+            self._port.answer(visitor, tuple(map(str, voters_of(self.configuration))))
+        elif isinstance(request, SwimnomadIdentity):
+            process = self._process_name, self._started
+            identity = identity_of(self._core, self, self._view.cluster_id, process)
+            self._port.answer(visitor, identity)
+        else:
+            self._port.answer(visitor, raft_stats_of(self.status))
+
+    def receive(self, effect: ReceiveSnapshot) -> None:
+        """See `ServerProcess`."""
+        found = self._visitors.get(effect.ticket)
+        contents = None if found is None else found[0].contents
+        self.core.give(self._storage.put_aside(effect.ticket, contents))
+
+    def answer(self, effect: Answer) -> None:
+        """See `ServerProcess`."""
+        found = self._visitors.pop(effect.ticket, None)
+        if found is not None:
+            visitor, request = found
+            if self._watch is not None:
+                self._watch.note_answered(self._watched_name, effect.reply, request)
+            self._port.answer(visitor, effect.reply)
+
+    def send(self, effect: Send) -> None:
+        """See `ServerProcess`."""
+        request, number = effect.request, effect.number
+        if self._watch is not None:
+            self._watch.note_sent(self._watched_name, request)
+        contents = b""
+        if isinstance(request, InstallSnapshot):
+            kept = self._disk.snapshots.get(request.snapshot)
+            if kept is None:
+                self.core.give(
+                    RequestFailed(number, Failure.LOST, "the snapshot is not kept any more")
+                )
+                return
+            contents = kept
+        report = partial(self._on_reply, number)
+        self._port.ask(address_of(effect.to), request, contents, report)
+
+    def _on_reply(self, number: int, reply: Any) -> None:  # noqa: ANN401 - a `Reply` or `Failed`
+        if isinstance(reply, Failed):
+            self.core.give(RequestFailed(number, reply.failure, reply.reason))
+        else:
+            self.core.give(ReplyReceived(number, reply))
+
+    # --- events -----------------------------------------------------------------------------------
+
+    def announce(self, event: Value) -> None:
+        """See `ServerProcess`."""
+        match event:
+            case ProposalDone(number) | ReadReady(number) | TransferDone(number):
+                self._note_outcome(number, event)
+            case OperationFailed(number):
+                self._note_outcome(number, event)
+            case _:
+                pass
+        self.duties.on_raft(event)
+        if isinstance(event, Event):
+            for observer in self._place.observers:
+                observer(self._world.now, self.name, event)
+
+    def _note_written(self, change: Change) -> None:
+        """The disk is about to hold a change."""
+        watch, name = self._watch, self._watched_name
+        assert watch is not None
+        if isinstance(change, PersistTerm):
+            watch.note_disk_term(name, change.term)
+        elif isinstance(change, PersistEntries):
+            previous = self._disk.last_term
+            if previous is not None:
+                watch.note_entries(name, change.entries, previous)
+
+    def _note_outcome(self, number: Operation, event: Event) -> None:
+        if self._watch is not None:
+            self._watch.note_outcome((self._process_name, number), event, self.applied_index)

@@ -1,0 +1,145 @@
+"""The disk of a simulated Raft node as its process sees it, and who watches what it applies."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from functools import partial
+from typing import TypeVar
+from zlib import crc32
+
+from swimnomad.nomad.server_core.effect_stream import OnWritten
+from swimnomad.nomad.state.machine import Applier
+from swimnomad.nomad.state.store import StateStore
+from swimnomad.protocol.raft.effects import Apply, Change, Effect
+from swimnomad.protocol.raft.inputs import RaftInput, SnapshotNotReceived, SnapshotReceived, Ticket
+from swimnomad.protocol.raft.log import LogEntry
+from swimnomad.protocol.raft.messages import Mark
+from swimnomad.protocol.raft.node import RaftNode
+from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.sim.schedule import Schedule
+from swimnomad.sim.servers.disk import NO_SPACE, Disk
+from swimnomad.sim.servers.invariants import RaftInvariants
+from swimnomad.sim.servers.process_loop import ProcessLoop
+
+T = TypeVar("T")
+
+
+class DiskAccess:
+    """A `Storage` in virtual time.
+
+    Args:
+        disk: What makes things durable.
+        loop: Of the process.
+        schedule: The world's time, in which disks work.
+    """
+
+    def __init__(self, disk: Disk, loop: ProcessLoop, schedule: Schedule) -> None:
+        self._disk = disk
+        self._loop = loop
+        self._schedule = schedule
+        self._aside: dict[Ticket, bytes] = {}
+
+    def write(self, changes: Sequence[Change], then: OnWritten) -> None:
+        """See `Storage`."""
+        if self._disk.is_full:
+            then(NO_SPACE)
+        else:
+            self._disk.begin(changes)
+            self._finish_later(self._disk.finish, then)
+
+    def keep(self, ticket: Ticket, snapshot: Snapshot, then: OnWritten) -> None:
+        """See `Storage`."""
+        if self._disk.is_full:
+            then(NO_SPACE)
+        else:
+            contents = self._aside.pop(ticket)
+            self._finish_later(partial(self._disk.keep, snapshot, contents), then)
+
+    def save(self, snapshot: Snapshot, contents: bytes, then: OnWritten) -> None:
+        """See `Storage`; the disk may be full by the end."""
+
+        def finish() -> str | None:
+            if self._disk.is_full:
+                return NO_SPACE
+            self._disk.keep(snapshot, contents)
+            return None
+
+        self._finish_later(finish, then)
+
+    def _finish_later(self, finish: Callable[[], str | None], then: OnWritten) -> None:
+        at = self._schedule.now + self._disk.write_time()
+        self._schedule.at(at, self._finish, finish, then)
+
+    def _finish(self, finish: Callable[[], str | None], then: OnWritten) -> None:
+        if not self._loop.has_ended:  # else the disk knows what became of it
+            self._loop.read(partial(then, finish()))
+
+    def put_aside(self, ticket: Ticket, contents: bytes | None) -> RaftInput:
+        """Take the contents that came with a request; None if the connection is closed."""
+        if contents is None:
+            return SnapshotNotReceived(ticket, "the connection is closed")
+        if self._disk.is_full:
+            return SnapshotNotReceived(ticket, f"cannot keep the snapshot: {NO_SPACE}")
+        self._aside[ticket] = contents
+        return SnapshotReceived(ticket)
+
+    def discard(self, ticket: Ticket) -> None:
+        """See `Storage`."""
+        self._aside.pop(ticket, None)
+
+    def contents(self, snapshot: Snapshot) -> bytes:
+        """See `Storage`."""
+        return self._disk.snapshots[snapshot]
+
+    def remember(self, marks: tuple[Mark, ...]) -> None:
+        """See `Storage`."""
+        if not self._disk.is_full:
+            self._disk.marks = marks
+
+    def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
+        """See `Storage`: the time of computations is not simulated."""
+        then(task())
+
+    def rest(self, then: Callable[[], None]) -> None:
+        """See `Storage`."""
+        then()
+
+
+class WatchedApplier(Applier):
+    """Shows the region's invariants what becomes visible at one server.
+
+    Args:
+        machine: The state.
+        watch: The invariants.
+        name: What they call this server.
+    """
+
+    def __init__(self, machine: StateStore, watch: RaftInvariants, name: str) -> None:
+        super().__init__(machine)
+        self._watch = watch
+        self._name = name
+        self._terms: dict[int, int] = {}
+
+    def look_at(self, node: RaftNode, effects: Iterable[Effect]) -> None:
+        """The node has handled an input, and perhaps learned that entries are committed."""
+        self._watch.look_at(self._name, node)
+        for effect in effects:
+            if type(effect) is Apply:
+                self._terms.update((entry.index, node.term) for entry in effect.entries)
+
+    def apply(self, entry: LogEntry) -> object:
+        """Apply the next entry."""
+        term = self._terms.pop(entry.index)
+        self._watch.note_applied(self._name, self.applied_index, entry, term)
+        return super().apply(entry)
+
+    def capture(self) -> Callable[[], bytes]:
+        """Encode the state at once, and report its checksum."""
+        contents = super().capture()()
+        self._watch.note_state(self._name, self.applied_index, crc32(contents))
+        return lambda: contents
+
+    def adopt(self, found: tuple[int, object], snapshot: Snapshot) -> None:
+        """Become what a snapshot says, and look whether that is what it was taken of."""
+        super().adopt(found, snapshot)
+        self.capture()

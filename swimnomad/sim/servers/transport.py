@@ -1,0 +1,336 @@
+"""Requests between simulated servers: what the transport on port 4647 is to live ones.
+
+They travel on simulated TCP (`streams`), so latency, blocked ways, bandwidth and the fault tables'
+`tcp` rules hold for them: a dead process refuses or resets, a silent one is given up after as long
+as a live server waits (`raft.lanes`). Messages are not encoded; a `Frame` is as long as one and
+carries it as it is.
+"""
+
+from __future__ import annotations
+
+import itertools
+from collections import deque
+from collections.abc import Callable, Hashable
+from functools import partial
+from typing import Any, ClassVar, Final
+
+from swimnomad.base.faults import FaultTable
+from swimnomad.base.names import Address, Stream, Value
+from swimnomad.nomad.api import operations as api
+from swimnomad.protocol.raft.inputs import Failure
+from swimnomad.protocol.raft.lanes import (
+    HANG_UPS_MAX,
+    IDLE_CONNECTIONS,
+    IDLE_TIMEOUT,
+    IO_TIMEOUT,
+    OURS,
+    answer_time,
+    lane_of,
+)
+from swimnomad.protocol.raft.log import ENTRY_OVERHEAD_BYTES
+from swimnomad.protocol.raft.messages import AppendEntries, Request
+from swimnomad.protocol.swim.inputs import StreamOpened, StreamReceived
+from swimnomad.sim.host import BACKLOG_MAX, Host
+from swimnomad.sim.network import Network
+from swimnomad.sim.servers.process_loop import ProcessLoop
+from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
+
+RPC_PORT: Final = 4647
+MESSAGE_BYTES: Final = 128
+"""About as long as a request or an answer is without entries."""
+_STATUS: Final = "status"
+"""The lane of requests that are not Raft's."""
+
+
+class Frame(bytes):
+    """A message on its way: as many bytes as it would have, and the message itself."""
+
+    message: object
+    contents: bytes
+    """Of the snapshot, behind `InstallSnapshot`."""
+
+    def __new__(cls, message: object, contents: bytes = b"") -> Frame:
+        """Wrap a message."""
+        size = MESSAGE_BYTES + len(contents)
+        if isinstance(message, AppendEntries) and message.entries:
+            size += sum(len(entry.data) + ENTRY_OVERHEAD_BYTES for entry in message.entries)
+        frame = super().__new__(cls, size)
+        frame.message = message
+        frame.contents = contents
+        return frame
+
+
+class Failed(Value, frozen=True):
+    """Why a request has no answer."""
+
+    failure: Failure
+    reason: str
+
+
+Report = Callable[[object], None]
+"""Called once with the answer to a request, or with `Failed`."""
+
+
+class _Call:
+    __slots__ = ("frame", "hang_ups", "needs_fresh", "report", "sent_at", "time", "to")
+
+    def __init__(self, to: Address, frame: Frame, time: float, report: Report) -> None:
+        self.to = to
+        self.frame = frame
+        self.time = time
+        self.report = report
+        self.sent_at = 0.0
+        self.hang_ups = 0  # on fresh connections
+        self.needs_fresh = False
+
+
+class _Line:
+    """An outgoing connection and the requests on it, whose answers come in their order."""
+
+    __slots__ = ("calls", "is_alone", "is_fresh", "is_over", "silent_since", "stream", "to")
+
+    def __init__(self, to: Address, stream: Stream, *, is_alone: bool, now: float) -> None:
+        self.to = to
+        self.stream = stream
+        self.is_alone = is_alone
+        self.is_fresh = True
+        self.is_over = False
+        self.silent_since = now
+        self.calls: deque[_Call] = deque()
+
+    @property
+    def deadline(self) -> float:
+        """When it is given up if nothing comes."""
+        if self.calls:
+            return self.calls[0].sent_at + self.calls[0].time
+        return self.silent_since + IDLE_TIMEOUT
+
+
+class Visitor:
+    """A request that arrived and is to be answered; answers leave in the order of requests."""
+
+    __slots__ = ("contents", "remote", "reply")
+
+    def __init__(self, remote: Address, contents: bytes) -> None:
+        self.remote = remote
+        self.contents = contents
+        self.reply: object = None
+
+
+Serve = Callable[[object, Visitor], None]
+"""Given a request; answered by `RequestPort.answer`, at once or later."""
+
+
+class RequestPort:
+    """Port 4647 of one server process: a `StreamHost` beside that of its gossip.
+
+    Attributes:
+        address: Where it listens.
+    """
+
+    is_logged: ClassVar[bool] = False
+
+    def __init__(
+        self,
+        host: Host,
+        loop: ProcessLoop,
+        network: Network,
+        streams: StreamNetwork,
+        serve: Serve,
+    ) -> None:
+        """Listen; `serve` is given what arrives."""
+        self.name = host.name
+        self.region = host.region
+        self.address = Address(host.address.host, RPC_PORT)
+        self.faults: FaultTable = host.faults
+        self.boots = host.boots
+        self.streams: dict[Stream, StreamEnd] = {}
+        self._loop = loop
+        self._network = network
+        self._stream_network = streams
+        self._serve = serve
+        self._outbound = itertools.count(1)
+        self._inbound = itertools.count(1)
+        self._lines: dict[Stream, _Line] = {}
+        self._lanes: dict[Hashable, _Line] = {}
+        self._idle: dict[Address, list[_Line]] = {}
+        self._visits: dict[Stream, deque[Visitor]] = {}
+        self._remotes: dict[Stream, Address] = {}
+        self._places: dict[Visitor, Stream] = {}
+        self._unaccepted = 0
+        network.attach(self)
+
+    def close(self) -> None:
+        """The process is dead: its connections are reset, and nobody listens any more."""
+        self._stream_network.abandon(self)
+        self._network.detach(self)
+
+    # --- asking -----------------------------------------------------------------------------------
+
+    def ask(self, to: Address, request: Request, contents: bytes, report: Report) -> None:
+        """Send a request of Raft over the connection that is for its kind."""
+        call = _Call(to, Frame(request, contents), answer_time(request), report)
+        self._send(call, lane_of(request))
+
+    def ask_status(self, to: Address, request: api.Request[Any], report: Report) -> None:
+        """Ask something that is not Raft's, on the connection that all such requests share."""
+        self._send(_Call(to, Frame(request), IO_TIMEOUT, report), _STATUS)
+
+    def _send(self, call: _Call, lane: Hashable) -> None:
+        if lane is None:
+            line = self._idle_line(call)
+        else:
+            known = self._lanes.get((call.to, lane))
+            if known is None or known.is_over:
+                known = self._lanes[call.to, lane] = self._open(call.to, is_alone=False)
+            line = known
+        call.sent_at = self._loop.now
+        line.calls.append(call)
+        if end := self.streams.get(line.stream):
+            self._stream_network.write(end, call.frame)
+
+    def _idle_line(self, call: _Call) -> _Line:
+        kept = self._idle.get(call.to, [])
+        while kept and not call.needs_fresh:
+            line = kept.pop()
+            if not line.is_over:
+                return line
+        return self._open(call.to, is_alone=True)
+
+    def _open(self, to: Address, *, is_alone: bool) -> _Line:
+        stream = Stream(False, next(self._outbound))
+        line = _Line(to, stream, is_alone=is_alone, now=self._loop.now)
+        self._lines[stream] = line
+        self._stream_network.dial(self, stream, to, b"")
+        self._watch(line)
+        return line
+
+    def _watch(self, line: _Line) -> None:
+        """See to it that somebody looks at the line when it may have been silent for too long."""
+        at = min(line.deadline, self._loop.now + IO_TIMEOUT)
+        self._loop.set_timer(line.stream, at, partial(self._look, line))
+
+    def _look(self, line: _Line) -> None:
+        if line.deadline > self._loop.now:
+            self._watch(line)
+            return
+        self._hang_up(line, f"i/o timeout: no answer from {line.to}")
+
+    def _hang_up(self, line: _Line, reason: str) -> None:
+        end = self.streams.get(line.stream)
+        has_stood = end is not None and end.peer is not None
+        if end is not None:
+            self._stream_network.close(end)
+        self._end_line(line, reason, has_stood=has_stood)
+
+    def _on_answer(self, line: _Line, reply: object) -> None:
+        call = line.calls.popleft()
+        line.is_fresh = False
+        line.silent_since = self._loop.now
+        if line.is_alone:
+            self._keep(line)
+        call.report(reply)
+
+    def _keep(self, line: _Line) -> None:
+        """An idle connection may serve again."""
+        kept = [other for other in self._idle.get(line.to, ()) if not other.is_over]
+        if len(kept) < IDLE_CONNECTIONS:
+            kept.append(line)
+        else:
+            self._hang_up(line, "closed")
+        self._idle[line.to] = kept
+
+    def _end_line(
+        self, line: _Line, reason: str, *, has_stood: bool, has_hung_up: bool = False
+    ) -> None:
+        """The line is over; what was on it may have arrived only if it ever stood."""
+        line.is_over = True
+        self._lines.pop(line.stream, None)
+        self._loop.cancel_timer(line.stream)
+        calls, line.calls = line.calls, deque()
+        for call in calls:
+            failure = Failure.LOST if has_stood else Failure.UNREACHABLE
+            if has_hung_up and isinstance(call.frame.message, OURS):
+                call.hang_ups += line.is_fresh
+                if call.hang_ups < HANG_UPS_MAX:
+                    call.needs_fresh = True
+                    self._send(call, None)
+                    continue
+                failure = Failure.UNSUPPORTED
+            call.report(Failed(failure, reason))
+
+    # --- serving ----------------------------------------------------------------------------------
+
+    def answer(self, visitor: Visitor, reply: object) -> None:
+        """Answer a request; nobody may be there any more to hear it."""
+        visitor.reply = reply
+        stream = self._places.get(visitor)
+        if stream is None:
+            return
+        visits, end = self._visits[stream], self.streams.get(stream)
+        while visits and visits[0].reply is not None:
+            answered = visits.popleft()
+            del self._places[answered]
+            if end is not None:
+                self._stream_network.write(end, Frame(answered.reply))
+
+    def _take_request(self, stream: Stream, frame: Frame) -> None:
+        visitor = Visitor(self._remotes[stream], frame.contents)
+        self._visits[stream].append(visitor)
+        self._places[visitor] = stream
+        self._serve(frame.message, visitor)
+
+    def _end_visit(self, stream: Stream) -> None:
+        self._remotes.pop(stream, None)
+        for visitor in self._visits.pop(stream, ()):
+            del self._places[visitor]
+
+    # --- what a connection sees of its host -------------------------------------------------------
+
+    def receive_datagram(self, data: bytes, source: Address) -> None:
+        """Nobody reads datagrams at this port."""
+
+    def is_listening(self) -> bool:
+        """Whether connections are taken."""
+        return not self._loop.has_ended
+
+    def can_accept(self) -> bool:
+        """Whether the backlog of a paused process has room."""
+        return self._unaccepted < BACKLOG_MAX
+
+    def next_inbound(self) -> Stream:
+        """Name for an accepted connection."""
+        return Stream(True, next(self._inbound))
+
+    def receive_stream(self, incoming: StreamInput) -> None:
+        """Take what a connection has to report, when the process gets to it."""
+        self._unaccepted += isinstance(incoming, StreamOpened)
+        self._loop.read(partial(self._read, incoming))
+
+    def _read(self, incoming: StreamInput) -> None:
+        stream = incoming.stream
+        match incoming:
+            case StreamOpened(_, remote):
+                self._unaccepted -= 1
+                self._visits[stream] = deque()
+                self._remotes[stream] = remote
+            case StreamReceived(_, data):
+                assert isinstance(data, Frame)
+                if stream in self._visits:
+                    self._take_request(stream, data)
+                elif line := self._lines.get(stream):
+                    self._on_answer(line, data.message)
+            case _:
+                self._on_end(incoming)
+
+    def _on_end(self, incoming: StreamInput) -> None:
+        """The other side has ended a connection, or it broke."""
+        stream = incoming.stream
+        end = self.streams.get(stream)
+        if end is not None:
+            self._stream_network.close(end)
+        self._end_visit(stream)
+        if line := self._lines.get(stream):
+            reason = getattr(incoming, "reason", "EOF")
+            has_stood = reason != "connection refused"
+            self._end_line(line, reason, has_stood=has_stood, has_hung_up=has_stood)

@@ -1,0 +1,130 @@
+"""Many runs at once: jobs for an engine, each a scenario with a seed.
+
+A run owes nothing to others, so results depend on neither the engine nor their order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterable, Iterator
+from contextlib import closing
+from pathlib import Path
+from tempfile import TemporaryDirectory
+
+import msgspec
+
+from swimnomad.base.names import Value
+from swimnomad.errors import DISK_FULL, OperationError, error_text
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.observer import NOBODY, RunObserver
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.engines.engine import Engine
+
+
+class Job(Value, frozen=True):
+    """One run on `sim` or `model`: what, with which seed, and what is kept of it.
+
+    Without `has_journal` it is not hashed either, which takes a quarter of the time.
+    `recorder`: makes the observer that writes to `record_path`. It is called where the run takes
+    place, so it must be a class or a function of a module.
+    """
+
+    scenario: Scenario
+    seed: int
+    journal_path: Path | None = None
+    has_journal: bool = True
+    record_path: Path | None = None
+    recorder: Callable[[Path], RunObserver] | None = None
+    on: str = "sim"
+
+
+def run_jobs(
+    engine: Engine, jobs: Iterable[Job], on_unwritten: Callable[[str], None] | None = None
+) -> Generator[tuple[int, Result]]:
+    """Run jobs, and yield the number and result of each as soon as its files are in place.
+
+    Args:
+        engine: Where to run them.
+        jobs: What to run.
+        on_unwritten: Called with a message for each journal or record that could not be written.
+            With None, that is an error.
+
+    Raises:
+        JobCrashed: If a run was stopped by a bug.
+        SwimnomadError: If a cluster could not be started, a file not written, or a worker died.
+    """
+    under_way: dict[int, Job] = {}
+
+    def noted() -> Iterator[Job]:
+        for number, job in enumerate(jobs):
+            under_way[number] = job
+            yield job
+
+    run = run_job if engine.shares_files else _run_elsewhere
+    with closing(engine.run(run, noted())) as answers:
+        for number, answer in answers:
+            job = under_way.pop(number)
+            for message in (
+                *answer.unwritten,
+                *_write(job.journal_path, answer.journal),
+                *_write(job.record_path, answer.record),
+            ):
+                if on_unwritten is None:
+                    raise OperationError(message, may_have_happened=False)
+                on_unwritten(message)
+            yield number, answer.result
+
+
+class Answer(Value, frozen=True):
+    """A result, messages about files that could not be written, and files from a remote worker."""
+
+    result: Result
+    unwritten: tuple[str, ...]
+    journal: bytes | None = None
+    record: bytes | None = None
+
+
+def run_job(job: Job) -> Answer:
+    """Run one job in this process."""
+    watched_by = NOBODY
+    if job.recorder is not None and job.record_path is not None:
+        watched_by = job.recorder(job.record_path)
+    unwritten: list[str] = []
+    result = run_scenario(
+        job.scenario,
+        job.seed,
+        on=job.on,
+        journal_path=job.journal_path,
+        has_journal=job.has_journal,
+        watched_by=watched_by,
+        on_unwritten=unwritten.append,
+    )
+    return Answer(result, tuple(unwritten))
+
+
+def _run_elsewhere(job: Job) -> Answer:
+    """Run a job on a machine that does not share the caller's files, and send them back."""
+    if job.journal_path is None and job.record_path is None:
+        return run_job(job)
+    with TemporaryDirectory(prefix="swimnomad-") as folder:
+        journal = job.journal_path and Path(folder, "journal")
+        record = job.record_path and Path(folder, "record")
+        answer = run_job(msgspec.structs.replace(job, journal_path=journal, record_path=record))
+        return msgspec.structs.replace(answer, journal=_read(journal), record=_read(record))
+
+
+def _read(path: Path | None) -> bytes | None:
+    return path.read_bytes() if path is not None and path.exists() else None
+
+
+def _write(path: Path | None, data: bytes | None) -> list[str]:
+    """Write a file from a remote worker; return the error message if that fails."""
+    if path is None or data is None:
+        return []
+    try:
+        path.write_bytes(data)
+    except OSError as error:
+        if error.errno in DISK_FULL and path.is_file():
+            path.unlink()  # Free the space for the smaller files.
+        return [f"{path} cannot be written: {error_text(error)}"]
+    return []

@@ -1,0 +1,213 @@
+"""Jobs on the workers of a Dask cluster.
+
+A piece of work is one job, or several short ones. Pieces queue on the scheduler, because an
+adaptive cluster sizes itself by that backlog.
+
+When a worker dies, Dask retries its pieces on other workers, up to four times. A piece that fails
+all four may only have been waiting next to the fatal one. Its jobs are therefore retried one by one
+with nothing else running, and the job that still kills its workers is reported.
+"""
+
+from __future__ import annotations
+
+import math
+import pickle
+import time
+import uuid
+from collections import deque
+from collections.abc import Callable, Generator, Iterable, Iterator
+from concurrent.futures import CancelledError
+from contextlib import suppress
+from itertools import islice
+from operator import length_hint
+from queue import Empty, SimpleQueue
+from typing import TYPE_CHECKING, Any
+
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.tools.engines.dask_connection import WORKERS_TIMEOUT, Tell, no_workers
+from swimnomad.tools.engines.dask_worker import Piece, PieceDone, do_piece, program_code, stop_run
+from swimnomad.tools.engines.engine import Answer, Job, JobFailure, WorkerDied
+
+if TYPE_CHECKING:
+    from dask.typing import Key
+    from distributed import Client, Future
+
+CHECK_INTERVAL = 2.0
+"""Seconds between looks at how many workers there are."""
+PIECE_SECONDS = 0.5
+"""How long a piece of several short jobs should take: much more than the 20 ms between two."""
+PIECE_JOBS_MAX = 256
+BACKLOG_SECONDS = 10.0
+"""Work to keep submitted for each worker thread. An adaptive cluster asks for one thread per
+`distributed.adaptive.target-duration` (5 s) of backlog, so it doubles while jobs remain."""
+BACKLOG_PIECES_MIN = 2
+"""Minimum pieces per thread: Dask never asks for more threads than it has tasks."""
+
+Numbered = list[tuple[int, Any]]
+"""Jobs with their numbers."""
+
+
+class DaskEngine:
+    """Does jobs on a Dask cluster; see `Engine`."""
+
+    shares_files = False
+
+    def __init__(self, client: Client, address: str, tell: Tell) -> None:
+        self._client = client
+        self._address = address
+        self._tell = tell
+        self._looked = time.monotonic()
+        self._missing_since: float | None = None
+        self.workers = self._threads = 1
+        self._count()
+
+    def run(
+        self, work: Callable[[Job], Answer], jobs: Iterable[Job]
+    ) -> Generator[tuple[int, Answer]]:
+        """Do `work` for each job; see `Engine`."""
+        run = _Run(self._client, work, jobs)
+        try:
+            while run.hand_out(self.workers, self._threads):
+                future = self._next(run.ended)
+                try:
+                    yield from run.take(future)
+                except CancelledError:
+                    raise self._lost() from None
+        finally:
+            run.stop()
+
+    def _next(self, ended: SimpleQueue[Future]) -> Future:
+        """Wait for a piece of work to end, as long as there are workers."""
+        while True:
+            if time.monotonic() > self._looked + CHECK_INTERVAL:
+                self._look()
+            with suppress(Empty):
+                return ended.get(timeout=CHECK_INTERVAL)
+
+    def _look(self) -> None:
+        """See how many workers there are: some die, others come."""
+        count = self._count()
+        self._looked = now = time.monotonic()
+        if count:
+            self._missing_since = None
+        elif self._missing_since is None:
+            self._missing_since = now
+            text = f"the Dask cluster at {self._address} has lost all workers: waiting for others"
+            self._tell(text)
+        elif now > self._missing_since + WORKERS_TIMEOUT:
+            raise no_workers(self._address)
+
+    def _count(self) -> int:
+        """Return the number of workers, and update the cluster's size unless there are none."""
+        try:
+            threads = self._client.nthreads()
+        except Exception:  # errors of a broken connection are of many kinds
+            raise self._lost() from None
+        if threads:
+            self.workers, self._threads = len(threads), sum(threads.values())
+        return len(threads)
+
+    def _lost(self) -> OperationError:
+        text = f"the connection to the Dask scheduler at {self._address} was lost"
+        return OperationError(text, may_have_happened=True)
+
+
+class _Run:
+    """The pieces of one `run` of the engine."""
+
+    def __init__(
+        self, client: Client, work: Callable[[Any], object], jobs: Iterable[object]
+    ) -> None:
+        self.ended: SimpleQueue[Future] = SimpleQueue()
+        """Pieces that no longer run, however they ended."""
+        self._client = client
+        self._work = work
+        self._id = uuid.uuid4().hex
+        self._jobs = iter(jobs)
+        self._taken = 0
+        self._size = 1
+        """Jobs in a piece."""
+        self._backlog = BACKLOG_PIECES_MIN
+        """Pieces to keep submitted for each worker thread."""
+        self._submitted = 0
+        self._pending: dict[Key, tuple[Future, Numbered]] = {}
+        """By the key of their future."""
+        self._suspects: deque[Numbered] = deque()
+        """Jobs that workers may have died of, one a piece."""
+        self._alone: Key | None = None
+        """The key of the last one that was tried."""
+
+    def hand_out(self, workers: int, threads: int) -> bool:
+        """Refill the backlog; return whether any piece is still pending."""
+        if self._suspects or self._alone in self._pending:
+            if not self._pending:
+                self._alone = self._submit(self._suspects.popleft())
+            return True
+        while len(self._pending) < threads * self._backlog and (piece := self._next_piece(workers)):
+            self._submit(piece)
+        return bool(self._pending)
+
+    def _submit(self, piece: Numbered) -> Key:
+        data = pickle.dumps(Piece(self._work, [job for _, job in piece]))
+        self._submitted += 1
+        # Keys with the same first element form a task group. The scheduler holds back the tasks of
+        # a large group until a worker is free, so workers that join later get their part.
+        key = f"swimnomad-{self._id}", self._submitted
+        future = self._client.submit(do_piece, self._id, program_code(), data, key=key, pure=False)
+        self._pending[key] = future, piece
+        future.add_done_callback(self.ended.put)
+        return key
+
+    def _next_piece(self, workers: int) -> Numbered:
+        left = length_hint(self._jobs)  # 0 if it is not known
+        share = -(-left // workers) or self._size  # a few jobs are for all workers, not for one
+        piece = list(enumerate(islice(self._jobs, min(self._size, share)), self._taken))
+        self._taken += len(piece)
+        return piece
+
+    def take(self, future: Future) -> Iterator[tuple[int, Any]]:
+        """What a piece of work has brought."""
+        from distributed import KilledWorker
+
+        _, piece = self._pending[future.key]
+        try:
+            done: PieceDone = pickle.loads(future.result(timeout=WORKERS_TIMEOUT))
+        except TimeoutError:  # its worker died with the answers, and others are busy or missing
+            future.add_done_callback(self.ended.put)
+            return
+        except KilledWorker as error:
+            del self._pending[future.key]
+            if future.key != self._alone:
+                self._suspects.extend([one] for one in piece)
+                return
+            deaths = error.allowed_failures + 1
+            text = f"each worker that was given one of the jobs died, {deaths} in a row"
+            raise WorkerDied(piece[0][0], text) from None
+        except Exception as error:
+            # The scheduler tells in other words that it has no such module, or no such function.
+            cause = error.__cause__ or error
+            if not isinstance(cause, (ImportError, AttributeError)):
+                raise
+            text = f"the Dask cluster has another swimnomad than this machine: {cause}"
+            raise UsageError(text) from None
+        del self._pending[future.key]
+        if done.program != program_code():
+            text = f"a worker of the Dask cluster has swimnomad {done.program}, this machine"
+            raise UsageError(f"{text} {program_code()}: both need the same")
+        for (number, _), data in zip(piece, done.answers, strict=False):
+            answer = pickle.loads(data)
+            if isinstance(answer, JobFailure):
+                answer.reraise(number)
+            yield number, answer
+        fitting = PIECE_SECONDS * len(piece) / max(done.seconds, 1e-6)
+        self._size = max(1, min(int(fitting), 2 * self._size, PIECE_JOBS_MAX))
+        seconds = max(done.seconds, PIECE_SECONDS / 2)
+        self._backlog = max(BACKLOG_PIECES_MIN, math.ceil(BACKLOG_SECONDS / seconds))
+
+    def stop(self) -> None:
+        """End what still runs."""
+        if self._pending:
+            with suppress(Exception):  # the cluster may be gone
+                futures = [future for future, _ in self._pending.values()]
+                self._client.cancel(futures, force=True)
+                self._client.run(stop_run, self._id, wait=False)

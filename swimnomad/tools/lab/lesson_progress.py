@@ -1,0 +1,152 @@
+"""The reader's position in a lesson, and the detection of its key moments."""
+
+from __future__ import annotations
+
+import itertools
+import math
+from dataclasses import dataclass
+from fnmatch import filter as matching
+
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.tools.lab.details import suspects_of
+from swimnomad.tools.lab.lessons import KeyMoment, Lesson, LessonStep
+from swimnomad.tools.lab.sim_stage import SimStage
+from swimnomad.tools.report.record import LeadsLine
+
+CHECKS_PER_SECOND = 20
+"""Key moments are checked on this grid of simulated time, so that speed cannot affect them."""
+
+
+@dataclass
+class Checkpoint:
+    """Everything needed to return to a step that was reached.
+
+    Attributes:
+        time: Simulated time at which it was reached.
+        scenario: The scenario, with the settings of that time.
+        seed: The seed of that time.
+        actions: Number of actions that the reader had performed by then.
+        completed: Simulated time at which the step's request was met; None until then.
+    """
+
+    time: float
+    scenario: Scenario
+    seed: int
+    actions: int
+    completed: float | None
+
+
+class LessonProgress:
+    """A lesson in progress. `checkpoints` has one entry for each step reached so far."""
+
+    def __init__(self, lesson: Lesson, stage: SimStage) -> None:
+        self.lesson = lesson
+        self.checkpoints: list[Checkpoint] = []
+        self._checked = -1.0
+        """Simulated time of the last check."""
+        self._reach(stage)
+
+    @property
+    def step(self) -> LessonStep:
+        """The current step."""
+        return self.lesson.steps[len(self.checkpoints) - 1]
+
+    @property
+    def next_step(self) -> LessonStep | None:
+        """The step after the current one, if there is one."""
+        return next(iter(self.lesson.steps[len(self.checkpoints) :]), None)
+
+    @property
+    def request(self) -> str | None:
+        """What the reader still has to do in the current step; see `LessonStep.request`."""
+        return self.step.request if self.checkpoints[-1].completed is None else None
+
+    def complete(self, request: str, now: float) -> bool:
+        """Record that the reader did something; return whether the current step asked for it."""
+        if request != self.request:
+            return False
+        self.checkpoints[-1].completed = now
+        return True
+
+    def next_check(self, now: float) -> float:
+        """Return the time of the next check, or infinity if no key moment is awaited."""
+        if self.request is not None or self.next_step is None:
+            return math.inf
+        tick = math.floor(now * CHECKS_PER_SECOND)
+        times = (number / CHECKS_PER_SECOND for number in itertools.count(tick))
+        return next(time for time in times if time >= now and time != self._checked)
+
+    def check(self, stage: SimStage) -> bool:
+        """Move to the next step if its key moment has come; return whether it has."""
+        self._checked = stage.now
+        step, since = self.next_step, self.checkpoints[-1].completed
+        if step is None or since is None or not _has_come(step.until, stage, since):
+            return False
+        self._reach(stage)
+        return True
+
+    def rewind(self, time: float) -> None:
+        """Forget what happened after `time`."""
+        self.checkpoints = [one for one in self.checkpoints if one.time <= time]
+        last = self.checkpoints[-1]
+        if last.completed is not None and last.completed > time:
+            last.completed = None
+
+    def previous(self, now: float) -> Checkpoint:
+        """Return to the last step, or to the one before it if nothing has happened since."""
+        if len(self.checkpoints) > 1 and self._is_at_step(now):
+            self.checkpoints.pop()
+        if self.step.request is not None:
+            self.checkpoints[-1].completed = None
+        return self.checkpoints[-1]
+
+    def to_json(self, now: float) -> dict[str, object]:
+        """Return the position as the page needs it."""
+        return {
+            "name": self.lesson.name,
+            "step": len(self.checkpoints) - 1,
+            "is_at_step": self._is_at_step(now),
+            "request": self.request,
+        }
+
+    def _is_at_step(self, now: float) -> bool:
+        return now == self.checkpoints[-1].time and self.request == self.step.request
+
+    def _reach(self, stage: SimStage) -> None:
+        has_request = self.lesson.steps[len(self.checkpoints)].request is not None
+        actions = sum(not deed.is_planned for deed in stage.deeds)
+        completed = None if has_request else stage.now
+        self.checkpoints.append(
+            Checkpoint(stage.now, stage.scenario, stage.seed, actions, completed)
+        )
+
+
+def _has_come(moment: KeyMoment, stage: SimStage, since: float) -> bool:
+    if stage.now < max(moment.time, since + moment.after):
+        return False
+    lives = stage.facts.lives
+    subjects = matching(lives, moment.of)
+    return (
+        (moment.life is None or all(lives[name] == moment.life for name in subjects))
+        and moment.partitioned in (None, bool(stage.runner.partitions()))
+        and (moment.leader is None or moment.leader == _has_leader(stage))
+        and (moment.seen is None or _is_seen(moment, stage, subjects))
+    )
+
+
+def _has_leader(stage: SimStage) -> bool:
+    changes = (line for line in reversed(stage.lines) if isinstance(line, LeadsLine))
+    return next((line.node is not None for line in changes), False)
+
+
+def _is_seen(moment: KeyMoment, stage: SimStage, subjects: list[str]) -> bool:
+    matches: list[bool] = []
+    for observer in matching(stage.facts.running, moment.by_any or moment.by_all):
+        # Views are Serf's, in which a suspect still counts as alive.
+        views, suspects = stage.facts.views[observer], suspects_of(stage.sim, observer)
+        matches += [
+            ("suspect" if subject in suspects else views.get(subject)) == moment.seen
+            for subject in subjects
+            if subject != observer
+        ]
+    return any(matches) if moment.by_any else bool(matches) and all(matches)

@@ -1,0 +1,116 @@
+"""Guided lessons. Each is a YAML file in this directory; docs/lab.md describes the format."""
+
+from __future__ import annotations
+
+from functools import cache
+from pathlib import Path
+from typing import Any, Literal
+
+import msgspec
+
+from swimnomad.base.names import Value
+from swimnomad.base.suggestions import choices
+from swimnomad.errors import UsageError
+from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.files.shipped import find_scenario
+from swimnomad.scenario.runtime.kinds import Scenario
+
+
+class KeyMoment(Value, frozen=True, forbid_unknown_fields=True, rename="kebab"):
+    """The state of the cluster at which a lesson pauses. Every given condition must be met.
+
+    Attributes:
+        time: Earliest simulated time, in seconds.
+        after: Seconds since the previous step, or since the action that it asked for.
+        of: Glob of the nodes that `life` and `seen` refer to.
+        life: State of the process of all those nodes.
+        seen: Their status in the member lists of `by_all` or `by_any`.
+        by_all: Glob of running nodes that must all see all of them with that status.
+        by_any: Glob of running nodes, one of which must see one of them with that status.
+        leader: Whether there is a Raft leader.
+        partitioned: Whether a partition is active.
+    """
+
+    time: float = 0.0
+    after: float = 0.0
+    of: str = "*"
+    life: Literal["running", "paused", "killed", "left"] | None = None
+    seen: Literal["alive", "suspect", "failed", "left"] | None = None
+    by_all: str = "*"
+    by_any: str | None = None
+    leader: bool | None = None
+    partitioned: bool | None = None
+
+
+class LessonStep(Value, frozen=True, forbid_unknown_fields=True):
+    """One pause of a lesson.
+
+    Attributes:
+        text: Explanation, shown once the step is reached.
+        highlight: Parts of the page to look at, such as `matrix` or `node node-5`.
+        until: The moment to pause at. By default, that of the previous step.
+        speed: Simulated seconds per real second on the way to that moment.
+        select: Nodes that the page selects.
+        action: Scenario step that the reader is asked to perform.
+        settings: Overrides that the reader is asked to apply.
+    """
+
+    text: str
+    highlight: tuple[str, ...]
+    until: KeyMoment = KeyMoment()
+    speed: float = 1.0
+    select: tuple[str, ...] = ()
+    action: dict[str, Any] | None = None
+    settings: dict[str, Any] | None = None
+
+    @property
+    def request(self) -> str | None:
+        """What the reader is asked to do: the name of a scenario step, `settings`, or nothing."""
+        if self.action is not None:
+            return next(iter(self.action))
+        return None if self.settings is None else "settings"
+
+
+class Lesson(Value, frozen=True, forbid_unknown_fields=True):
+    """A built-in scenario, the seed to run it with, and the steps that explain it."""
+
+    name: str
+    number: int
+    title: str
+    scenario: str
+    steps: tuple[LessonStep, ...]
+    seed: int = 1
+
+    def load(self) -> Scenario:
+        """Load the lesson's scenario."""
+        path = find_scenario(self.scenario)
+        assert path is not None, f"lesson {self.name}: {self.scenario} is not a built-in scenario"
+        return load_scenario(path)
+
+    def to_json(self) -> dict[str, object]:
+        """Return the lesson's entry in `GET /api/lessons`."""
+        first, *others = self.steps
+        texts = {"text": [first.text], "tasks": [step.text for step in others]}
+        return {**msgspec.structs.asdict(self), **texts, "pace": first.speed}
+
+
+@cache
+def lessons() -> tuple[Lesson, ...]:
+    """Return all lessons in order."""
+    found = [
+        msgspec.convert({"name": path.stem, **msgspec.yaml.decode(path.read_bytes())}, Lesson)
+        for path in Path(__file__).parent.glob("*.yaml")
+    ]
+    return tuple(sorted(found, key=lambda lesson: lesson.number))
+
+
+def find_lesson(name: str) -> Lesson:
+    """Return the lesson with this name.
+
+    Raises:
+        UsageError: If there is none.
+    """
+    known = {lesson.name: lesson for lesson in lessons()}
+    if name not in known:
+        raise UsageError(f"unknown lesson {name!r}; expected {choices(name, known, 'none')}")
+    return known[name]

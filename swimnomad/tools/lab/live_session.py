@@ -1,0 +1,84 @@
+"""Real agents that people play with: always in real time, and without a way back.
+
+They tell less than simulated nodes: which packets travel is not known, and what led to a suspicion
+stands in their journals only.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from functools import partial
+
+import trio
+
+from swimnomad.errors import UsageError
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.scenario.backends.agents.backend import AgentsBackend
+from swimnomad.scenario.backends.agents.processes import live_agents
+from swimnomad.scenario.files.validate import can_overlap
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent
+from swimnomad.tools.lab.session import TICK, LabSession
+from swimnomad.tools.lab.stage import Deed, Stage
+
+
+class LiveSession(LabSession):
+    """Plays on agent processes of this machine; they end with it."""
+
+    agents: AgentsBackend
+    """There while it runs."""
+
+    def __init__(self, scenario: Scenario, seed: int) -> None:
+        super().__init__()
+        self.stage = Stage(scenario, "live", seed)
+        self._turn = trio.Lock()
+
+    async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
+        """Start the agents, and let them live until cancelled.
+
+        Raises:
+            OperationError: If they could not be started.
+        """
+        stage = self.stage
+        async with live_agents(stage.scenario, stage.facts) as self.agents:
+            stage.use(self.agents)
+            async with plain_nursery() as nursery:
+                nursery.start_soon(self._play)
+                task_status.started()
+                while True:
+                    stage.record.finish_line()
+                    self.tick()
+                    await trio.sleep(TICK)
+
+    async def _play(self) -> None:
+        try:
+            await self.stage.play()
+        finally:
+            await self.agents.close()
+
+    async def node(self, name: str) -> NodeDetails:
+        """See `LabSession.node`."""
+        stage = self.stage
+        self._check_open()
+        if name not in stage.facts.lives:
+            raise UsageError(f"unknown node {name!r}")
+        record = RecordView(stage.lines, stage.record.numbers)
+        return await ask_agent(self.agents, name, stage.facts.lives[name], record)
+
+    @asynccontextmanager
+    async def _at_a_moment(self) -> AsyncIterator[None]:
+        """One deed begins after the other."""
+        self._check_open()
+        async with self._turn:
+            yield
+
+    def _check_open(self) -> None:
+        if not self.stage.is_open:
+            raise UsageError("the agents are still starting")
+
+    async def _carry_out(self, deed: Deed) -> None:
+        if can_overlap(deed.step):
+            self.agents.start_soon(partial(self.stage.carry_out, deed))
+        else:
+            await self.stage.carry_out(deed)

@@ -1,0 +1,157 @@
+"""A story that was played, as a scenario file with checks that hold."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+
+import msgspec
+import trio
+import trio.lowlevel
+
+from swimnomad.base.texts import printable
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck, FlapsCheck
+from swimnomad.scenario.expect.servers import LeaderCheck
+from swimnomad.scenario.expect.views import ConvergedCheck
+from swimnomad.scenario.files.loader import check_scenario
+from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.run import excuse_grace, expects_invariants
+from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import Expectation, Scenario
+from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.tools.lab.sim_stage import MOMENT, SLICE
+from swimnomad.tools.lab.stage import Stage, describe_step
+
+PATIENCE = 2.0
+"""How many times as long as it took here a detection may take: real agents are slower."""
+
+
+async def save(stage: Stage, name: str = "") -> str:
+    """Return the session so far as the text of a scenario file.
+
+    Candidate checks are run in a simulation, and only those that pass are written.
+
+    Raises:
+        ConfigError: If the session is not a valid scenario.
+    """
+    story = stage.story()
+    end = math.ceil(story.duration * 1000) / 1000
+    story = msgspec.structs.replace(
+        story, name=printable(name or story.name), duration=round(end, 3)
+    )
+    proposals = _proposals(story, stage.facts)
+    wanted = [one for one in (*story.expect, *proposals) if _is_possible(story, one)]
+    if not wanted:
+        check_scenario(msgspec.structs.replace(story, expect=()), "sim")
+    kept: list[Expectation] = []
+    for one, after in await _holding(story, wanted, stage.seed):
+        if not any(_says_as_much(other, one) for other in kept):
+            kept.append(one if one in story.expect else _narrowed(one, after))
+    # A report may have become needless long after the last one: then it does not hold so soon.
+    kept = [one for one, _ in await _holding(story, kept, stage.seed)]
+    where = "" if stage.backend.name == "sim" else f" --on {stage.backend.name}"
+    comment = (
+        f"Saved from `swimnomad lab`. To replay: swimnomad run FILE{where} --seed {stage.seed}"
+    )
+    for deed in stage.deeds:
+        if deed.problem and deed.ended > deed.at:  # it has tried, and a run would end here
+            comment += f"\nOmitted because it failed: {printable(describe_step(deed.step))}"
+    return to_yaml(msgspec.structs.replace(story, expect=tuple(kept)), comment)
+
+
+async def _holding(
+    story: Scenario, wanted: Sequence[Expectation], seed: int
+) -> list[tuple[Expectation, float | None]]:
+    """Return the expectations that pass, each with the seconds that it took.
+
+    Timed ones that are still undecided at the end are left out. They would prolong the run, which
+    would then show more than the lab did.
+    """
+    if not wanted:
+        return []
+    late = _LateChecks(story.duration)
+    result = await _try_out(msgspec.structs.replace(story, expect=tuple(wanted)), seed, late)
+    checks = result.checks[-len(wanted) :]  # failed steps come first
+    return [
+        (one, check.after_s)
+        for one, check in zip(wanted, checks, strict=True)
+        if check.passed and not (check in late.results and (one.within or one.at))
+    ]
+
+
+class _LateChecks(RunObserver):
+    """Collects the results of the checks that are decided after a given time."""
+
+    def __init__(self, end: float) -> None:
+        self._end = end
+        self.results: list[CheckResult] = []
+
+    def check(self, now: float, result: CheckResult) -> None:
+        """Keep the result if it is late."""
+        if now > self._end + MOMENT:
+            self.results.append(result)
+
+
+def _narrowed(one: Expectation, after: float | None) -> Expectation:
+    """A check that was given all the time there was, with a time as it would be written."""
+    if one.within is None or after is None:
+        return one
+    return msgspec.structs.replace(one, within=float(max(math.ceil(after * PATIENCE), 1)))
+
+
+def _says_as_much(kept: Expectation, one: Expectation) -> bool:
+    """Whether a check that is kept makes another one needless: the story's own come first."""
+    return kept == one or (kept.word == one.word and one.of in ("", kept.of))
+
+
+def _proposals(story: Scenario, facts: Facts) -> list[Expectation]:
+    """Return the checks worth trying, with limits set to the counts that were observed."""
+    detections = [
+        Expectation(DetectedCheck(), within=round(story.duration - step.at, 3), of=step.id)
+        for step in story.steps
+        if step.args.IS_DETECTED and step.id and step.at is not None and story.duration > step.at
+    ]
+    return [
+        Expectation(FalsePositivesCheck(max=len(facts.false_positives))),
+        Expectation(FlapsCheck(max=facts.flaps.count)),
+        Expectation(ConvergedCheck()),
+        *([Expectation(LeaderCheck())] if story.cluster.raft else ()),
+        *detections,
+    ]
+
+
+def _is_possible(story: Scenario, expectation: Expectation) -> bool:
+    """Whether files can say so after these steps."""
+    try:
+        check_scenario(msgspec.structs.replace(story, expect=(expectation,)), "sim")
+    except ConfigError:
+        return False
+    return True
+
+
+async def _try_out(story: Scenario, seed: int, observer: RunObserver) -> Result:
+    """Run a scenario; other tasks have their turns meanwhile."""
+    facts, results = Facts(excuse_grace(story)), []
+    facts.observer = observer
+    backend = SimBackend(
+        facts, seed, has_journal=False, has_invariants=expects_invariants(story), is_driven=True
+    )
+    tasks = backend.tasks
+    assert tasks is not None
+
+    async def run() -> None:
+        results.append(await Runner(story, backend, facts, seed).run())
+
+    def is_enough() -> bool:
+        return bool(results) or trio.current_time() > stop
+
+    tasks.start(run())
+    while not results:
+        stop = trio.current_time() + SLICE
+        tasks.advance(math.inf, is_enough)
+        await trio.lowlevel.checkpoint()
+    return results[0]

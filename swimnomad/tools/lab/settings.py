@@ -1,0 +1,176 @@
+"""What the page can offer: the steps that can be done, and the settings that can be changed."""
+
+from __future__ import annotations
+
+import inspect
+import types
+import typing
+from collections.abc import Mapping
+from itertools import chain
+from typing import Annotated, Any, Literal
+
+import msgspec
+
+from swimnomad.base.faults import Latency
+from swimnomad.base.suggestions import choices
+from swimnomad.errors import ConfigError
+from swimnomad.protocol.swim.config import PROFILES, SwimConfig, profile_settings
+from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.settings import SETTING_KINDS
+from swimnomad.scenario.spec.targets import TARGET_FIELDS
+from swimnomad.scenario.spec.units import write_duration, write_share
+from swimnomad.scenario.spec.validate_cluster import cluster_problems, size_problems
+from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.loops import LoopStep
+
+Json = dict[str, object]
+
+ADJUSTABLE: Mapping[str, str] = {
+    "probe_interval": "Time between probes.",
+    "probe_timeout": "Time to wait for an ack.",
+    "indirect_checks": "Peers asked for an indirect ping.",
+    "stream_pings": "Retry a failed probe over TCP.",
+    "suspicion_mult": "Scales the minimum suspicion timeout.",
+    "suspicion_max_timeout_mult": "Maximum timeout, as a multiple of the minimum.",
+    "gossip_interval": "Time between gossip rounds.",
+    "gossip_nodes": "Peers contacted in each gossip round.",
+    "retransmit_mult": "Scales the retransmissions of a message.",
+    "push_pull_interval": "Time between full state syncs.",
+    "lha_probe": "Lifeguard: unhealthy nodes probe less often.",
+    "lha_suspicion": "Lifeguard: timeouts start long, and confirmations shorten them.",
+    "buddy": "Lifeguard: a probe notifies the suspect.",
+    "awareness_max_multiplier": "Lifeguard: maximum probe slowdown; 1 disables it.",
+}
+"""Settings that have a visible effect in a small cluster, with their descriptions."""
+
+
+def plain_scenario(nodes: int, profile: str | None, backend: str) -> Scenario:
+    """Nodes that know each other, to which nothing happens.
+
+    Raises:
+        ConfigError: If the backend cannot have so many.
+    """
+    cluster = with_settings(ScenarioCluster(nodes=nodes, start="converged"), profile, {}, backend)
+    return Scenario("lab", "", cluster, NetworkSpec(), steps=(), expect=())
+
+
+def describe_settings(cluster: ScenarioCluster, seed: int, *, can_go_back: bool) -> Json:
+    """The settings of a cluster, as the page shows them."""
+    usual = SwimConfig(name="any")
+    profile = profile_settings(cluster.profile, cluster.scale)
+    now = {**{name: getattr(usual, name) for name in ADJUSTABLE}, **profile, **cluster.overrides}
+    return {
+        "profile": cluster.profile,
+        "profiles": list(PROFILES),
+        "seed": seed,
+        "overrides": {name: _written(name, value) for name, value in cluster.overrides.items()},
+        "adjustable": [
+            {
+                "name": name,
+                "value": _written(name, now[name]),
+                "kind": _kind_of(SETTING_KINDS[name]),
+                "text": text,
+            }
+            for name, text in ADJUSTABLE.items()
+        ],
+        "can_go_back": can_go_back,
+    }
+
+
+def _written(name: str, value: Any) -> object:  # noqa: ANN401 - any setting
+    """A value as scenario files have it."""
+    is_duration = _kind_of(SETTING_KINDS.get(name)) == "duration"
+    return write_duration(value) if is_duration and value is not None else value
+
+
+def describe_steps(backend: str) -> list[Json]:
+    """The steps that can be done on a backend, with their arguments."""
+    return [
+        {
+            "word": word,
+            "text": inspect.getdoc(kind),
+            "short": _key_of(kind, kind.SHORT),
+            "lives": list(kind.LIVES) if issubclass(kind, NodeStep) else [],
+            "ended_by": kind.ENDED_BY,
+            "arguments": _arguments(kind),
+        }
+        for word, kind in STEPS.items()
+        if not issubclass(kind, LoopStep) and (backend == "sim" or kind.LIVE)
+    ]
+
+
+def _key_of(kind: type[StepKind], field: str) -> str:
+    """What files call an argument."""
+    names = {one.name: one.encode_name for one in msgspec.structs.fields(kind)}
+    return names.get(field, "")
+
+
+def _arguments(kind: type[StepKind]) -> list[Json]:
+    hints = typing.get_type_hints(kind, include_extras=True)
+    found: list[Json] = []
+    for field in msgspec.structs.fields(kind):
+        of = hints[field.name]
+        default = None if field.default is msgspec.NODEFAULT else field.default
+        what = "nodes" if field.name in TARGET_FIELDS else _kind_of(of)
+        found.append(
+            {
+                "name": field.encode_name,
+                "kind": what,
+                "is_needed": field.required,
+                "default": _default(default, what),
+                "choices": _choices(of),
+            }
+        )
+    return found
+
+
+def _default(value: Any, kind: str) -> object:  # noqa: ANN401 - any argument
+    """A default as files have it; None if there is none that one could write in a field."""
+    if isinstance(value, Latency):
+        return write_duration(value.a) if value.kind == "constant" else None
+    if value is None or isinstance(value, dict):
+        return None
+    if kind == "duration":
+        return write_duration(abs(value))
+    return write_share(value) if kind == "share" else value
+
+
+def _kind_of(hint: Any) -> str:  # noqa: ANN401 - a type of the model
+    """What field a page needs for a value of this type."""
+    if typing.get_origin(hint) in (typing.Union, types.UnionType):
+        (hint,) = (one for one in typing.get_args(hint) if one is not types.NoneType)
+    if typing.get_origin(hint) is Annotated:
+        marker = typing.get_args(hint)[1]
+        return "duration" if marker in ("duration", "signed") else str(marker)
+    if typing.get_origin(hint) is Literal:
+        return "choice"
+    names = {bool: "flag", int: "number", float: "number", Latency: "duration"}
+    return names.get(hint, "text")
+
+
+def _choices(hint: Any) -> list[str] | None:  # noqa: ANN401 - a type of the model
+    return list(typing.get_args(hint)) if typing.get_origin(hint) is Literal else None
+
+
+def with_settings(
+    cluster: ScenarioCluster,
+    profile: str | None,
+    overrides: Mapping[str, object],
+    backend: str = "sim",
+) -> ScenarioCluster:
+    """The cluster with another profile, and with these settings in place of those it had.
+
+    Raises:
+        ConfigError: If no node of this backend can have them.
+    """
+    if profile is not None and profile not in PROFILES:
+        raise ConfigError(f"unknown profile {profile!r}; expected {choices(profile, PROFILES)}")
+    changed = msgspec.structs.replace(
+        cluster,
+        profile=profile or cluster.profile,
+        overrides={**cluster.overrides, **overrides},
+    )
+    for problem in chain(size_problems(changed, backend), cluster_problems(changed, backend, ())):
+        raise ConfigError(f"{problem.key.removeprefix('cluster.')}: {problem.text}")
+    return changed

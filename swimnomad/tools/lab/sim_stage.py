@@ -1,0 +1,99 @@
+"""A simulated cluster to play with: it runs up to a given moment, and can be played again."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+
+import trio
+
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.run import expects_invariants
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.tools.lab.stage import Deed, Stage
+
+SLICE = 0.025
+"""Seconds of computing after which the server must have its turn."""
+PLACES = 3
+MOMENT = 0.001
+"""Seconds between two moments at which something can be done: a file can name them all."""
+EVENTS_BETWEEN_LOOKS = 16
+"""Things that happen between two looks at the clock: they take about as long as one look."""
+
+
+class SimStage(Stage):
+    """A simulated cluster. The same seed and the same deeds at the same times give the same."""
+
+    def __init__(self, scenario: Scenario, seed: int, *, has_journal: bool = False) -> None:
+        super().__init__(scenario, "sim", seed)
+        self.sim = SimBackend(
+            self.facts,
+            seed,
+            has_journal=has_journal,
+            has_invariants=expects_invariants(scenario),
+            is_driven=True,
+        )
+        self.use(self.sim)
+        assert self.sim.tasks is not None
+        self._tasks = self.sim.tasks
+        self._tasks.start(self.play())
+        self._packet = -1
+        """Number of the newest packet that was shown."""
+        self._packets_from = 0.0
+
+    def close(self) -> None:
+        """End the cluster."""
+        run_to_end(self.sim.close())
+
+    def advance(self, until: float, computing: float = math.inf) -> bool:
+        """Let time pass, for so many seconds of computing at most; whether it is `until`."""
+        stop = trio.current_time() + computing if computing < math.inf else math.inf
+        events = 0
+
+        def is_enough() -> bool:
+            nonlocal events
+            events += 1
+            return events % EVENTS_BETWEEN_LOOKS == 0 and trio.current_time() >= stop
+
+        while True:
+            due = self.coming[0].at if self.coming else math.inf
+            if not self._tasks.advance(min(until, due), is_enough if stop < math.inf else _never):
+                return False
+            if due > until:
+                self.record.finish_line()
+                return True
+            self.do(self.coming.pop(0))
+
+    def do(self, deed: Deed) -> None:
+        """Do something at the present moment, which is that of the deed."""
+        self._tasks.start(self.carry_out(deed))
+
+    def next_moment(self) -> float:
+        """The moment at which something can be done next."""
+        moment = round(self.now, PLACES)
+        return moment if moment >= self.now else round(moment + MOMENT, PLACES)
+
+    def next_event(self) -> float:
+        """When something happens next."""
+        due = self.sim.world.schedule.next_time()
+        return self.now if due is None else due
+
+    def packets(self, most: int) -> list[Sequence[object]]:
+        """What has left since the last call, as the page shows it; the first `most` of it."""
+        start, self._packets_from = self._packets_from, self.now
+        watch, numbers = self.sim.watch, self.record.numbers
+        found: list[Sequence[object]] = []
+        if watch is not None and most > 0:
+            for packet in watch.messages.packets(start, self._packet):
+                self._packet, sent, arrived, source, target, texts = packet
+                kind = texts[0].partition(" ")[0]
+                ends = numbers.get(source), numbers.get(target)
+                found.append((sent, arrived, *ends, kind, "; ".join(texts)))
+                if len(found) >= most:
+                    break
+        return found
+
+
+def _never() -> bool:
+    return False

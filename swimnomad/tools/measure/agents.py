@@ -1,0 +1,181 @@
+"""Asks agents for the coordinates of their members: ours over HTTP, Serf's over their own RPC.
+
+The distance of two coordinates estimates the round trip between two nodes, also of those that never
+measured each other. It is a usual value: coordinates know neither losses nor how delays vary.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping, Sequence
+from itertools import combinations
+from typing import Any, Protocol
+from urllib.parse import quote
+
+from swimnomad.base.faults import Latency
+from swimnomad.base.names import Value
+from swimnomad.errors import UsageError
+from swimnomad.nomad.api.answers import RoundTrips
+from swimnomad.protocol.serf.coordinates import (
+    DIMENSIONS,
+    ERROR_MAX,
+    Coordinate,
+    distance,
+    is_valid,
+)
+from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec
+from swimnomad.scenario.spec.targets import is_name
+from swimnomad.tools.measure.finding import Finding, distribution, rounded
+from swimnomad.tools.measure.sites import group_nodes, trip_between
+from swimnomad.tools.report.agent_source import AgentSource
+from swimnomad.tools.report.following import NotThere
+from swimnomad.tools.report.serf_source import SerfSource
+
+NODES_MAX = 100
+"""Nodes whose coordinates are asked for, of each agent; of a larger cluster some are drawn."""
+
+
+class Estimates(Value, frozen=True):
+    """Round trips that an agent can estimate, in seconds; each pair once, the lesser name first."""
+
+    trips: Mapping[tuple[str, str], float]
+    regions: Mapping[str, str]
+    """Node to its region, if it tells."""
+
+
+class CoordinateSource(Protocol):
+    """An agent that knows coordinates."""
+
+    address: str
+
+    async def estimate(self) -> Estimates:
+        """Ask it.
+
+        Raises:
+            NotThere: If it does not answer, or keeps no coordinates.
+        """
+        ...
+
+
+class AgentEstimates(AgentSource):
+    """An agent of ours."""
+
+    async def estimate(self) -> Estimates:
+        """One question for each node."""
+        first = await self._get("/v1/swimnomad/rtt", RoundTrips)
+        names = _some([first.node, *first.rtt_ms])
+        trips: dict[tuple[str, str], float] = {}
+        for name in names:
+            path = f"/v1/swimnomad/rtt?node={quote(name, safe='')}"
+            found = first if name == first.node else await self._get(path, RoundTrips)
+            for other, trip_ms in found.rtt_ms.items():
+                if other in names and other != name:
+                    trips[min(name, other), max(name, other)] = trip_ms / 1000
+        members = await self._members()
+        return Estimates(trips, {one.name: one.region for one in members if one.region})
+
+
+class SerfEstimates(SerfSource):
+    """A real Serf agent."""
+
+    async def estimate(self) -> Estimates:
+        """One question for each living member."""
+        async with self._connected() as connection:
+            listed = await connection.ask("members")
+            try:
+                members = [one for one in listed[b"Members"] or () if one[b"Status"] == b"alive"]
+                regions = {
+                    one[b"Name"].decode(): (one[b"Tags"] or {}).get(b"region", b"").decode()
+                    for one in members
+                }
+                found = {
+                    name: _read_coordinate(await connection.ask("get-coordinate", Node=name))
+                    for name in _some(list(regions))
+                }
+            except (TypeError, KeyError, AttributeError, ValueError):
+                raise NotThere("it answers what no Serf agent does") from None
+        known = {name: place for name, place in found.items() if place is not None}
+        trips = {
+            (one, other): distance(known[one], known[other])
+            for one, other in combinations(sorted(known), 2)
+        }
+        return Estimates(trips, {name: region for name, region in regions.items() if region})
+
+
+def _some(names: Sequence[str]) -> list[str]:
+    """These names, or as many of them as are asked about, spread over all."""
+    step = max(len(names) / NODES_MAX, 1.0)
+    return [names[int(place * step)] for place in range(min(len(names), NODES_MAX))]
+
+
+def _read_coordinate(answer: Any) -> Coordinate | None:  # noqa: ANN401 - whatever the agent says
+    """None if there is none, or it was never moved by a measurement."""
+    if not answer[b"Ok"]:
+        return None
+    place = answer[b"Coord"]
+    vec = tuple(float(one) for one in place[b"Vec"])
+    if len(vec) != DIMENSIONS:
+        return None
+    rest = (float(place[name]) for name in (b"Error", b"Adjustment", b"Height"))
+    coordinate = Coordinate(vec, *rest)
+    return coordinate if is_valid(coordinate) and coordinate.error < ERROR_MAX else None
+
+
+def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Finding:
+    """What the estimates of agents say of a network.
+
+    Args:
+        found: Address of each agent and its estimates; of a pair that several know, the first.
+
+    Raises:
+        UsageError: If there are no two nodes whose distance is known.
+    """
+    trips: dict[tuple[str, str], float] = {}
+    regions: dict[str, str] = {}
+    for _, estimates in found:
+        trips = {**estimates.trips, **trips}
+        regions = {**estimates.regions, **regions}
+    names = list(dict.fromkeys(name for pair in trips for name in pair))
+    agents = ", ".join(address for address, _ in found)
+    if not names:
+        text = "knows no two nodes with coordinates; those of new nodes come with the first probes"
+        raise UsageError(f"{agents}: {text}")
+    groups = group_nodes(names, trips)
+    sites = dict(zip(_site_names(groups, regions), groups, strict=True))
+    near = [trip for group in groups for trip in _trips(trips, combinations(group, 2))]
+    links = []
+    for (one, first), (other, second) in combinations(sites.items(), 2):
+        between = _trips(trips, ((a, b) for a in first for b in second))
+        if between:
+            middle = rounded(sorted(between)[len(between) // 2] / 2)
+            links.append(LinkSpec(between=(one, other), latency=Latency("constant", middle)))
+    network = NetworkSpec(
+        latency=distribution([trip / 2 for trip in near]) if near else None,
+        links=tuple(links),
+        sites={name: len(group) for name, group in sites.items()} if len(groups) > 1 else {},
+    )
+    notes = [
+        f"Coordinates of {len(names)} nodes, from {agents}. Latency is half of the round trips.",
+        "They tell the usual delay between two nodes, not how it varies, no losses and no stalls.",
+    ]
+    if len(groups) > 1:
+        notes += [
+            f"{name}: {', '.join(group[:5])}{' …' if len(group) > 5 else ''}"
+            for name, group in sites.items()
+        ]
+    return Finding(network, tuple(notes))
+
+
+def _trips(trips: Mapping[tuple[str, str], float], pairs: Iterable[tuple[str, str]]) -> list[float]:
+    found = (trip_between(trips, one, other) for one, other in pairs)
+    return [trip for trip in found if trip is not None]
+
+
+def _site_names(groups: Sequence[Sequence[str]], regions: Mapping[str, str]) -> list[str]:
+    """The region of a group if all of it, and nobody else, is in that one; else `site-1`."""
+    named: list[str] = []
+    for number, group in enumerate(groups, 1):
+        region, *others = {regions.get(name, "") for name in group}
+        outside = {regions.get(name, "") for one in groups if one is not group for name in one}
+        is_own = is_name(region) and region.isprintable() and not others and region not in outside
+        named.append(region if is_own else f"site-{number}")
+    return named

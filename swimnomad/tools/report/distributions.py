@@ -1,0 +1,214 @@
+"""How long things took over many runs, one number a run, as histograms.
+
+Reports within one run are not independent (all wait for the same suspicion), so each run gives one
+number, as in the summary that the terminal shows.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property, partial
+from xml.etree.ElementTree import Element
+
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.batch.runs_summary import show_interval
+from swimnomad.tools.batch.statistics import Percentile, percentile
+from swimnomad.tools.report.markup import tag
+
+BINS_MAX, TICKS_MAX, SEEDS_NAMED_MAX = 28, 6, 8
+WIDTH, HEIGHT = 420, 150
+LEFT, RIGHT, TOP, BOTTOM = 30, 46, 30, 26
+"""Margins; at the right stand the runs without a value, at the top the percentiles."""
+FLOOR = HEIGHT - BOTTOM
+
+
+@dataclass(frozen=True)
+class Distribution:
+    """Seconds of one kind, for each run that has them.
+
+    Attributes:
+        title: What took so long.
+        values: Seed to seconds.
+        without: Seeds of the runs in which it never came to that.
+        failed: Seeds of the runs that failed.
+        shares: Which percentiles tell most; the lower ones where little time is bad.
+    """
+
+    title: str
+    values: Mapping[int, float]
+    without: frozenset[int]
+    failed: frozenset[int]
+    shares: Sequence[float] = (0.5, 0.9, 0.99)
+
+    @cached_property
+    def percentiles(self) -> Mapping[str, Percentile]:
+        """Their names and values, with intervals."""
+        found = list(self.values.values())
+        return {f"p{share * 100:g}": percentile(found, share) for share in self.shares}
+
+
+def distributions_of(results: Sequence[Result]) -> list[Distribution]:
+    """What the runs of one scenario can be compared by; each figure once."""
+    failed = frozenset(result.seed for result in results if not result.passed)
+    found: list[Distribution] = []
+
+    def add(title: str, value_of: Callable[[Result], float | None], *, is_due: bool) -> None:
+        values = {result.seed: value_of(result) for result in results}
+        known = {seed: value for seed, value in values.items() if value is not None}
+        without = frozenset(values.keys() - known.keys()) if is_due else frozenset()
+        is_new = not any(one.without == without and _is_same(one.values, known) for one in found)
+        if is_new and (any(known.values()) or (without and known)):
+            found.append(Distribution(title, known, without, failed))
+
+    add("Detection time of the slowest peer", lambda result: result.detection.max_s, is_due=False)
+    add("Detection time of the median peer", lambda result: result.detection.p50_s, is_due=False)
+    add("Convergence after the last step", lambda result: result.convergence_s, is_due=True)
+    add("Longest flap", _longest_flap, is_due=False)
+    for place, title in _timed_checks(results):
+        add(title, partial(_time_of, place=place), is_due=True)
+    calls = {one.seed: one.closest_call.left_s for one in results if one.closest_call is not None}
+    if calls:
+        title = "Time left at the closest call"
+        found.append(Distribution(title, calls, frozenset(), failed, (0.01, 0.1, 0.5)))
+    return found
+
+
+def _longest_flap(result: Result) -> float | None:
+    """Return the seconds of a run's longest flap; one that never ended lasts until the end."""
+    lengths = (
+        (result.cluster_seconds if flap.end_s is None else flap.end_s) - flap.start_s
+        for flap in result.flap_episodes
+        if not flap.across_partition
+    )
+    return max(lengths, default=None)
+
+
+def _is_same(one: Mapping[int, float], other: Mapping[int, float]) -> bool:
+    return one.keys() == other.keys() and all(
+        math.isclose(value, other[seed], abs_tol=0.002) for seed, value in one.items()
+    )
+
+
+def _timed_checks(results: Sequence[Result]) -> Iterator[tuple[int, str]]:
+    """The checks that had to hold within a time: their places, from the end, and their titles.
+
+    From the end, because a step that could not be done stands before the checks.
+    """
+    seen: dict[int, str] = {}
+    for result in results:
+        for place in range(-len(result.checks), 0):
+            check = result.checks[place]
+            if check.after_s is not None:
+                seen.setdefault(place, f"{check.name}: {check.expected}")
+    yield from sorted(seen.items())
+
+
+def _time_of(result: Result, place: int) -> float | None:
+    return result.checks[place].after_s if len(result.checks) >= -place else None
+
+
+def nice_step(span: float, parts_max: int) -> float:
+    """The smallest of 1, 2, 5, 10, … times a power of ten that cuts a span into so many parts."""
+    rough = span / parts_max
+    power = 10.0 ** math.floor(math.log10(rough))
+    return next(power * part for part in (1, 2, 5, 10) if power * part >= rough * (1 - 1e-9))
+
+
+def histogram(
+    distribution: Distribution, pages: Container[int], address_of: Callable[[int], str]
+) -> Element:
+    """The picture: runs that passed and failed, percentiles, and runs without a value.
+
+    Args:
+        distribution: What to draw; at least one run has a value.
+        pages: Seeds of the runs that have a page: a bar leads to the first of them.
+        address_of: Gives the address of that.
+    """
+    values, without = distribution.values, sorted(distribution.without)
+    low, high = min(values.values()), max(values.values())
+    step = nice_step(max(high - low, high / 100, 0.001), BINS_MAX)
+    first, last = math.floor(low / step), math.floor(high / step) + 1
+    bins: dict[int, list[int]] = {}
+    for seed, value in values.items():
+        bins.setdefault(math.floor(value / step), []).append(seed)
+    tallest = max(len(without), *map(len, bins.values()))
+
+    def across(value: float) -> float:
+        return LEFT + (value / step - first) / (last - first) * (WIDTH - LEFT - RIGHT)
+
+    def bar(x: float, width: float, seeds: Sequence[int], words: str) -> Element:
+        failed = sum(seed in distribution.failed for seed in seeds)
+        parts, top = [], float(FLOOR)
+        for kind, count in (("passed", len(seeds) - failed), ("failed", failed)):
+            height = count / tallest * (FLOOR - TOP)
+            top -= height
+            if count:
+                size = max(width - 1, 1)
+                parts.append(tag("rect", class_=kind, x=x, y=top, width=size, height=height))
+        address = next((address_of(seed) for seed in seeds if seed in pages), None)
+        title = tag("title", f"{words}: {_seeds(seeds)}")
+        return tag("a" if address else "g", title, *parts, href=address)
+
+    picture = tag(
+        "svg", viewBox=f"0 0 {WIDTH} {HEIGHT}", role="group", aria_label=_describe(distribution)
+    )
+    for place, seeds in sorted(bins.items()):
+        span = f"{_short(place * step, step)} to {_short((place + 1) * step, step)} s"
+        width = (WIDTH - LEFT - RIGHT) / (last - first)
+        picture.append(bar(across(place * step), width, seeds, span))
+    picture.extend(_axis(first * step, last * step, across))
+    picture.append(tag("text", str(tallest), class_="tick name", x=LEFT - 5, y=TOP + 4))
+    picture.extend(_marks(distribution.percentiles, across))
+    if without:
+        place = WIDTH - RIGHT + 14
+        picture.append(bar(place, 19, without, "never"))
+        picture.append(tag("text", "never", class_="tick", x=place + 9, y=FLOOR + 14))
+    return picture
+
+
+def _axis(low: float, high: float, across: Callable[[float], float]) -> Iterator[Element]:
+    step = nice_step(high - low, TICKS_MAX)
+    yield tag("line", class_="axis", x1=LEFT, x2=WIDTH - RIGHT, y1=FLOOR, y2=FLOOR)
+    for place in range(math.ceil(low / step - 1e-6), math.floor(high / step + 1e-6) + 1):
+        text = f"{_short(place * step, step)} s"
+        yield tag("text", text, class_="tick", x=across(place * step), y=FLOOR + 14)
+
+
+def _marks(found: Mapping[str, Percentile], across: Callable[[float], float]) -> Iterator[Element]:
+    """A line for each percentile; names that would overlap move on to the right."""
+    free = 0.0
+    for name, one in found.items():
+        x = across(one.value)
+        at = max(x, free)
+        free = at + 26
+        title = tag("title", f"{name}: {show_interval(one)}")
+        line = tag("line", class_="percentile", x1=x, x2=x, y1=TOP - 8, y2=FLOOR)
+        lead = tag("line", class_="percentile", x1=x, x2=at, y1=TOP - 8, y2=TOP - 12)
+        word = tag("text", name, class_="tick", x=at, y=TOP - 15)
+        yield tag("g", title, line, lead if at > x else None, word)
+
+
+def _describe(distribution: Distribution) -> str:
+    figures = (
+        f"{name} {show_seconds(one.value)}" for name, one in distribution.percentiles.items()
+    )
+    return f"{distribution.title}, {_runs(len(distribution.values))}: {', '.join(figures)}"
+
+
+def _seeds(seeds: Sequence[int]) -> str:
+    named = ", ".join(map(str, seeds[:SEEDS_NAMED_MAX]))
+    rest = len(seeds) - SEEDS_NAMED_MAX
+    more = f" and {rest} more" if rest > 0 else ""
+    return f"{_runs(len(seeds))}, {'seed' if len(seeds) == 1 else 'seeds'} {named}{more}"
+
+
+def _runs(count: int) -> str:
+    return f"{count} run" if count == 1 else f"{count} runs"
+
+
+def _short(seconds: float, step: float) -> str:
+    """With as many decimals as the step has."""
+    return f"{seconds:.{max(0, -math.floor(math.log10(step) + 1e-9))}f}"

@@ -1,0 +1,436 @@
+"""Follows agents that run, and tells a watcher what they see: as of a run in which nobody acts.
+
+Each agent has a source, which gives a sign of life every second. One that falls silent stands still
+or cannot be reached: nobody can tell from here. One that hangs up and takes no call any more has
+ended. Neither is an error, and who comes back is followed again.
+
+The other agents are found in the member lists of those that are followed.
+"""
+
+from __future__ import annotations
+
+import time  # noqa: TID251 - real agents live in real time
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager, suppress
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from typing import Protocol
+
+import msgspec
+import trio  # noqa: TID251 - as above
+
+from swimnomad import __version__
+from swimnomad.base.names import Value
+from swimnomad.base.texts import printable
+from swimnomad.errors import SwimnomadError
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent, EventTeller
+from swimnomad.scenario.backends.agents.events import SentByKind as Traffic
+from swimnomad.scenario.runtime.observer import Life, RunObserver
+from swimnomad.tools.report.log_events import longest_suspicion
+from swimnomad.tools.report.record import VERSION, Header
+
+SILENCE_MAX = 3.0
+"""Seconds without a sign of life after which an agent counts as paused."""
+RETRY = 1.0
+"""Seconds until an agent that is not there is tried again."""
+GONE_AFTER = 0.5
+"""Seconds from the end of a connection until it is tried whether the agent is still there.
+
+By then the others have reported whether it left.
+"""
+TRAFFIC_INTERVAL = 5.0
+AGENTS_MAX = 500
+"""Agents that are followed: each costs a connection."""
+MEMBERS_MAX = 10_000
+"""Members that a record may name; an untrusted agent can invent any number."""
+
+
+_SEEN_BY_STATUS = {"alive": "alive", "leaving": "alive", "left": "left", "failed": "failed"}
+
+
+class NotThere(SwimnomadError):
+    """An agent cannot be followed now.
+
+    `is_gone`: nothing listens at its address. `is_unknown`: it does not know what it was asked.
+    """
+
+    def __init__(self, text: str, *, is_gone: bool = False, is_unknown: bool = False) -> None:
+        super().__init__(text)
+        self.is_gone = is_gone
+        self.is_unknown = is_unknown
+
+
+class ListedMember(Value, frozen=True):
+    """A member of the pool as an agent lists it; `servers` are its addresses as a Nomad server."""
+
+    name: str
+    status: str
+    host: str
+    region: str = ""
+    servers: tuple[str, ...] = ()
+
+
+class Look(Value, frozen=True):
+    """What an agent says when it is asked.
+
+    Attributes:
+        name: Its own.
+        members: Everybody it knows, itself included.
+        suspects: The members that it suspects, with the incarnation.
+        health: Its health score.
+        counters: What it has counted since its start, as `Source.counters`.
+        leader: Address of the server that it follows; None for nobody.
+        term: Of that leader; 0 if it has no part in elections.
+        process: A number that stays within a second of this for as long as the process lives, and
+            is another one for the next process; None if not known.
+        clock_ahead: Seconds by which its clock is ahead of ours.
+    """
+
+    name: str
+    members: tuple[ListedMember, ...]
+    suspects: Mapping[str, int] = msgspec.field(default_factory=dict)
+    health: int = 0
+    counters: Mapping[str, int] = msgspec.field(default_factory=dict)
+    leader: str | None = None
+    term: int = 0
+    process: float | None = None
+    clock_ahead: float = 0.0
+
+
+class Source(Protocol):
+    """One agent, and how to hear of it. Its methods raise `NotThere`."""
+
+    address: str
+    """For people, and to know it again."""
+    tells_all: bool
+    """Whether its events report ended suspicions and the leader; logs do not."""
+
+    def events(self) -> AbstractAsyncContextManager[AsyncIterator[AgentEvent | None]]:
+        """What it reports, with the time on its clock; None is a sign of life.
+
+        The first comes when nothing will be missed from there on.
+        """
+
+    async def look(self) -> Look:
+        """Ask how things are."""
+
+    async def counters(self) -> Mapping[str, int]:
+        """What it has sent since its start, as `Traffic.read` takes it."""
+
+    def at(self, host: str) -> Source:
+        """The source of an agent that is run the same way on another host."""
+
+
+@dataclass(eq=False, repr=False)
+class _Agent:
+    """What is known of a followed agent."""
+
+    source: Source
+    name: str = ""
+    life: Life = "absent"
+    heard: float = 0.0
+    """When the last sign of life came."""
+    is_heard: bool = False
+    """Whether its events are being read."""
+    process: float | None = None
+    clock_ahead: float = 0.0
+    trouble: str = ""
+    """Why it could not be followed, as last reported."""
+    suspected: dict[str, float] = field(default_factory=dict)
+    """When its log last showed a suspicion of each member. Empty if it reports recoveries."""
+
+
+def describe_recording(first: str, nodes: int) -> Header:
+    """The first line of the record of a cluster that runs.
+
+    Args:
+        first: Address of the agent that names the others.
+        nodes: How many members are alive.
+    """
+    begin = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
+    text = f"A running cluster, from {begin} on, followed through {first}"
+    return Header(
+        VERSION,
+        program=__version__,
+        scenario="recording",
+        description=printable(text),
+        backend="agents",
+        nodes=nodes,
+    )
+
+
+class Following:
+    """Follows agents for as long as `run` goes on.
+
+    Args:
+        watcher: The observer to notify.
+        tell: Called with a line for people when an agent comes or goes.
+        finds_others: Whether members of the pool are followed that nobody has named.
+        clock: Seconds since the epoch.
+    """
+
+    def __init__(
+        self,
+        watcher: RunObserver,
+        tell: Callable[[str], None],
+        *,
+        finds_others: bool = True,
+        clock: Callable[[], float] = time.time,
+    ) -> None:
+        self._clock = clock
+        self._watcher = watcher
+        self._tell = tell
+        self._finds_others = finds_others
+        self._zero = clock()
+        self._agents: dict[str, _Agent] = {}
+        self._is_full = False
+        self._regions: dict[str, str] = {}
+        """Every member that was named, and its region."""
+        self._servers: dict[str, str] = {}
+        """Address of a server to its name."""
+        self._views: dict[str, dict[str, str]] = {}
+        self._departed: set[str] = set()
+        """Members that have left by themselves, and not come back."""
+        self._traffic = Traffic()
+        self._teller = EventTeller(
+            watcher, self._known, lambda address: self._servers.get(address, address), self._region
+        )
+
+    @property
+    def now(self) -> float:
+        """Seconds since the beginning."""
+        return self._clock() - self._zero
+
+    @property
+    def followed(self) -> list[str]:
+        """Names of all agents that could be followed, if only for a while."""
+        return [agent.name for agent in self._agents.values() if agent.name]
+
+    async def run(self, sources: Sequence[Source]) -> None:
+        """Follow these agents and the members that they know, until cancelled."""
+        async with plain_nursery() as self._nursery:
+            for source in sources:
+                self._add(source)
+            self._nursery.start_soon(self._watch_silence)
+            await self._read_traffic()
+
+    def _add(self, source: Source) -> None:
+        if source.address in self._agents or self._is_full:
+            return
+        if len(self._agents) == AGENTS_MAX:
+            self._is_full = True
+            self._tell(f"{AGENTS_MAX} agents are followed, as many as can be")
+            return
+        agent = self._agents[source.address] = _Agent(source)
+        self._nursery.start_soon(self._follow, agent)
+
+    async def _follow(self, agent: _Agent) -> None:
+        """Read an agent's events again and again, whatever becomes of it."""
+        while True:
+            try:
+                async with agent.source.events() as events:
+                    async for event in events:
+                        if not agent.is_heard and not await self._begin(agent):
+                            return
+                        await self._note(agent, event)
+                error = NotThere("it has ended the connection")
+            except NotThere as found:
+                error = found
+            if agent.is_heard:
+                agent.is_heard = False
+                agent.heard = self.now
+                await trio.sleep(GONE_AFTER)
+                continue
+            self._missed(agent, error)
+            await trio.sleep(RETRY)
+
+    def _missed(self, agent: _Agent, error: NotThere) -> None:
+        """An agent could not be reached."""
+        if error.is_gone and agent.life in ("running", "paused"):
+            has_left = agent.name in self._departed
+            self._set_life(agent, agent.heard, "left" if has_left else "killed")
+            self._tell(f"{agent.name} {'has left' if has_left else 'is gone'}")
+        elif agent.life == "running":
+            self._fell_silent(agent)
+        elif agent.life == "absent" and agent.trouble != str(error):
+            agent.trouble = str(error)
+            self._tell(f"{agent.source.address} cannot be followed: {error}")
+
+    async def _begin(self, agent: _Agent) -> bool:
+        """Take in the present state of an agent whose events are reported from now on.
+
+        Returns:
+            Whether it is to be followed: not if it is at another address already.
+        """
+        look = await agent.source.look()
+        twins = [one for one in self._agents.values() if one.name == look.name and one is not agent]
+        if any(one.is_heard for one in twins):
+            return False
+        agent.is_heard = True
+        agent.name, agent.clock_ahead = look.name, look.clock_ahead
+        if not _is_same_process(agent.process, look.process):
+            if agent.life in ("running", "paused"):  # so quickly that nobody missed it
+                self._set_life(agent, agent.heard, "killed")
+            self._views.pop(agent.name, None)
+            agent.suspected.clear()
+            counted = look.counters if agent.process is None else {}
+            self._traffic.begin(agent.name, counted)
+        agent.process = look.process
+        agent.heard = self.now
+        self._departed.discard(agent.name)
+        self._take_members(agent, look)
+        if agent.life != "running":
+            self._tell(f"{agent.name} is {'followed' if agent.life == 'absent' else 'back'}")
+            self._set_life(agent, agent.heard, "running")
+        self._take_views(agent, look)
+        return True
+
+    def _take_members(self, agent: _Agent, look: Look) -> None:
+        """Name the members of a list, and follow those that nobody has followed yet."""
+        for member in look.members:
+            if member.name not in self._regions and len(self._regions) < MEMBERS_MAX:
+                self._regions[member.name] = member.region
+                self._watcher.life(self.now, member.name, member.region, "absent")
+            if member.name not in self._regions:
+                continue  # there are too many
+            self._servers.update(dict.fromkeys(member.servers, member.name))
+            is_other = member.name != look.name and member.status == "alive" and member.host
+            if self._finds_others and is_other:
+                known = [one.name for one in self._agents.values()]
+                if member.name not in known:
+                    self._add(agent.source.at(member.host))
+
+    def _take_views(self, agent: _Agent, look: Look) -> None:
+        """Tell what is different from what is known of an agent."""
+        now, name = agent.heard, agent.name
+        for member in look.members:
+            # HashiCorp's agents list a suspect as alive.
+            is_logged = member.name in agent.suspected and member.status == "alive"
+            is_suspect = is_logged or member.name in look.suspects
+            seen = "suspect" if is_suspect else _SEEN_BY_STATUS.get(member.status, "none")
+            if not is_logged:
+                agent.suspected.pop(member.name, None)
+            if self._sees(name, member.name, seen):
+                incarnation = look.suspects.get(member.name)
+                self._watcher.saw(now, name, member.name, seen, incarnation)
+        if look.health:
+            self._watcher.health(now, name, look.health)
+        self._take_leader(now, look)
+
+    def _take_leader(self, now: float, look: Look) -> None:
+        if look.term:
+            leader = look.leader and self._servers.get(look.leader, look.leader)
+            region = self._region(look.name)
+            self._teller.leaders.named(now, look.name, region, leader or None, look.term)
+
+    async def _note(self, agent: _Agent, event: AgentEvent | None) -> None:
+        """Take in a sign of life, and what it says."""
+        agent.heard = self.now
+        if agent.life == "paused":
+            self._tell(f"{agent.name} answers again")
+            self._set_life(agent, agent.heard, "running")
+            # Its timers did not fire during the pause, so the deadlines start again.
+            agent.suspected = dict.fromkeys(agent.suspected, agent.heard)
+            self._take_views(agent, await agent.source.look())
+        if event is None:
+            self._expire_suspicions(agent)
+            return
+        if event.event == "node-suspected" and not agent.source.tells_all:
+            view = self._views.get(agent.name, {}).get(event.node)
+            if view in ("failed", "left") or event.node not in self._regions:
+                return  # A probe that was already running ends after the member is gone.
+            # A repeated line may be a new suspicion after a refutation that was not logged.
+            agent.suspected[event.node] = agent.heard
+            if view == "suspect":
+                return
+        is_join = event.event == "member-joined"
+        if event.event == "events-lost" or (is_join and event.node not in self._regions):
+            look = await agent.source.look()
+            self._take_members(agent, look)
+            if not is_join:
+                self._take_views(agent, look)
+        if is_join:
+            self._departed.discard(event.node)
+        elif event.event == "member-left" and not event.forced and event.node in self._regions:
+            self._departed.add(event.node)
+        if seen := SEEN_BY_EVENT.get(event.event):
+            self._sees(agent.name, event.node, seen)
+            if seen != "suspect":
+                agent.suspected.pop(event.node, None)
+        at = max(event.time - agent.clock_ahead - self._zero, 0.0)
+        self._teller.note(at, agent.name, event)
+        if event.event == "self-refuted":
+            self._clear(at, agent.name)
+
+    def _clear(self, now: float, subject: str) -> None:
+        """End the logged suspicions of a member that has refuted."""
+        for agent in self._agents.values():
+            if subject in agent.suspected:
+                self._recover(now, agent, subject)
+
+    def _expire_suspicions(self, agent: _Agent) -> None:
+        """End the logged suspicions that would have led to a failure event by now."""
+        # The margin lets the failure's log line arrive first.
+        limit = longest_suspicion(len(self._regions)) + SILENCE_MAX
+        for subject, since in list(agent.suspected.items()):
+            if agent.heard - since > limit:
+                self._recover(agent.heard, agent, subject)
+
+    def _recover(self, now: float, agent: _Agent, subject: str) -> None:
+        del agent.suspected[subject]
+        if self._sees(agent.name, subject, "alive"):
+            self._watcher.saw(now, agent.name, subject, "alive")
+
+    def _sees(self, observer: str, subject: str, seen: str) -> bool:
+        """Remember a view; tell whether it is news."""
+        views = self._views.setdefault(observer, {})
+        is_news = observer != subject and subject in self._regions and views.get(subject) != seen
+        if is_news:
+            views[subject] = seen
+        return is_news
+
+    def _set_life(self, agent: _Agent, now: float, life: Life) -> None:
+        agent.life = life
+        self._watcher.life(now, agent.name, self._region(agent.name), life)
+        if life != "running":
+            self._teller.leaders.gone(now, agent.name)
+
+    async def _watch_silence(self) -> None:
+        while True:
+            await trio.sleep(SILENCE_MAX / 6)
+            for agent in self._agents.values():
+                is_silent = self.now - agent.heard > SILENCE_MAX
+                if agent.is_heard and agent.life == "running" and is_silent:
+                    self._fell_silent(agent)
+
+    def _fell_silent(self, agent: _Agent) -> None:
+        self._set_life(agent, agent.heard, "paused")
+        self._tell(f"{agent.name} does not answer")
+
+    async def _read_traffic(self) -> None:
+        while True:
+            await trio.sleep(TRAFFIC_INTERVAL)
+            with trio.move_on_after(TRAFFIC_INTERVAL):
+                async with plain_nursery() as nursery:
+                    for agent in self._agents.values():
+                        if agent.is_heard and agent.life == "running":
+                            nursery.start_soon(self._count, agent)
+            self._watcher.sent(self.now, self._traffic.take())
+
+    async def _count(self, agent: _Agent) -> None:
+        with suppress(NotThere):  # which its events will tell, too
+            if agent.source.tells_all:
+                self._traffic.read(agent.name, await agent.source.counters())
+            else:
+                self._take_leader(self.now, await agent.source.look())
+
+    def _known(self, name: str) -> str | None:
+        return name if name in self._regions else None
+
+    def _region(self, name: str) -> str:
+        return self._regions.get(name, "")
+
+
+def _is_same_process(one: float | None, other: float | None) -> bool:
+    return one is not None and other is not None and abs(one - other) < 1.0

@@ -1,0 +1,55 @@
+"""HTML and SVG as trees: text from results and files can never become markup."""
+
+from __future__ import annotations
+
+from typing import TypeAlias
+from xml.etree.ElementTree import Element, tostring
+
+from swimnomad.base.texts import printable
+
+Child: TypeAlias = Element | str | None
+
+
+def tag(name: str, *children: Child, **attributes: str | float | None) -> Element:
+    """An element.
+
+    Args:
+        name: Of the element.
+        children: What is in it; None is left out.
+        attributes: `class_` and others that are words of Python end with an underscore, which is
+            dropped; inner ones become hyphens. None is left out.
+    """
+    element = Element(name)
+    for key, value in attributes.items():
+        if value is not None:
+            text = value if isinstance(value, str) else f"{round(value, 2):g}"
+            element.set(key.rstrip("_").replace("_", "-"), printable(text, keep="\n"))
+    for child in children:
+        if isinstance(child, str):
+            _add_text(element, printable(child, keep="\n"))
+        elif child is not None:
+            element.append(child)
+    return element
+
+
+def _add_text(element: Element, text: str) -> None:
+    if len(element):
+        last = element[-1]
+        last.tail = (last.tail or "") + text
+    else:
+        element.text = (element.text or "") + text
+
+
+def document(title: str, css: str, *body: Child) -> str:
+    """A whole page that loads nothing and runs no script."""
+    policy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'"
+    head = tag(
+        "head",
+        tag("meta", charset="utf-8"),
+        tag("meta", http_equiv="Content-Security-Policy", content=policy),
+        tag("meta", name_="viewport", content="width=device-width, initial-scale=1"),
+        tag("title", title),
+        tag("style", css),
+    )
+    page = tag("html", head, tag("body", tag("main", *body)), lang="en")
+    return f"<!doctype html>\n{tostring(page, 'unicode', method='html')}\n"

@@ -1,0 +1,308 @@
+"""The page that sums up many runs: `index.html` in the folder of `run --seeds … --report`.
+
+It is made of results alone and needs no script: every run as a small square, how long things took
+as histograms, the checks, and the runs that deserve a look, with a link to the page of each.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Container, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import quote
+from xml.etree.ElementTree import Element
+
+from swimnomad.scenario.runtime.flap_text import flap_rows
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
+from swimnomad.tools.batch.statistics import Percentile, wilson_interval
+from swimnomad.tools.report.distributions import distributions_of, histogram
+from swimnomad.tools.report.markup import document, tag
+from swimnomad.tools.report.page import page_style
+
+SQUARES_MAX = 2000
+"""More runs than this share squares."""
+NUMBERED_MAX = 200
+"""So many squares have room for the seed."""
+FLAP_ROWS_MAX = 10
+DETAIL_MAX = 600
+"""Characters of what went wrong in one run."""
+LEGEND = (
+    "Ranges in parentheses are 95% confidence intervals: Wilson's for the pass rate, and from order"
+    " statistics for percentiles over runs."
+)
+
+
+@dataclass(frozen=True)
+class RunSet:
+    """The runs of one scenario.
+
+    Attributes:
+        name: Of the scenario.
+        description: What the scenario says of itself.
+        backend: Where they ran.
+        total: How many there were to be; after Ctrl-C there are fewer.
+        results: In the order of the seeds.
+        reasons: Seeds that deserve a look, with the reasons, the worst first.
+        pages: Seeds of the runs that have a page.
+        address_of: Gives the address of a run's page, or of its report as text.
+        repeat: Gives the command that repeats a run.
+    """
+
+    name: str
+    description: str
+    backend: str
+    total: int
+    results: Sequence[Result]
+    reasons: Mapping[int, Sequence[str]]
+    pages: Container[int]
+    address_of: Callable[[int], str]
+    repeat: Callable[[int], str]
+
+    @property
+    def passed(self) -> int:
+        """How many passed."""
+        return sum(result.passed for result in self.results)
+
+
+def overview_page(runs: RunSet) -> str:
+    """The page of one scenario that ran with many seeds; at least one result is there."""
+    charts = [
+        tag(
+            "figure",
+            tag("figcaption", one.title),
+            histogram(one, runs.pages, runs.address_of),
+            _percentiles(one.percentiles),
+        )
+        for one in distributions_of(runs.results)
+    ]
+    return document(
+        f"{runs.name}: {len(runs.results)} runs",
+        overview_style(),
+        tag("h1", runs.name),
+        tag("p", runs.description, class_="about"),
+        tag("p", " ".join(summarize_runs(runs.results)), id="summary"),
+        _figures(runs),
+        tag("h2", "All runs"),
+        _key(),
+        _squares(runs),
+        *_flaps(runs.results),
+        tag("h2", "Distributions") if charts else None,
+        tag("div", *charts, class_="charts") if charts else None,
+        tag("h2", "Notable runs") if runs.reasons else None,
+        _worst(runs) if runs.reasons else None,
+        tag("h2", "Checks"),
+        _checks(runs.results),
+        tag("p", LEGEND, class_="quiet"),
+    )
+
+
+def scenarios_page(sets: Sequence[RunSet], addresses: Sequence[str]) -> str:
+    """The page that lists several scenarios, with the address of what there is to see of each."""
+    rows = []
+    for runs, address in zip(sets, addresses, strict=True):
+        count = len(runs.results)
+        has_all_passed = runs.passed == count == runs.total
+        outcome = (
+            "passed" if has_all_passed else "FAILED" if runs.passed < count else "not finished"
+        )
+        if runs.total > 1:
+            outcome = f"{runs.passed} of {count} passed"
+        first_failed = next((result for result in runs.results if not result.passed), None)
+        rows.append(
+            (
+                tag("a", runs.name, href=address),
+                tag("span", outcome, class_="passed" if has_all_passed else "failed"),
+                _total([result.flaps for result in runs.results]),
+                _total([result.false_positives for result in runs.results]),
+                _longest(result.detection.max_s for result in runs.results),
+                _nearest(runs.results),
+                _what_failed(first_failed) if first_failed else runs.description,
+            )
+        )
+    failed = sum(runs.passed < len(runs.results) for runs in sets)
+    headline = f"{len(sets)} scenarios" + (f", {failed} with failed runs" if failed else "")
+    figures = ("Flaps", "False positives", "Slowest detection", "Closest call")
+    headings = ("Scenario", "Outcome", *figures, "")
+    return document(
+        f"{len(sets)} scenarios", overview_style(), tag("h1", headline), _table(headings, rows)
+    )
+
+
+def overview_style() -> str:
+    """The styles of this page, with those that it shares."""
+    return page_style() + Path(__file__).with_name("overview.css").read_text(encoding="utf-8")
+
+
+def _figures(runs: RunSet) -> Element:
+    passed, count = runs.passed, len(runs.results)
+    low, high = wilson_interval(passed, count)
+    rate = f"{passed} of {count} ({passed / count:.1%}; {low:.1%} to {high:.1%})"
+    pairs = [("Passed", tag("dd", rate, class_="passed" if passed == count else "failed"))]
+    if count < runs.total:
+        pairs.append(("Interrupted", tag("dd", f"after {count} of {runs.total} runs")))
+    pairs.append(("Flaps", tag("dd", _total([result.flaps for result in runs.results]))))
+    false_positives = [result.false_positives for result in runs.results]
+    pairs.append(("False positives", tag("dd", _total(false_positives))))
+    if any(result.close_calls is not None for result in runs.results):
+        calls = sum(result.close_calls or 0 for result in runs.results)
+        hit = sum(bool(result.close_calls) for result in runs.results)
+        text = f"{calls} in {plural(hit, 'run')}, the closest with {_nearest(runs.results)} left"
+        pairs.append(("Close calls", tag("dd", text if calls else "none")))
+    pairs.append(("Backend", tag("dd", runs.backend)))
+    return tag("dl", *(tag("div", tag("dt", name), value) for name, value in pairs))
+
+
+def _total(counts: Sequence[int]) -> Element | str:
+    """Return the sum of a count that should be 0 in each run, and the number of affected runs."""
+    total = sum(counts)
+    if not total:
+        return "none"
+    runs = "" if len(counts) == 1 else f" in {plural(sum(map(bool, counts)), 'run')}"
+    return tag("span", f"{total}{runs}", class_="failed")
+
+
+def _flaps(results: Sequence[Result]) -> Iterator[Element]:
+    """Yield the section that lists the nodes with the most flaps, if any node flapped."""
+    rows = flap_rows(
+        [flap for result in results for flap in result.flap_episodes if not flap.across_partition]
+    )
+    if not rows:
+        return
+    shown = [(node, str(count), *rest) for node, count, *rest in rows[:FLAP_ROWS_MAX]]
+    yield tag("h2", "Flaps in all runs")
+    yield _table(("Node", "Flaps", "Longest", "Most common cause"), shown)
+    if len(rows) > len(shown):
+        yield tag("p", f"{plural(len(rows) - len(shown), 'more node')} flapped.", class_="quiet")
+
+
+def _nearest(results: Sequence[Result]) -> str:
+    left = [result.closest_call.left_s for result in results if result.closest_call is not None]
+    return show_seconds(min(left)) if left else "–"
+
+
+def _longest(found: Iterator[float | None]) -> str:
+    times = [time for time in found if time is not None]
+    return show_seconds(max(times)) if times else "–"
+
+
+def _key() -> Element:
+    flapped = "passed with flaps or false positives"
+    words = (("passed", "passed"), ("failed", "failed"), ("false", flapped))
+    parts: list[Element | str] = []
+    for kind, text in words:
+        parts += [tag("i", class_=kind), f"{text} "]
+    return tag(
+        "p",
+        *parts,
+        tag("span", "Outlined runs link to their report, the others to their result as text."),
+        class_="key",
+    )
+
+
+def _squares(runs: RunSet) -> Element:
+    """A square for each run, or for several neighbours."""
+    size = -(-len(runs.results) // SQUARES_MAX)
+    groups = [runs.results[at : at + size] for at in range(0, len(runs.results), size)]
+    is_numbered = len(groups) <= NUMBERED_MAX
+    squares = [_square(runs, group, is_numbered=is_numbered) for group in groups]
+    return tag("div", *squares, class_="squares numbered" if is_numbered else "squares")
+
+
+def _square(runs: RunSet, group: Sequence[Result], *, is_numbered: bool) -> Element:
+    failed = [result for result in group if not result.passed]
+    shown = failed[0] if failed else max(group, key=lambda one: (one.flaps, one.false_positives))
+    if failed:
+        kind, outcome = "failed", f"FAILED: {_what_failed(shown)}"
+    elif shown.flaps or shown.false_positives:
+        counts = plural(shown.flaps, "flap"), plural(shown.false_positives, "false positive")
+        kind, outcome = "false", f"passed with {' and '.join(counts)}"
+    else:
+        kind, outcome = "passed", "passed"
+    title = f"seed {shown.seed}: {outcome}"
+    if len(group) > 1:
+        title = f"{len(failed)} of seeds {group[0].seed} to {group[-1].seed} failed; {title}"
+    has_page = shown.seed in runs.pages
+    return tag(
+        "a",
+        str(shown.seed) if is_numbered else None,
+        class_=f"{kind} paged" if has_page else kind,
+        href=runs.address_of(shown.seed),
+        title=title,
+        tabindex=None if has_page else "-1",  # thousands of them would bar the way
+    )
+
+
+def _worst(runs: RunSet) -> Element:
+    by_seed = {result.seed: result for result in runs.results}
+    rows = []
+    for seed, reasons in runs.reasons.items():
+        result = by_seed[seed]
+        what = [] if result.passed else [tag("div", _what_failed(result))]
+        rows.append(
+            (
+                tag("a", f"seed {seed}", href=runs.address_of(seed)),
+                tag("span", ", ".join(reasons), class_=None if result.passed else "failed"),
+                str(result.flaps),
+                _longest(iter((result.detection.max_s,))),
+                "–" if result.convergence_s is None else show_seconds(result.convergence_s),
+                _nearest((result,)),
+                tag("div", *what, tag("code", runs.repeat(seed))),
+            )
+        )
+    figures = ("Flaps", "Detection", "Convergence", "Closest call")
+    return _table(("Run", "Reason", *figures, "Failed checks and command to repeat"), rows)
+
+
+def _what_failed(result: Result) -> str:
+    found = "; ".join(
+        f"{check.name}: expected {check.expected}, measured {check.measured}"
+        for check in result.checks
+        if not check.passed
+    )
+    return found if len(found) <= DETAIL_MAX else f"{found[: DETAIL_MAX - 1]}…"
+
+
+def _checks(results: Sequence[Result]) -> Element:
+    """Each check with how often it held.
+
+    Checks are identified by name and text, since steps that could not be done are among them.
+    """
+    held: Counter[tuple[str, str]] = Counter()
+    counts: Counter[tuple[str, str]] = Counter()
+    for result in results:
+        for check in result.checks:
+            counts[check.name, check.expected] += 1
+            held[check.name, check.expected] += check.passed
+    rows = []
+    for (name, expected), count in counts.items():
+        passed = held[name, expected]
+        kind = "passed" if passed == count else "failed"
+        rows.append((name, expected, tag("span", f"{passed} of {count}", class_=kind)))
+    return _table(("Check", "Expected", "Passed"), rows)
+
+
+def _table(headings: Sequence[str], rows: Sequence[Sequence[Element | str]]) -> Element:
+    """A table whose rows become blocks on narrow screens, where each cell has its own heading."""
+    head = tag("tr", *(tag("th", text, scope="col") for text in headings))
+    body = (
+        tag(
+            "tr",
+            *(tag("td", cell, data_name=name) for name, cell in zip(headings, row, strict=True)),
+        )
+        for row in rows
+    )
+    return tag("div", tag("table", tag("thead", head), tag("tbody", *body)), class_="wide")
+
+
+def _percentiles(found: Mapping[str, Percentile]) -> Element:
+    parts = (tag("span", tag("b", name), f" {show_interval(one)}") for name, one in found.items())
+    return tag("p", *parts, class_="percentiles")
+
+
+def run_address(folder: str, path: str) -> str:
+    """The address of a file in a folder beside the page; names of folders may hold anything."""
+    return f"{quote(folder)}/{path}"

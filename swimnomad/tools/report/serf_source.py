@@ -1,0 +1,207 @@
+"""Hears of a real Serf agent on its RPC port: by its log, which tells more than its event stream.
+
+Serf's events come in batches, seconds late; its log tells at once, see `log_events`. It begins with
+old lines. The agent also logs that we have connected: what follows is new.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager, suppress
+from typing import Any, Final, cast
+
+import trio  # noqa: TID251 - real agents live in real time
+
+from swimnomad.base.names import Address, host_of_ip
+from swimnomad.errors import MalformedMessage
+from swimnomad.live.ipc.codec import pack
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.protocol.wire.dialect import load_untrusted
+from swimnomad.protocol.wire.objects import ObjectSplitter
+from swimnomad.scenario.backends.agents.events import AgentEvent
+from swimnomad.tools.report.following import ListedMember, Look, NotThere
+from swimnomad.tools.report.log_events import read_line, stamped
+
+PORT: Final = 7373
+ANSWER_TIME: Final = 10.0
+HEARTBEAT: Final = 1.0
+"""Seconds between two questions that show whether it is alive."""
+READ_BYTES: Final = 65_536
+_CONNECTED: Final = "agent.ipc: Accepted client: "
+_QUESTION, _MONITOR, _SIGN = 0, 1, 2
+"""Numbers of requests: of those with one answer, of that for the log, and of the signs of life."""
+
+
+class _Connection:
+    """A conversation with an agent. What fails is a `NotThere`."""
+
+    def __init__(self, stream: trio.SocketStream) -> None:
+        self._stream = stream
+        self._splitter = ObjectSplitter()
+        self._objects: deque[Any] = deque()
+        self._lock = trio.Lock()
+
+    @property
+    def own_address(self) -> str:
+        """Ours, as the agent logs it."""
+        host, port = self._stream.socket.getsockname()[:2]
+        return str(Address(host, port))
+
+    async def send(self, command: str, seq: int, **body: object) -> None:
+        """Ask; the answer has the same number."""
+        data = pack({"Command": command, "Seq": seq}) + (pack(body) if body else b"")
+        try:
+            async with self._lock:
+                await self._stream.send_all(data)
+        except (trio.BrokenResourceError, trio.ClosedResourceError):
+            raise NotThere("it has ended the connection") from None
+
+    async def read(self) -> Any:  # noqa: ANN401 - whatever it says
+        """The next object."""
+        while not self._objects:
+            try:
+                data = await self._stream.receive_some(READ_BYTES)
+                if not data:
+                    raise NotThere("it has ended the connection")
+                found = self._splitter.receive(bytes(data))
+                self._objects += map(load_untrusted, found)
+            except (trio.BrokenResourceError, trio.ClosedResourceError):
+                raise NotThere("it has ended the connection") from None
+            except MalformedMessage as error:
+                raise NotThere(f"it does not speak Serf's RPC ({error})") from None
+        return self._objects.popleft()
+
+    async def read_header(self) -> int:
+        """The number of the request that the next object belongs to."""
+        header = await self.read()
+        if not isinstance(header, dict) or not isinstance(header.get(b"Seq"), int):
+            raise NotThere("it does not speak Serf's RPC")
+        if error := _text(header.get(b"Error")):
+            raise NotThere(error)
+        return cast("int", header[b"Seq"])
+
+    async def ask(
+        self, command: str, seq: int = _QUESTION, *, has_body: bool = True, **body: object
+    ) -> Any:  # noqa: ANN401 - as `read`
+        """Send a request and return its response; no other response may be outstanding."""
+        with trio.move_on_after(ANSWER_TIME):
+            await self.send(command, seq, **body)
+            await self.read_header()
+            return await self.read() if has_body else None
+        # An HTTP server accepts the connection, then waits for the end of a request line.
+        hint = f"; is this Serf's RPC port ({PORT} by default)?" if command == "handshake" else ""
+        raise NotThere(f"no response to Serf's {command} request in {ANSWER_TIME:g} s{hint}")
+
+
+class SerfSource:
+    """One real Serf agent.
+
+    Args:
+        place: Where it answers, `host:port`.
+        key: What it wants to hear first (`-rpc-auth`); empty if nothing.
+    """
+
+    tells_all = False
+
+    def __init__(self, place: Address, key: str = "") -> None:
+        self.address = f"serf at {place}"
+        self._place = place
+        self._key = key
+        self._name = ""
+
+    @asynccontextmanager
+    async def events(self) -> AsyncIterator[AsyncIterator[AgentEvent | None]]:
+        """What its log tells from now on."""
+        async with self._connected() as connection, plain_nursery() as nursery:
+            await connection.ask("monitor", _MONITOR, has_body=False, LogLevel="DEBUG")
+            nursery.start_soon(_keep_asking, connection)
+            yield self._events_in(connection)
+            nursery.cancel_scope.cancel()
+
+    async def look(self) -> Look:
+        """Ask for its members and figures."""
+        async with self._connected() as connection:
+            listed = await connection.ask("members")
+            stats = await connection.ask("stats")
+        try:
+            members = tuple(map(_read_member, listed[b"Members"] or ()))
+            self._name = _text(stats[b"agent"][b"name"])
+        except (TypeError, KeyError, AttributeError):
+            raise NotThere("it answers what no Serf agent does") from None
+        return Look(self._name, members, health=_health_in(stats))
+
+    async def counters(self) -> Mapping[str, int]:
+        """Serf does not tell."""
+        return {}
+
+    def at(self, host: str) -> SerfSource:
+        """The agent with the same port on another host."""
+        return SerfSource(Address(host, self._place.port), self._key)
+
+    @asynccontextmanager
+    async def _connected(self) -> AsyncIterator[_Connection]:
+        try:
+            with trio.fail_after(ANSWER_TIME):
+                stream = await trio.open_tcp_stream(*self._place)
+        except OSError as error:
+            raise NotThere(f"no connection ({error})", is_gone=True) from None
+        except trio.TooSlowError:
+            raise NotThere("no connection in time") from None
+        async with stream:
+            connection = _Connection(stream)
+            await connection.ask("handshake", has_body=False, Version=1)
+            if self._key:
+                await connection.ask("auth", has_body=False, AuthKey=self._key)
+            yield connection
+
+    async def _events_in(self, connection: _Connection) -> AsyncIterator[AgentEvent | None]:
+        """Events, and a sign of life a second; nothing before the old lines are over."""
+        arrival, is_new, signs = _CONNECTED + connection.own_address, False, 0
+        health = 0
+        while True:
+            number, record = await connection.read_header(), await connection.read()
+            if number == _MONITOR:
+                line = _text(record.get(b"Log")) if isinstance(record, dict) else ""
+                if is_new:
+                    if event := read_line(line, self._name):
+                        yield stamped(event)
+                elif arrival in line:
+                    is_new = True
+                    yield None
+                continue
+            signs += 1
+            # Perhaps the log does not tell who connects; old lines do not take a second.
+            is_new = is_new or signs > 1
+            if is_new:
+                yield None
+                if (score := _health_in(record)) != health:
+                    health = score
+                    yield stamped(AgentEvent("health-changed", node=self._name, score=score))
+
+
+async def _keep_asking(connection: _Connection) -> None:
+    with suppress(NotThere):  # who reads finds out as well
+        while True:
+            await connection.send("stats", _SIGN)
+            await trio.sleep(HEARTBEAT)
+
+
+def _read_member(record: Any) -> ListedMember:  # noqa: ANN401 - whatever the agent says
+    ip, tags = record[b"Addr"], record[b"Tags"] or {}
+    return ListedMember(
+        name=_text(record[b"Name"]),
+        status=_text(record[b"Status"]),
+        host=host_of_ip(ip) if isinstance(ip, bytes) and len(ip) in (4, 16) else "",
+        region=_text(tags.get(b"region")),
+    )
+
+
+def _health_in(stats: Any) -> int:  # noqa: ANN401 - as above
+    """The health score among an agent's figures; earlier versions have none."""
+    text = _text(stats.get(b"serf", {}).get(b"health_score")) if isinstance(stats, dict) else ""
+    return int(text) if text.isdecimal() and len(text) < 10 else 0
+
+
+def _text(value: object) -> str:
+    return value.decode("utf-8", "replace") if isinstance(value, bytes) else ""

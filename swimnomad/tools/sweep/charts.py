@@ -1,0 +1,229 @@
+"""Pictures of a sweep: a curve for one setting, a heat map for two, several maps for more."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from itertools import islice, product
+from xml.etree.ElementTree import Element
+
+from swimnomad.tools.report.distributions import nice_step
+from swimnomad.tools.report.markup import tag
+from swimnomad.tools.sweep.grid import Setting
+from swimnomad.tools.sweep.measures import (
+    MEASURES,
+    Estimate,
+    show_interval,
+    show_number,
+    show_round,
+)
+from swimnomad.tools.sweep.outcomes import Combination
+
+MAPS_MAX = 12
+"""Heat maps of one measure: more would be a wall of colour. The table has all."""
+CURVES_MAX = 6
+"""Curves in one picture: so many colours can be told apart."""
+HEAT_MAX = 62
+"""Per cent of colour in the highest cell: text stays readable on it."""
+WIDTH, HEIGHT = 460, 250
+LEFT, RIGHT, TOP, BOTTOM = 62, 14, 12, 46
+FLOOR = HEIGHT - BOTTOM
+TICKS_MAX = 5
+LETTER = 6.5
+"""Width of a letter below the axis."""
+
+
+@dataclass(frozen=True)
+class Picture:
+    """One measure of all combinations.
+
+    Attributes:
+        name: Of the measure.
+        settings: Those with more than one value, the one with most values first.
+        headings: Key of each setting to what it is called on the page.
+        combinations: What there is, by the values of `settings`.
+        pages: Values of a combination to the address of its slowest run.
+    """
+
+    name: str
+    settings: Sequence[Setting]
+    headings: Mapping[str, str]
+    combinations: Mapping[tuple[str, ...], Combination]
+    pages: Mapping[tuple[str, ...], str]
+
+    @cached_property
+    def span(self) -> tuple[float, float]:
+        """The lowest and the highest value."""
+        values = [one.measures[self.name].value for one in self.combinations.values()]
+        known = [value for value in values if math.isfinite(value)] or [0.0]
+        return min(known), max(known)
+
+    def found(self, values: tuple[str, ...]) -> Estimate | None:
+        """What some combination says; None if it has not run."""
+        one = self.combinations.get(values)
+        return None if one is None else one.measures[self.name]
+
+    def text(self, values: tuple[str, ...]) -> str:
+        """What can be read when somebody points at a combination."""
+        one, quantity = self.combinations[values], MEASURES[self.name].quantity
+        found = one.measures[self.name]
+        pairs = ", ".join(f"{self.headings[key]} {value}" for key, value in one.settings.items())
+        number = f"{show_number(found.value, quantity)} ({show_interval(found, quantity)})"
+        return f"{pairs}: {number} in {one.runs} runs; slowest: seed {one.slowest_seed}"
+
+
+def draw(picture: Picture) -> list[Element]:
+    """Everything that shows one measure; at least one setting has several values."""
+    if len(picture.settings) == 1:
+        return [curves(picture)]
+    rows, columns, *others = picture.settings
+    maps = [
+        heat_map(picture, rows, columns, dict(zip((one.key for one in others), rest, strict=True)))
+        for rest in islice(product(*(one.values for one in others)), MAPS_MAX)
+    ]
+    is_plain = not others and len(columns.values) <= CURVES_MAX
+    return [*maps, curves(picture)] if is_plain else maps
+
+
+def heat_map(
+    picture: Picture, rows: Setting, columns: Setting, others: Mapping[str, str]
+) -> Element:
+    """A table of two settings whose cells are the darker the more they say.
+
+    Args:
+        picture: The measure.
+        rows: Its values go down.
+        columns: Its values go across.
+        others: What the other settings are in all cells.
+    """
+    across, down = (picture.headings[one.key] for one in (columns, rows))
+    head = [
+        tag("tr", tag("td"), tag("th", across, scope="colgroup", colspan=str(len(columns.values)))),
+        tag("tr", tag("th", down), *(tag("th", one, scope="col") for one in columns.values)),
+    ]
+    body = [
+        tag(
+            "tr",
+            tag("th", row, scope="row"),
+            *(_heat_cell(picture, (row, column, *others.values())) for column in columns.values),
+        )
+        for row in rows.values
+    ]
+    caption = ", ".join(f"{picture.headings[key]} {value}" for key, value in others.items())
+    return tag(
+        "table",
+        tag("caption", caption) if caption else None,
+        tag("thead", *head),
+        tag("tbody", *body),
+        class_="heat",
+    )
+
+
+def _heat_cell(picture: Picture, values: tuple[str, ...]) -> Element:
+    found = picture.found(values)
+    if found is None:
+        return tag("td", "–")
+    low, high = picture.span
+    share = 1.0 if math.isinf(found.value) else (found.value - low) / (high - low or 1.0)
+    text = show_number(found.value, MEASURES[picture.name].quantity)
+    page = picture.pages.get(values)
+    return tag(
+        "td",
+        tag("a", text, href=page) if page else text,
+        class_="never" if math.isinf(found.value) else None,
+        style=f"--heat: {share * HEAT_MAX:.0f}%",
+        title=picture.text(values),
+    )
+
+
+def curves(picture: Picture) -> Element:
+    """The measure over the first setting, one curve for each value of the second, if there is one.
+
+    Values stand at equal distances: they need not be numbers. Bars are the 95 % intervals.
+    """
+    along, *others = picture.settings
+    series = others[0].values if others else ("",)
+    top = _top(picture)
+    step = nice_step(top, TICKS_MAX)
+    ceiling = math.ceil(top / step - 1e-9) * step
+    room = (WIDTH - LEFT - RIGHT) / len(along.values)
+
+    def height(value: float) -> float:
+        return FLOOR - min(value / ceiling, 1.0) * (FLOOR - TOP)
+
+    parts = [*_levels(picture, step, ceiling), *_names(along.values, room)]
+    middle = (LEFT + WIDTH - RIGHT) / 2
+    parts.append(tag("text", picture.headings[along.key], class_="tick", x=middle, y=HEIGHT - 10))
+    for number, one in enumerate(series):
+        places = [
+            (LEFT + room * (place + 0.5) + 5 * (number - (len(series) - 1) / 2), values)
+            for place, value in enumerate(along.values)
+            if (values := (value, one) if others else (value,)) in picture.combinations
+        ]
+        parts.append(_curve(picture, places, height, number))
+    title = MEASURES[picture.name].title
+    drawing = tag(
+        "svg", *parts, viewBox=f"0 0 {WIDTH} {HEIGHT}", role="group", aria_label=f"{title}, curves"
+    )
+    return tag("figure", drawing, _key(picture, others[0]) if others else None)
+
+
+Height = Callable[[float], float]
+
+
+def _curve(
+    picture: Picture, places: Sequence[tuple[float, tuple[str, ...]]], height: Height, number: int
+) -> Element:
+    points, marks = [], []
+    for x, values in places:
+        found = picture.combinations[values].measures[picture.name]
+        y = height(found.value)
+        points.append(f"{x:.1f},{y:.1f}")
+        low = found.value if found.low is None else found.low
+        high = found.value if found.high is None else found.high
+        page = picture.pages.get(values)
+        marks.append(
+            tag(
+                "a" if page else "g",
+                tag("title", picture.text(values)),
+                tag("line", x1=x, x2=x, y1=height(low), y2=height(high)),
+                tag("circle", cx=x, cy=y, r=4),
+                href=page,
+            )
+        )
+    return tag("g", tag("polyline", points=" ".join(points)), *marks, class_=f"series-{number}")
+
+
+def _top(picture: Picture) -> float:
+    """The highest value that is drawn; intervals of rare events may reach far beyond it."""
+    _, highest = picture.span
+    found = [one.measures[picture.name] for one in picture.combinations.values()]
+    ends = [end for one in found for end in (one.value, one.high or 0.0)]
+    known = [end for end in ends if math.isfinite(end)]
+    return min(max(known, default=highest), 2 * highest) or max(known, default=0.0) or 1.0
+
+
+def _levels(picture: Picture, step: float, ceiling: float) -> Iterator[Element]:
+    quantity = MEASURES[picture.name].quantity
+    for number in range(round(ceiling / step) + 1):
+        y = FLOOR - number * step / ceiling * (FLOOR - TOP)
+        yield tag("line", class_="grid", x1=LEFT, x2=WIDTH - RIGHT, y1=y, y2=y)
+        text = show_round(number * step, quantity)
+        yield tag("text", text, class_="tick name", x=LEFT - 6, y=y + 4)
+
+
+def _names(values: Sequence[str], room: float) -> Iterator[Element]:
+    """The values below the axis; where they are too long for their room, only some."""
+    every = math.ceil((max(map(len, values)) + 1) * LETTER / room)
+    for place in range(0, len(values), every):
+        yield tag("text", values[place], class_="tick", x=LEFT + room * (place + 0.5), y=FLOOR + 17)
+
+
+def _key(picture: Picture, setting: Setting) -> Element:
+    """Which colour is which value."""
+    parts: list[Element | str] = [f"{picture.headings[setting.key]}: "]
+    for number, value in enumerate(setting.values):
+        parts += [tag("i", class_=f"series-{number}"), tag("span", value)]
+    return tag("figcaption", *parts, class_="key")

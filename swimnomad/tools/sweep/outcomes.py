@@ -1,0 +1,203 @@
+"""The results of a sweep while they come in, and the table that sums them up."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from typing import TYPE_CHECKING
+
+import msgspec
+
+from swimnomad.base.names import Value
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.batch.statistics import wilson_interval
+from swimnomad.tools.sweep.grid import Grid, Setting
+from swimnomad.tools.sweep.measures import (
+    DETECTION,
+    FLAPS,
+    MEASURES,
+    NEVER,
+    Estimate,
+    Quantity,
+    estimate,
+    is_changed,
+)
+
+if TYPE_CHECKING:
+    import numpy as np
+    from numpy.typing import NDArray
+
+CellValue = str | int | float | bool | None
+"""What stands in a table for other programs."""
+
+
+class Combination(Value, frozen=True):
+    """What the runs of one combination of settings say.
+
+    `settings`: key to value; `runs`: how many there are; `passed`: the share of them that held all
+    checks; `measures`: name to the number over all runs, null where most runs never came to it;
+    `changes`: measures that are surely higher (1) or lower (-1) than those of the first combination
+    with the same seeds; `slowest_seed`: the run in which detection took longest, or without
+    detection the one with most flaps, false positives and close calls.
+    """
+
+    settings: dict[str, str]
+    runs: int
+    passed: Estimate
+    measures: dict[str, Estimate]
+    changes: dict[str, int]
+    slowest_seed: int
+
+    @property
+    def runs_passed(self) -> int:
+        """Number of runs in which all checks passed."""
+        return round(self.passed.value * self.runs)
+
+    def value(self, name: str) -> float:
+        """Return the estimate of a measure without its interval."""
+        return self.measures[name].value
+
+
+class SweepTable(Value, frozen=True):
+    """What a sweep found: the one JSON object that `sweep --json` writes.
+
+    `seeds`: the first and the last; `settings`: what was varied; `combinations`: those with at
+    least one run, in order; `backend`: `sim` or `model`.
+    """
+
+    scenario: str
+    seeds: tuple[int, int]
+    settings: tuple[Setting, ...]
+    combinations: tuple[Combination, ...]
+    backend: str = "sim"
+
+    def is_nonzero(self, name: str) -> bool:
+        """Return whether any combination has a finite value above 0 for a measure."""
+        found = (one.measures[name] for one in self.combinations if name in one.measures)
+        return any(0 < estimate.value < NEVER for estimate in found)
+
+    def to_json(self) -> bytes:
+        """The JSON object, fields in this order."""
+        return msgspec.json.encode(self)
+
+
+class Outcomes:
+    """The numbers of each run, by combination and seed.
+
+    Args:
+        grid: The combinations.
+        seeds: Each combination runs with all of them.
+    """
+
+    def __init__(self, grid: Grid, seeds: range) -> None:
+        import numpy as np
+
+        self.grid = grid
+        self.seeds = seeds
+        self.combinations = list(grid)
+        self.scenario_name = ""
+        shape = (len(grid), len(seeds), len(MEASURES) + 1)
+        self._numbers: NDArray[np.float64] = np.full(shape, np.nan)
+        """Of each run whether it passed, and then its measures; without a run, no numbers."""
+
+    def add(self, combination: int, result: Result) -> None:
+        """Take in a run."""
+        found = [measure.read(result) for measure in MEASURES.values()]
+        numbers = [float(result.passed), *(NEVER if one is None else one for one in found)]
+        self._numbers[combination, result.seed - self.seeds[0]] = numbers
+        self.scenario_name = result.scenario
+
+    def has(self, combination: int, seed: int) -> bool:
+        """Whether this run is there."""
+        return not math.isnan(self._numbers[combination, seed - self.seeds[0], 0])
+
+    @property
+    def measured(self) -> list[str]:
+        """The names of the measures that at least one run has."""
+        import numpy as np
+
+        numbers = (self._numbers[:, :, _column(name)] for name in MEASURES)
+        return [name for name, its in zip(MEASURES, numbers, strict=True) if np.isfinite(its).any()]
+
+    def table(self) -> SweepTable:
+        """What is there so far."""
+        import numpy as np
+
+        names = self.measured
+        found = [
+            self._combination(place, names)
+            for place in np.flatnonzero(~np.isnan(self._numbers[:, :, 0]).all(axis=1)).tolist()
+        ]
+        seeds = self.seeds[0], self.seeds[-1]
+        return SweepTable(self.scenario_name, seeds, self.grid.settings, tuple(found), self.grid.on)
+
+    def _combination(self, place: int, names: Sequence[str]) -> Combination:
+        import numpy as np
+
+        runs = self._numbers[place]
+        first = self._numbers[0]
+        is_there = ~np.isnan(runs[:, 0])
+        is_paired = is_there & ~np.isnan(first[:, 0])
+        passed, count = int(runs[is_there, 0].sum()), int(is_there.sum())
+        measures, changes = {}, {}
+        for name in names:
+            column = _column(name)
+            measures[name] = estimate(runs[is_there, column].tolist(), MEASURES[name].quantity)
+            before, after = first[is_paired, column], runs[is_paired, column]
+            if change := is_changed(before.tolist(), after.tolist()):
+                changes[name] = change
+        keys = (setting.key for setting in self.grid.settings)
+        return Combination(
+            settings=dict(zip(keys, self.combinations[place], strict=True)),
+            runs=count,
+            passed=Estimate(passed / count, *wilson_interval(passed, count)),
+            measures=measures,
+            changes=changes,
+            slowest_seed=self._slowest(runs),
+        )
+
+    def _slowest(self, runs: NDArray[np.float64]) -> int:
+        import numpy as np
+
+        order = ("close_calls", "false_positives", FLAPS, DETECTION)  # the last decides first
+        known = np.nan_to_num(runs, nan=-1.0, posinf=np.finfo(float).max)
+        ranks = [-known[:, _column(name)] for name in order]
+        return int(self.seeds[int(np.lexsort(ranks)[0])])
+
+    def rows(self) -> Iterator[Mapping[str, CellValue]]:
+        """Each run as a row for other programs."""
+        import numpy as np
+
+        names = self.measured
+        for place, values in enumerate(self.combinations):
+            settings = dict(
+                zip((setting.key for setting in self.grid.settings), values, strict=True)
+            )
+            runs = self._numbers[place]
+            for seed in np.flatnonzero(~np.isnan(runs[:, 0])):
+                numbers = {name: _plain(name, float(runs[seed, _column(name)])) for name in names}
+                passed = bool(runs[seed, 0])
+                yield {**settings, "seed": self.seeds[seed], "passed": passed, **numbers}
+
+
+def _column(name: str) -> int:
+    return list(MEASURES).index(name) + 1
+
+
+def _plain(name: str, number: float) -> float | None:
+    return int(number) if MEASURES[name].quantity is Quantity.COUNT else _finite(number)
+
+
+def _finite(number: float | None) -> float | None:
+    """A number for other programs: none for what never happened."""
+    return number if number is not None and math.isfinite(number) else None
+
+
+def summary_rows(table: SweepTable) -> Iterator[Mapping[str, CellValue]]:
+    """Each combination as a row for other programs."""
+    for one in table.combinations:
+        row: dict[str, CellValue] = {**one.settings, "runs": one.runs}
+        for name, found in (("passed", one.passed), *one.measures.items()):
+            row[name] = _finite(found.value)
+            row[f"{name}_low"], row[f"{name}_high"] = _finite(found.low), _finite(found.high)
+        yield {**row, "slowest_seed": one.slowest_seed}

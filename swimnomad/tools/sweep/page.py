@@ -1,0 +1,150 @@
+"""The page of a sweep: `index.html` in the folder of `sweep --report`.
+
+One file without a script. It has the conclusion, a trade-off chart, charts of each measure that is
+not always zero, and a table. Each combination links to the page of its slowest run.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import prod
+from pathlib import Path
+from xml.etree.ElementTree import Element
+
+from swimnomad.tools.report.markup import document, tag
+from swimnomad.tools.report.overview import overview_style
+from swimnomad.tools.sweep.charts import MAPS_MAX, Picture, draw
+from swimnomad.tools.sweep.conclusion import conclusion
+from swimnomad.tools.sweep.grid import Setting
+from swimnomad.tools.sweep.measures import MEASURES, display_order, show_interval, show_number
+from swimnomad.tools.sweep.outcomes import Combination, SweepTable
+from swimnomad.tools.sweep.tradeoff import tradeoff_chart
+
+ROWS_MAX = 2_000
+"""Combinations in the table: a browser takes long to lay out more."""
+LEGEND = (
+    "Times and rates are medians over all seeds, and counts are means per run. Below each value is"
+    " its 95% confidence interval (– if there are too few runs). ↓ ↑: significantly lower or higher"
+    " than the first row (sign test, paired by seed)."
+)
+ARROWS = {-1: " ↓", 0: "", 1: " ↑"}
+
+
+def sweep_page(
+    table: SweepTable,
+    headings: Mapping[str, str],
+    pages: Mapping[int, str],
+    command: str,
+    description: str = "",
+) -> str:
+    """The page; at least one combination is there.
+
+    Args:
+        table: What was found.
+        headings: Key of each setting to what it is called.
+        pages: Place of a combination in the table to the address of its slowest run.
+        command: Repeats the sweep.
+        description: What the scenario says of itself.
+    """
+    by_size = sorted(
+        table.settings, key=lambda one: -len(one.values)
+    )  # equal ones keep their order
+    varied = [one for one in by_size if len(one.values) > 1]
+    keys = [setting.key for setting in varied]
+    places = [tuple(one.settings[key] for key in keys) for one in table.combinations]
+    by_values = dict(zip(places, table.combinations, strict=True))
+    addresses = {places[number]: address for number, address in pages.items()}
+    names = display_order(table.combinations[0].measures)
+    zero = [name for name in names if not any(one.value(name) for one in table.combinations)]
+    measures = [
+        tag(
+            "section",
+            tag("h2", MEASURES[name].title),
+            tag("p", f"{MEASURES[name].about}", class_="quiet"),
+            *(
+                tag("div", one, class_="wide")
+                for one in draw(Picture(name, varied, headings, by_values, addresses))
+            ),
+            id=name,
+        )
+        for name in names
+        if varied and name not in zero
+    ]
+    answer, *details = conclusion(table, headings)
+    omitted = ", ".join(MEASURES[name].title for name in zero)
+    first, last = table.seeds
+    count = len(table.combinations)
+    return document(
+        f"{table.scenario}: {count} combinations",
+        overview_style() + Path(__file__).with_name("page.css").read_text(encoding="utf-8"),
+        tag("h1", table.scenario),
+        tag("p", description, class_="about") if description else None,
+        tag("p", answer, class_="conclusion"),
+        tag("ul", *(tag("li", detail) for detail in details), class_="conclusion"),
+        tradeoff_chart(table, headings, pages),
+        tag(
+            "dl",
+            _pair("Combinations", f"{count:,}"),
+            _pair("Simulator", "model of large clusters" if table.backend == "model" else "exact"),
+            _pair("Seeds", f"{first} to {last}"),
+            _pair("Runs", f"{sum(one.runs for one in table.combinations):,}"),
+        ),
+        tag("p", "Repeat: ", tag("code", command)),
+        _left_out(varied),
+        tag("div", *measures, class_="measures"),
+        tag("p", f"Not charted, because always 0: {omitted}.", class_="quiet") if zero else None,
+        tag("h2", "All combinations"),
+        _table(table, headings, pages),
+        tag("p", LEGEND, class_="quiet"),
+    )
+
+
+def _pair(name: str, value: str) -> Element:
+    return tag("div", tag("dt", name), tag("dd", value))
+
+
+def _left_out(varied: Sequence[Setting]) -> Element | None:
+    maps = prod(len(one.values) for one in varied[2:])
+    if maps <= MAPS_MAX:
+        return None
+    text = f"Of each measure {MAPS_MAX} of {maps:,} heat maps are shown; the table has the rest."
+    return tag("p", text, class_="quiet")
+
+
+def _table(table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, str]) -> Element:
+    names = display_order(table.combinations[0].measures)
+    titles = [*(headings[one.key] for one in table.settings), "passed"]
+    titles += [*(MEASURES[name].title for name in names), "slowest run"]
+    rows = [
+        tag(
+            "tr",
+            *(
+                tag("td", cell, data_name=title)
+                for title, cell in zip(titles, _cells(one, names, pages.get(number)), strict=True)
+            ),
+        )
+        for number, one in enumerate(table.combinations[:ROWS_MAX])
+    ]
+    rest = len(table.combinations) - len(rows)
+    head = tag("tr", *(tag("th", title, scope="col") for title in titles))
+    return tag(
+        "div",
+        tag("table", tag("thead", head), tag("tbody", *rows), class_="all"),
+        tag("p", f"{rest:,} more are left out here: see --csv") if rest else None,
+        class_="wide",
+    )
+
+
+def _cells(one: Combination, names: Sequence[str], page: str | None) -> list[Element | str]:
+    cells: list[Element | str] = [*one.settings.values()]
+    passed = one.runs_passed
+    cells.append(
+        tag("span", f"{passed} of {one.runs}", class_=None if passed == one.runs else "failed")
+    )
+    for name in names:
+        found, quantity = one.measures[name], MEASURES[name].quantity
+        value = show_number(found.value, quantity) + ARROWS[one.changes.get(name, 0)]
+        cells.append(tag("div", value, tag("small", show_interval(found, quantity))))
+    seed = f"seed {one.slowest_seed}"
+    cells.append(tag("a", seed, href=page) if page else seed)
+    return cells

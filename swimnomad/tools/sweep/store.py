@@ -1,0 +1,174 @@
+"""Results of simulated runs, kept on disk so that no run is done twice.
+
+A result is found by what determines it: the scenario as it was loaded, the seed, and the program's
+simulation code. So a scenario file may be reformatted or renamed without losing anything, and a
+changed program never gets results of the old one.
+"""
+
+from __future__ import annotations
+
+import errno
+import hashlib
+import os
+import sqlite3
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Self
+
+import msgspec
+
+from swimnomad.errors import UsageError, error_text
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.engines.simulation_code import simulation_version
+
+FILE_NAME = "runs.sqlite"
+STALE_DAYS = 14
+"""Results of other versions of the program are deleted after so long."""
+RESULTS_MAX = 2_000_000
+"""The oldest results make room for new ones; about 2 GB."""
+BUSY_SECONDS = 60.0
+"""How long to wait for another process that writes to the same folder."""
+
+_DISK_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
+_DISK_CODES = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR)
+"""SQLite reports a full disk as an I/O error when it cannot extend its shared-memory file."""
+_NOW = "cast(strftime('%s', 'now') as integer)"
+_SCHEMA = """
+create table if not exists runs (
+    key blob primary key, version blob not null, written integer not null, result text not null
+) without rowid
+"""
+
+
+def default_folder() -> Path:
+    """Where results are kept unless told otherwise: the user's folder for caches."""
+    base = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
+    return Path(base) / "swimnomad" / "runs"
+
+
+class CacheUnavailable(UsageError):
+    """The cache's disk is full or failing. Unlike a wrong path, this is not the user's mistake."""
+
+
+class RunStore:
+    """A directory of cached results, which several processes may use at the same time.
+
+    Once it is open, a failed read is a cache miss and a failed write loses only the cache entry.
+
+    Args:
+        folder: The directory; created if it is missing.
+        warn: Called with a message for the first failed read and the first failed write.
+
+    Raises:
+        CacheUnavailable: If the disk is full.
+        UsageError: If the directory is not writable, or its cache file is not a database.
+    """
+
+    def __init__(self, folder: Path, warn: Callable[[str], None] = lambda text: None) -> None:
+        self.path = folder / FILE_NAME
+        self._version = simulation_version()
+        self._warn = warn
+        self._can_read = self._can_write = True
+        try:
+            folder.mkdir(parents=True, exist_ok=True)
+            # SQLite does not say why it cannot create a file.
+            if not self.path.exists():
+                self.path.touch()
+            self._database = sqlite3.connect(self.path, BUSY_SECONDS, isolation_level=None)
+        except OSError as error:
+            kind = CacheUnavailable if error.errno in _DISK_ERRNOS else UsageError
+            raise kind(f"{folder} cannot keep results: {error_text(error)}") from None
+        except sqlite3.Error as error:
+            raise UsageError(f"{self.path} cannot be opened: {error}") from None
+        try:
+            # Each result is in the file at once, but waits for no disk: losing one costs a run.
+            self._database.execute("pragma journal_mode = wal")
+            self._database.execute("pragma synchronous = normal")
+            self._database.execute(_SCHEMA)
+        except sqlite3.Error as error:
+            self._database.close()
+            text = f"{self.path} cannot keep results: {error}"
+            if error.sqlite_errorcode & 0xFF in _DISK_CODES:  # the low byte is the primary code
+                raise CacheUnavailable(text) from None
+            raise UsageError(f"{text}; delete it or name another folder") from None
+        # Deleting needs disk space too. If there is none, the first write reports it.
+        with suppress(sqlite3.Error):
+            self._delete_old()
+
+    def __enter__(self) -> Self:
+        """The open store."""
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        """Close the file."""
+        self.close()
+
+    def close(self) -> None:
+        """Close the file."""
+        self._database.close()
+
+    def get(self, scenario: Scenario, seed: int, on: str = "sim") -> Result | None:
+        """Return the cached result of a run, or None if it is missing or unreadable."""
+        if not self._can_read:
+            return None
+        try:
+            row = self._database.execute(
+                "select result from runs where key = ?", (run_digest(scenario, seed, on),)
+            ).fetchone()
+            if row is None:
+                return None
+            result = msgspec.json.decode(row[0], type=Result)
+        except msgspec.DecodeError:
+            return None  # The new result replaces the damaged one.
+        except sqlite3.Error as error:
+            self._can_read = False
+            self._warn(f"cannot read {self.path}: {error}; continuing without cached results")
+            return None
+        # Equal scenarios may have different names.
+        return msgspec.structs.replace(result, scenario=scenario.name)
+
+    def put(self, scenario: Scenario, result: Result) -> None:
+        """Cache the result of a run, unless an earlier write failed."""
+        if not self._can_write:
+            return
+        key = run_digest(scenario, result.seed, result.backend)
+        try:
+            self._database.execute(
+                f"insert or replace into runs values (?, ?, {_NOW}, ?)",
+                (key, self._version, result.to_json().decode()),
+            )
+        except sqlite3.Error as error:
+            # No retries: with a locked database, each would wait for `BUSY_SECONDS`.
+            self._can_write = False
+            self._warn(f"cannot write {self.path}: {error}; continuing without caching new results")
+
+    def _delete_old(self) -> None:
+        self._database.execute(
+            f"delete from runs where version != ? and written < {_NOW} - ?",
+            (self._version, STALE_DAYS * 24 * 3600),
+        )
+        (count,) = self._database.execute("select count(*) from runs").fetchone()
+        if count > RESULTS_MAX:
+            self._database.execute(
+                "delete from runs where key in (select key from runs order by written limit ?)",
+                (count - RESULTS_MAX,),
+            )
+
+
+def run_digest(scenario: Scenario, seed: int, on: str = "sim") -> bytes:
+    """SHA-256 of all that determines a run: the scenario, the seed, the simulator and its code."""
+    whole = simulation_version() + scenario_digest(scenario) + f"{seed} {on}".encode()
+    return hashlib.sha256(whole).digest()
+
+
+def scenario_digest(scenario: Scenario) -> bytes:
+    """SHA-256 of what a scenario makes happen: all but its name and description.
+
+    The order of regions counts, since nodes start in it; that of settings does not.
+    """
+    overrides = dict(sorted(scenario.cluster.overrides.items()))
+    cluster = msgspec.structs.replace(scenario.cluster, overrides=overrides)
+    bare = msgspec.structs.replace(scenario, name="", description="", cluster=cluster)
+    return hashlib.sha256(msgspec.json.encode(bare)).digest()

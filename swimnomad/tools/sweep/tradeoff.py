@@ -1,0 +1,172 @@
+"""The trade-off chart of a sweep: each combination as a point between two competing measures."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from xml.etree.ElementTree import Element
+
+from swimnomad.tools.report.distributions import nice_step
+from swimnomad.tools.report.markup import tag
+from swimnomad.tools.sweep.charts import LETTER, TICKS_MAX
+from swimnomad.tools.sweep.measures import (
+    DETECTION,
+    FLAPS,
+    MEASURES,
+    TRAFFIC,
+    show_number,
+    show_round,
+)
+from swimnomad.tools.sweep.outcomes import SweepTable
+
+AXES = (
+    (DETECTION, FLAPS),
+    (DETECTION, "false_positives"),
+    (DETECTION, TRAFFIC),
+    (TRAFFIC, FLAPS),
+    (TRAFFIC, "false_positives"),
+    (TRAFFIC, "close_calls"),
+)
+"""Pairs of x and y, most useful first. The first pair with data on both axes is drawn."""
+WIDTH, HEIGHT = 760, 340
+LEFT, RIGHT, TOP, FLOOR = 84, 740, 22, 290
+LINE = 15
+"""Height of a label, in pixels."""
+LABELS_MAX = 24
+LABEL_LENGTH_MAX = 30
+POINTS_MAX = 2_000
+
+
+@dataclass(frozen=True)
+class _Point:
+    x: float
+    y: float
+    label: str
+    title: str
+    page: str | None
+
+
+class _Axis:
+    """A linear scale from 0 to a round number at or above `highest`."""
+
+    def __init__(self, name: str, highest: float, start: float, end: float) -> None:
+        measure = MEASURES[name]
+        self.title = measure.label
+        step = nice_step(highest or 1.0, TICKS_MAX)
+        count = max(math.ceil(highest / step - 1e-9), 1)
+        self._start, self._scale = start, (end - start) / (count * step)
+        self.ticks = [
+            (self.pixel(tick * step), show_round(tick * step, measure.quantity))
+            for tick in range(count + 1)
+        ]
+
+    def pixel(self, value: float) -> float:
+        return self._start + value * self._scale
+
+
+def tradeoff_chart(
+    table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, str]
+) -> Element | None:
+    """Return the chart, or None if there are not two combinations and two measures to plot.
+
+    Args:
+        table: The results.
+        headings: Key of each setting to its short name.
+        pages: Index of a combination to the address of its slowest run.
+    """
+    names = next((pair for pair in AXES if all(map(table.is_nonzero, pair))), None)
+    if names is None:
+        return None
+    varied = {one.key: headings[one.key] for one in table.settings if len(one.values) > 1}
+    points = list(_points(table, names, varied, pages))
+    if len(points) < 2:
+        return None
+    across = _Axis(names[0], max(point.x for point in points), LEFT, RIGHT)
+    up = _Axis(names[1], max(point.y for point in points), FLOOR, TOP)
+    front = _pareto_front(points)
+    others = [point for point in points if point not in front][:POINTS_MAX]
+    line = " ".join(f"{across.pixel(one.x):.1f},{up.pixel(one.y):.1f}" for one in front)
+    drawing = tag(
+        "svg",
+        *_grid(across, up),
+        tag("path", class_="front", d=f"M{line}"),
+        *(_mark(point, across, up, "dominated") for point in others),
+        *(_mark(point, across, up, "optimal") for point in front),
+        *_labels([*front, *others][:LABELS_MAX], across, up),
+        viewBox=f"0 0 {WIDTH} {HEIGHT}",
+        role="group",
+        aria_label=f"{up.title} against {across.title}",
+    )
+    caption = (
+        f"Each point is one combination, labelled with {', '.join(varied.values())}. Lower left is"
+        " better. For a filled point, no other combination is better on both axes."
+    )
+    if missing := len(table.combinations) - len(points):
+        caption += f" Not shown, because the crash was not detected: {missing:,}."
+    return tag("figure", drawing, tag("figcaption", caption, class_="quiet"), class_="tradeoff")
+
+
+def _points(
+    table: SweepTable, names: tuple[str, str], varied: Mapping[str, str], pages: Mapping[int, str]
+) -> Iterator[_Point]:
+    for number, one in enumerate(table.combinations):
+        x, y = map(one.value, names)
+        if math.isfinite(x) and math.isfinite(y):
+            label = ", ".join(one.settings[key] for key in varied)
+            if len(label) > LABEL_LENGTH_MAX:
+                label = f"{label[: LABEL_LENGTH_MAX - 1]}…"
+            settings = ", ".join(f"{short} {one.settings[key]}" for key, short in varied.items())
+            values = ", ".join(
+                f"{MEASURES[name].title} {show_number(one.value(name), MEASURES[name].quantity)}"
+                for name in names
+            )
+            yield _Point(x, y, label, f"{settings}: {values}", pages.get(number))
+
+
+def _pareto_front(points: Sequence[_Point]) -> list[_Point]:
+    """Return the points that no other point dominates, from left to right."""
+    front: list[_Point] = []
+    for point in sorted(points, key=lambda one: (one.x, one.y)):
+        if not front or point.y < front[-1].y or (point.x, point.y) == (front[-1].x, front[-1].y):
+            front.append(point)
+    return front
+
+
+def _grid(across: _Axis, up: _Axis) -> Iterator[Element]:
+    for y, text in up.ticks:
+        yield tag("line", class_="grid", x1=LEFT, x2=RIGHT, y1=y, y2=y)
+        yield tag("text", text, class_="tick name", x=LEFT - 10, y=y + 4)
+    for x, text in across.ticks:
+        yield tag("line", class_="grid", x1=x, x2=x, y1=TOP, y2=FLOOR)
+        yield tag("text", text, class_="tick", x=x, y=FLOOR + 20)
+    yield tag("text", across.title, class_="title", x=(LEFT + RIGHT) / 2, y=HEIGHT - 8)
+    turned = f"translate(14 {(TOP + FLOOR) / 2}) rotate(-90)"
+    yield tag("text", up.title, class_="title", transform=turned)
+
+
+def _mark(point: _Point, across: _Axis, up: _Axis, kind: str) -> Element:
+    circle = tag("circle", class_=kind, cx=across.pixel(point.x), cy=up.pixel(point.y), r=5)
+    return tag("a" if point.page else "g", tag("title", point.title), circle, href=point.page)
+
+
+def _labels(points: Sequence[_Point], across: _Axis, up: _Axis) -> Iterator[Element]:
+    """Yield a label next to each point that has room for one; earlier points come first."""
+    centres = [(across.pixel(point.x), up.pixel(point.y)) for point in points]
+    taken = [(x - 4, x + 4, y + 4) for x, y in centres]  # left, right, baseline
+    for point, (x, y) in zip(points, centres, strict=True):
+        width = len(point.label) * LETTER
+        places = [
+            (left, y + down)
+            for down in (-8, 18, -8 - LINE)
+            for left in (x + 6, x - 6 - width, x - width / 2)
+        ]
+        for left, base in places:
+            is_inside = left >= LEFT and left + width <= WIDTH and LINE - 4 <= base <= FLOOR
+            if is_inside and not any(
+                left < end + 1 and start < left + width + 1 and abs(base - other) < LINE - 3
+                for start, end, other in taken
+            ):
+                taken.append((left, left + width, base))
+                yield tag("text", point.label, class_="label", x=left, y=base)
+                break

@@ -1,0 +1,84 @@
+"""Incremental computations, and how an event loop runs them."""
+
+import random
+import threading
+import time
+
+import pytest
+import trio
+import trio.testing
+
+from swimnomad.base.incremental import collect, one_step, run_now, sort
+from swimnomad.live.runtime.timeslices import SLICE, SMALL_INPUT_BYTES, offload, run_sliced
+from tests.stalls import measure_stalls
+
+
+def spin(seconds):
+    end = time.thread_time() + seconds
+    while time.thread_time() < end:
+        yield
+    return seconds
+
+
+@pytest.mark.parametrize("count", [0, 1, 1024, 1025, 5000])
+@pytest.mark.parametrize("is_shuffled", [False, True])
+def test_sort_is_stable_and_equals_sorted(count, is_shuffled):
+    items = [(f"{number // 3:05}", number) for number in range(count)]
+    if is_shuffled:
+        random.Random(1).shuffle(items)
+    assert run_now(sort(items, lambda one: one[0])) == sorted(items, key=lambda one: one[0])
+
+
+def test_collect_omits_only_none():
+    assert run_now(collect([0, 1, 2], lambda one: None if one == 1 else one)) == (0, 2)
+
+
+async def test_concurrent_computations_share_one_slice_per_turn():
+    with measure_stalls() as stalls:
+        async with trio.open_nursery() as nursery:
+            for _ in range(10):
+                nursery.start_soon(run_sliced, spin(0.05))
+    assert stalls.longest < 6 * SLICE
+
+
+async def test_concurrent_atomic_calls_get_a_turn_each():
+    with measure_stalls() as stalls:
+        async with trio.open_nursery() as nursery:
+            for _ in range(20):
+                nursery.start_soon(run_sliced, one_step(lambda: run_now(spin(0.01))))
+    assert stalls.longest < 0.05
+
+
+async def test_a_short_computation_runs_at_once_although_a_long_one_is_queued():
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(run_sliced, spin(60))
+        await trio.sleep(0.05)
+        with trio.testing.assert_no_checkpoints():
+            assert await run_sliced(one_step(lambda: 1)) == 1
+        nursery.cancel_scope.cancel()
+
+
+async def test_a_computation_can_be_cancelled_and_releases_the_queue():
+    with trio.move_on_after(0.02) as scope:
+        await run_sliced(spin(60))
+    assert scope.cancelled_caught
+    assert await run_sliced(spin(0.01)) == 0.01
+
+
+async def test_an_error_reaches_the_caller():
+    def fail():
+        yield from spin(0.01)
+        raise KeyError("late")
+
+    with pytest.raises(KeyError, match="late"):
+        await run_sliced(fail())
+
+
+async def test_only_large_inputs_are_offloaded_to_a_thread():
+    here = threading.get_ident()
+    small, ident = bytes(SMALL_INPUT_BYTES), threading.get_ident
+    assert await offload(ident, small) == await offload(ident, {"a": [1]}) == here
+    assert await offload(ident, small + b"x") != here
+    assert await offload(ident, small, cost=2) != here
+    assert await offload(ident, {"a": [small]}) != here
+    assert await offload(ident, ["\udcff"]) != here

@@ -1,0 +1,132 @@
+"""A client agent obeys the tokens of its servers, also when these are gone; on loopback sockets."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+import trio
+from httpx import AsyncClient
+
+from swimnomad.live.agent.agent import LiveAgent, open_agent
+from swimnomad.nomad.config.blocks import AclConfig, ServerConfig
+from tests.live.rpc_clusters import client_config, server_config
+
+pytestmark = pytest.mark.live
+
+OBEYED = AclConfig(enabled=True, token_ttl=0.0, policy_ttl=0.0)
+"""What a client remembers is too old at once, and good for an outage only."""
+SOON = 60.0
+RIGHTS = {
+    "/v1/agent/self": "read",
+    "/v1/agent/servers": "read",
+    "/v1/agent/pprof/cmdline": "write",
+}
+"""What a client asks for, and the level of agent that it takes."""
+
+
+class Asker:
+    """Requests with one token or another."""
+
+    def __init__(self, http: AsyncClient) -> None:
+        self._http = http
+
+    async def ask(
+        self, agent: LiveAgent, path: str, secret: str = "", body: object = None
+    ) -> tuple[int, str]:
+        """GET, or PUT a body: the status and the answer."""
+        headers = {"X-Nomad-Token": secret} if secret else {}
+        method = "GET" if body is None else "PUT"
+        url = agent.http_url + path
+        answer = await self._http.request(method, url, headers=headers, json=body)
+        return answer.status_code, answer.text
+
+    async def made(self, agent: LiveAgent, path: str, body: object, secret: str = "") -> str:
+        """Make a token, once there is somebody to make it: its secret."""
+        status, text = await self.ask(agent, path, secret, body)
+        with trio.fail_after(SOON):
+            while status == 500:  # no leader yet
+                status, text = await self.ask(agent, path, secret, body)
+        assert status == 200, text
+        found = msgspec.json.decode(text)["SecretID"]
+        assert isinstance(found, str)
+        return found
+
+
+async def test_who_lost_the_first_token_makes_another(tmp_path: Path) -> None:
+    server = server_config(
+        "a1",
+        server=ServerConfig(enabled=True, bootstrap_expect=1),
+        acl=OBEYED,
+        data_dir=str(tmp_path),
+    )
+    path, file = "/v1/acl/bootstrap", tmp_path / "server" / "acl-bootstrap-reset"
+    async with AsyncClient(trust_env=False, timeout=20.0) as http, open_agent(server) as agent:
+        asker = Asker(http)
+        first = await asker.made(agent, path, {})
+        status, text = await asker.ask(agent, path, body={})
+        done = re.fullmatch(r"ACL bootstrap already done \(reset index: (\d+)\)", text)
+        assert (status, bool(done)) == (400, True)
+        index = int(done[1]) if done else 0
+        file.write_text(str(index + 1))
+        assert await asker.ask(agent, path, body={}) == (
+            400,
+            f"Invalid bootstrap reset index (specified {index + 1}, reset index: {index})",
+        )
+        file.write_text(str(index))
+        second = await asker.made(agent, path, {})
+        assert first != second
+        for secret in (first, second):
+            assert (await asker.ask(agent, "/v1/acl/tokens", secret))[0] == 200
+        # The file that was left behind allows no third one.
+        assert (await asker.ask(agent, path, body={}))[0] == 400
+
+
+async def test_a_client_obeys_what_its_servers_say_and_remembers_it() -> None:
+    """acl-24, acl-25"""
+    server = server_config(
+        "a1",
+        server=ServerConfig(enabled=True, bootstrap_expect=1),
+        acl=OBEYED,
+        foreign={"server.raft_multiplier": 0.2},
+    )
+    async with AsyncClient(trust_env=False, timeout=20.0) as http, trio.open_nursery() as nursery:
+        asker = Asker(http)
+        stop, stopped = trio.Event(), trio.Event()
+
+        async def serve(*, task_status: trio.TaskStatus[LiveAgent]) -> None:
+            async with open_agent(server) as agent:
+                task_status.started(agent)
+                await stop.wait()
+            stopped.set()
+
+        first: LiveAgent = await nursery.start(serve)
+        management = await asker.made(first, "/v1/acl/bootstrap", {})
+        secrets = {}
+        for level in ("read", "write"):
+            body = {"Name": level, "Rules": f'agent {{ policy = "{level}" }}'}
+            assert (await asker.ask(first, f"/v1/acl/policy/{level}", management, body))[0] == 200
+            token = {"Name": level, "Type": "client", "Policies": [level]}
+            secrets[level] = await asker.made(first, "/v1/acl/token", token, management)
+        config = client_config("ac1", [str(first.config.bind("rpc"))])
+        async with open_agent(msgspec.structs.replace(config, acl=OBEYED)) as client:
+            for agent in (first, client):
+                for path, needed in RIGHTS.items():
+                    if agent is first and path == "/v1/agent/servers":
+                        continue  # that is for clients
+                    for level, secret in {"": "", **secrets, "all": management}.items():
+                        status, text = await asker.ask(agent, path, secret)
+                        is_allowed = level in (needed, "write", "all")
+                        assert status == (200 if is_allowed else 403), (path, level, text)
+            stop.set()
+            await stopped.wait()
+            status, _ = await asker.ask(client, "/v1/agent/self", secrets["read"])
+            assert status == 200
+            status, _ = await asker.ask(client, "/v1/agent/self", management.upper())
+            assert status == 200
+            stranger = "00000000-1111-2222-3333-444444444444"
+            status, text = await asker.ask(client, "/v1/agent/self", stranger)
+            assert (status, "failed to get conn" in text) == (500, True)
+        nursery.cancel_scope.cancel()

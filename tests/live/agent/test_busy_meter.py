@@ -1,0 +1,32 @@
+"""For how long a machine had no processor to spare."""
+
+from __future__ import annotations
+
+from collections import namedtuple
+
+import psutil
+import pytest
+import trio
+from trio.testing import MockClock
+
+from swimnomad.live.agent.host_counters import BusyMeter
+
+CpuTimes = namedtuple("CpuTimes", ["user", "idle", "iowait", "steal"])
+
+
+async def test_time_counts_while_nothing_of_it_is_idle(
+    monkeypatch: pytest.MonkeyPatch, autojump_clock: MockClock
+) -> None:
+    """Two processors: 10 s with some time left, 5 s without, 5 s in wait for a disk."""
+
+    def cpu_times() -> CpuTimes:
+        now = trio.current_time() - start
+        free, full, waiting = min(now, 10.0), min(max(now - 10.0, 0.0), 5.0), max(now - 15.0, 0.0)
+        return CpuTimes(1.9 * free + full, 0.1 * free, 2.0 * waiting, full)
+
+    start = trio.current_time()
+    monkeypatch.setattr(psutil, "cpu_times", cpu_times)
+    meter = BusyMeter()
+    with trio.move_on_after(20.25):
+        await meter.run()
+    assert meter.seconds == pytest.approx(5.0)

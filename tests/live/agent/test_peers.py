@@ -1,0 +1,158 @@
+"""Who becomes a peer of live servers: strangers, other programs, copied disks, new addresses."""
+
+from __future__ import annotations
+
+import shutil
+import socket
+from pathlib import Path
+
+import msgspec
+import pytest
+import trio
+
+from swimnomad.base.names import Address
+from swimnomad.errors import OperationError
+from swimnomad.live.rpc.pool import Pool
+from swimnomad.live.rpc.remote import PoolRemote
+from swimnomad.nomad.api.status import FIRST_RELEASE, NOMAD
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import ServerConfig
+from swimnomad.nomad.process.introductions import identify
+from swimnomad.scenario.backends.shared.junk import announcement
+from tests.live.agent.test_raft_agents import expecting, known_leader, peers_of, write_policy
+from tests.live.live_support import fresh_host, until
+from tests.live.other_programs import OF_FIRST_RELEASE, OF_NOMAD, other_program
+from tests.live.rpc_clusters import Logged, logged_agent
+
+pytestmark = pytest.mark.live
+
+LIMIT = 30.0
+
+
+def by_id(name: str, expect: int = 0, data_dir: Path | None = None) -> AgentConfig:
+    """A server that speaks version 3 of Raft's protocol."""
+    server = ServerConfig(enabled=True, bootstrap_expect=expect, raft_protocol=3)
+    return msgspec.structs.replace(expecting(expect, name, data_dir), server=server)
+
+
+def announce(to: Logged, name: str, at: Address) -> None:
+    """Tell an agent, from outside, of a server whose RPC is at an address."""
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sender:
+        datagram = announcement(name, "global", at._replace(port=4648), at.port)
+        sender.sendto(datagram, to.agent.config.bind("serf"))
+
+
+def skipped(one: Logged) -> list[str]:
+    return [text for text in one.texts("nomad") if "skipping Raft peer" in text]
+
+
+def copied(one: Logged) -> list[str]:
+    return [text for text in one.texts("nomad") if "runs with the node ID of this server" in text]
+
+
+async def test_programs_are_told_apart_by_what_they_answer() -> None:
+    with trio.fail_after(LIMIT):
+        async with logged_agent(expecting(0, "s1")) as own, trio.open_nursery() as nursery:
+            pool = Pool()
+            await nursery.start(pool.run)
+            remote = PoolRemote(pool)
+            for services, program in ((OF_NOMAD, NOMAD), (OF_FIRST_RELEASE, FIRST_RELEASE)):
+                async with other_program(services) as address:
+                    assert await identify(remote, address, "global") == program
+            found = await identify(remote, own.agent.config.bind("rpc"), "global")
+            assert (found.program, found.name) == ("swimnomad", "s1.global")
+            with pytest.raises(OperationError, match="refused"):
+                await identify(remote, Address(fresh_host(), 4647), "global")
+            nursery.cancel_scope.cancel()
+
+
+async def test_strangers_take_no_leader_away_and_older_servers_of_ours_are_peers() -> None:
+    with trio.fail_after(LIMIT):
+        async with (
+            logged_agent(by_id("s1", 1)) as leader,
+            other_program(OF_NOMAD) as nomad,
+            other_program(OF_FIRST_RELEASE) as released,
+        ):
+            agent = leader.agent
+            await until(lambda: known_leader([agent]) is not None)
+            for number in (1, 2, 3):
+                announce(leader, f"invented-{number}", Address(fresh_host(), 4647))
+            announce(leader, "real", nomad)
+            await until(lambda: len(skipped(leader)) == 4)
+            assert any("real.global" in text and "HashiCorp" in text for text in skipped(leader))
+            assert peers_of(agent) == {agent.config.bind("rpc")}
+            await write_policy(agent, "readers")
+            announce(leader, "older", released)
+            await until(lambda: peers_of(agent) == {agent.config.bind("rpc"), released})
+
+
+async def test_a_copied_disk_does_not_take_the_place_of_the_original(tmp_path: Path) -> None:
+    with trio.fail_after(LIMIT):
+        first, second = by_id("s1", 1, tmp_path), by_id("s2", 0, tmp_path)
+        async with logged_agent(first) as leader, logged_agent(second) as original:
+            seed = str(leader.agent.config.bind("serf"))
+            await until(lambda: known_leader([leader.agent]) is not None)
+            await original.agent.facade.join([seed])
+            await until(lambda: len(peers_of(leader.agent)) == 2)
+            peers = peers_of(leader.agent)
+            (tmp_path / "s3" / "server").mkdir(parents=True)
+            shutil.copy(tmp_path / "s2" / "server" / "node-id", tmp_path / "s3" / "server")
+            async with logged_agent(by_id("s3", 0, tmp_path)) as copy:
+                await copy.agent.facade.join([seed])
+                await until(lambda: bool(skipped(leader)))
+                (text,) = skipped(leader)
+                for one in (original, copy):
+                    assert one.rpc in text
+                    assert one.agent.config.member_name in text
+                assert peers_of(leader.agent) == peers
+
+
+async def test_a_copy_of_a_servers_whole_disk_takes_no_part_beside_it(tmp_path: Path) -> None:
+    """It would elect itself: by its copy of the log it is the only voter."""
+    with trio.fail_after(LIMIT):
+        config = by_id("s1", 1, tmp_path)
+        async with logged_agent(config) as one:
+            await until(lambda: known_leader([one.agent]) is not None)
+            ports = one.agent.config.ports
+        shutil.copytree(tmp_path / "s1", tmp_path / "s2")
+        async with logged_agent(msgspec.structs.replace(config, ports=ports)) as original:
+            await until(lambda: known_leader([original.agent]) is not None)
+            async with logged_agent(by_id("s2", 1, tmp_path)) as copy:
+                await copy.agent.facade.join([str(original.agent.config.bind("serf"))])
+                await until(lambda: len(copied(copy)) == 1)
+                await until(lambda: bool(skipped(original)))
+                assert copy.agent.raft is not None
+                await until(lambda: not copy.agent.raft.consensus.status.owns_id)
+                assert known_leader([copy.agent]) is None
+                assert not copy.agent.stop.is_requested
+
+
+async def test_a_copy_gives_up_the_lead_when_it_joins_an_original_that_has_moved_since(
+    tmp_path: Path,
+) -> None:
+    """Both lead by then, each by its log the only voter; who joins is the copy."""
+    with trio.fail_after(LIMIT):
+        async with logged_agent(by_id("s1", 1, tmp_path)) as one:
+            await until(lambda: known_leader([one.agent]) is not None)
+        shutil.copytree(tmp_path / "s1", tmp_path / "s2")
+        async with (
+            logged_agent(by_id("s1", 1, tmp_path)) as original,
+            logged_agent(by_id("s2", 1, tmp_path)) as copy,
+        ):
+            await until(lambda: known_leader([original.agent]) is not None)
+            await until(lambda: known_leader([copy.agent]) is not None)
+            await copy.agent.facade.join([str(original.agent.config.bind("serf"))])
+            await until(lambda: known_leader([copy.agent]) is None)
+            assert len(copied(copy)) == 1
+            assert known_leader([original.agent]) == original.agent.config.bind("rpc")
+
+
+async def test_an_only_server_at_a_new_address_corrects_its_entry(tmp_path: Path) -> None:
+    with trio.fail_after(LIMIT):
+        for name in ("before", "after"):
+            config = msgspec.structs.replace(by_id("s1", 1, tmp_path), bind_addr=fresh_host())
+            async with logged_agent(config) as one:
+                own = one.agent.config.bind("rpc")
+                await until(lambda one=one: known_leader([one.agent]) is not None)  # type: ignore[misc]
+                await until(lambda one=one, own=own: peers_of(one.agent) == {own})  # type: ignore[misc]
+                await write_policy(one.agent, name)

@@ -1,0 +1,65 @@
+"""What an agent's event stream tells beyond the events of its gossip core."""
+
+from __future__ import annotations
+
+import random
+
+from swimnomad.base.names import Address, Value
+from swimnomad.live.agent.side_events import tell_of_leaders, tell_of_suspicions
+from swimnomad.live.runtime.hub import EventHub
+from swimnomad.nomad.gossip.gossip_view import describe_event
+from swimnomad.protocol.raft.events import BecameLeader, LeaderChanged
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.inputs import DatagramReceived, Start
+from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.wire.codec import encode
+from swimnomad.protocol.wire.messages import Alive, Suspect
+
+VERSIONS = bytes((1, 5, 2, 2, 5, 4))
+PEER = Address("127.0.0.2", 4648)
+
+
+def heard_by(hub: EventHub) -> list[Event]:
+    heard: list[Event] = []
+    hub.listen(heard.append)
+    return heard
+
+
+def test_the_end_of_a_suspicion_is_told() -> None:
+    swim, hub, remarks = SwimNode(SwimConfig(name="a"), random.Random(1)), EventHub(), list[Value]()
+    heard = heard_by(hub)
+    tell_of_suspicions(swim, hub, remarks.append)
+    swim.handle(Start(Address("127.0.0.1", 4648)), 0.0)
+    ip = bytes((127, 0, 0, 2))
+    for claim in (
+        Alive("x", 1, ip, 4648, b"", VERSIONS),
+        Suspect("x", 1, "y"),
+        Alive("x", 2, ip, 4648, b"", VERSIONS),
+    ):
+        swim.handle(DatagramReceived(encode(claim), PEER), 1.0)
+    (ended,) = heard
+    told = describe_event(ended, "a")
+    assert told is not None
+    left = told.pop("left")
+    assert isinstance(left, float)
+    assert left > 0
+    assert told == {
+        "event": "suspicion-ended",
+        "node": "x",
+        "confirmations": 0,
+        "outcome": "refuted",
+    }
+    assert len(remarks) == 1  # the log still hears of it
+
+
+def test_a_change_of_the_leader_is_told_and_nothing_else_of_raft() -> None:
+    raft, gossip = EventHub(), EventHub()
+    heard = heard_by(gossip)
+    tell_of_leaders(raft, gossip)
+    for event in (BecameLeader(3), LeaderChanged("127.0.0.2:4647", 3), LeaderChanged(None, 3)):
+        raft.publish(event)
+    assert [describe_event(event, "a") for event in heard] == [
+        {"event": "leader-changed", "node": "a", "leader": "127.0.0.2:4647", "term": 3},
+        {"event": "leader-changed", "node": "a", "leader": None, "term": 3},
+    ]

@@ -1,0 +1,49 @@
+"""Waiting for agents that have just started."""
+
+from __future__ import annotations
+
+import pytest
+import trio.testing
+
+from swimnomad.errors import OperationError
+from swimnomad.live.cluster.http_probe import NoAnswer
+from swimnomad.live.cluster.starting import wait_until_complete
+
+LABELS = {"s1": "", "s2": "", "s3": "other"}
+
+
+class Agents:
+    """Agents that see only themselves until they are introduced."""
+
+    def __init__(self, silent: tuple[str, ...] = ()) -> None:
+        self.seen = {"s1": 2, "s2": 1, "s3": 1}
+        self.silent = silent
+        self.introduced: list[tuple[str, str]] = []
+
+    async def count_alive(self, name: str) -> int:
+        if name in self.silent:
+            raise NoAnswer("refused")
+        return self.seen[name]
+
+    async def introduce(self, name: str, to: str) -> None:
+        self.introduced.append((name, to))
+        self.seen[name] = 2
+
+
+async def test_a_complete_agent_introduces_those_of_its_label(
+    autojump_clock: trio.testing.MockClock,
+):
+    agents = Agents()
+    await wait_until_complete(LABELS, agents.count_alive, agents.introduce, 10)
+    assert agents.introduced == [("s2", "s1")]
+
+
+async def test_a_time_out_names_the_agents_that_are_not_ready(
+    autojump_clock: trio.testing.MockClock,
+):
+    agents = Agents(silent=("s1",))
+    with pytest.raises(OperationError) as caught:
+        await wait_until_complete(LABELS, agents.count_alive, agents.introduce, 10)
+    assert str(caught.value) == (
+        "the cluster was not ready after 10 s: s1: no answer (refused); s2: sees 1 of 2 alive"
+    )

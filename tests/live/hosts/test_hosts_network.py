@@ -1,0 +1,131 @@
+"""Hosts with real links of the kernel's, and what is said where there can be none."""
+
+from __future__ import annotations
+
+import os
+import signal
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import psutil
+import pytest
+
+from swimnomad.errors import UsageError
+from swimnomad.live.hosts import isolation
+from swimnomad.live.hosts.isolation import isolated
+from swimnomad.live.runtime.processes import mark_of
+from tests.live.hosts_probe import measure
+
+pytestmark = pytest.mark.live
+
+SLEEPER = "tests.live.hosts_sleeper"
+ROOT = Path(__file__).resolve().parents[3]
+
+
+@pytest.mark.needs("namespaces", "tun", "ip", "nft")
+def test_faults_of_links_are_made_for_each_direction_and_transport() -> None:
+    found = measure()
+    for name in ("quiet", "mended", "another host beside the cut"):
+        assert found[name]["back"] == 1, name
+        assert found[name]["trip"] < 0.04, name
+        assert found[name]["connects"], name
+    assert (found["udp blocked"]["back"], found["udp blocked"]["connects"]) == (0, True)
+    assert (found["tcp blocked"]["back"], found["tcp blocked"]["connects"]) == (1, False)
+    assert (found["cut"]["back"], found["cut"]["connects"]) == (0, False)
+    assert 0.35 < found["half lost"]["back"] < 0.65  # of 400: six standard deviations
+    assert 0.05 <= found["slow"]["trip"] < 0.2
+    # Else it would carry late, or lose, what a busy machine sends.
+    assert found["forwarder"]["policy"] == os.SCHED_RR
+
+
+@pytest.mark.needs("namespaces")
+def test_nothing_is_left_when_the_command_is_killed() -> None:
+    with subprocess.Popen([sys.executable, "-c", MAKER], stdout=subprocess.PIPE, cwd=ROOT) as maker:
+        assert maker.stdout is not None
+        sleeper = int(maker.stdout.readline())
+        first = mark_of(sleeper)
+        assert first is not None
+        maker.kill()
+        wait_until(lambda: mark_of(sleeper) is None)
+
+
+@pytest.mark.needs("namespaces")
+def test_what_a_killed_command_left_is_found_and_ended_and_nothing_else() -> None:
+    with (
+        subprocess.Popen([sys.executable, "-c", MAKER], stdout=subprocess.PIPE, cwd=ROOT) as other,
+        subprocess.Popen([sys.executable, "-c", MAKER], stdout=subprocess.PIPE, cwd=ROOT) as maker,
+    ):
+        assert maker.stdout is not None
+        assert other.stdout is not None
+        left, others = int(maker.stdout.readline()), int(other.stdout.readline())
+        try:
+            # A stopped process does not notice that its command is gone.
+            os.kill(left, signal.SIGSTOP)
+            wait_until(lambda: psutil.Process(left).status() == psutil.STATUS_STOPPED)
+            maker.kill()
+            maker.wait()
+            assert left in isolation.remove_leftovers()
+            assert mark_of(left) is None
+            assert mark_of(others) is not None
+        finally:
+            other.kill()
+    wait_until(lambda: mark_of(others) is None)
+
+
+@pytest.mark.needs("namespaces")
+def test_what_a_command_in_a_container_made_is_not_left() -> None:
+    container = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    command = [*container, sys.executable, "-c", MAKER]
+    with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=ROOT) as maker:
+        try:
+            assert maker.stdout is not None
+            assert maker.stdout.readline()
+            made = {child.pid for child in psutil.Process(maker.pid).children(recursive=True)}
+            assert not made & {left.pid for left in isolation.find_leftovers()}
+        finally:
+            maker.kill()
+
+
+def wait_until(holds: Callable[[], bool]) -> None:
+    """Wait for something that other processes do."""
+    deadline = time.monotonic() + 20
+    while not holds():
+        assert time.monotonic() < deadline
+        time.sleep(0.02)
+
+
+MAKER = f"""
+import subprocess, sys
+from swimnomad.live.hosts.isolation import isolated
+place = subprocess.Popen(isolated({SLEEPER!r}), stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+place.stdout.readline()
+print(open(f"/proc/{{place.pid}}/task/{{place.pid}}/children").read().split()[0], flush=True)
+place.wait()
+"""
+
+
+def test_who_is_not_root_is_told_so(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "geteuid", lambda: 1000)
+    with pytest.raises(UsageError, match="only root can make"):
+        isolation.check_possible()
+
+
+@pytest.mark.parametrize("tool", ["unshare", "ip", "nft"])
+def test_a_missing_program_is_named(
+    tool: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    for other in {"unshare", "mount", "ip", "nft"} - {tool}:
+        (tmp_path / other).touch(mode=0o755)
+    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with pytest.raises(UsageError, match=f"the program {tool} is missing"):
+        isolation.check_possible(("ip", "nft"))
+
+
+def test_the_first_process_says_for_whom_it_is() -> None:
+    own = mark_of(os.getpid())
+    assert own is not None
+    assert isolated(SLEEPER)[-2:] == ["--isolated-for", f"{own.pid}:{own.start}"]

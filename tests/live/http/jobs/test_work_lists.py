@@ -1,0 +1,158 @@
+"""Lists of jobs and their like, search, and the rights for them."""
+
+from __future__ import annotations
+
+import pytest
+import trio
+import trio.testing
+
+from swimnomad.nomad.acl.policies import rules_flaw
+from swimnomad.nomad.state.commands import RegisterNode
+from tests.live.http.http_support import alone, server
+from tests.live.http.job_support import JobSite, job
+from tests.live.http.test_state_endpoints import site
+from tests.nomad.consensus_fakes import apply
+from tests.nomad.state.state_support import node, uuid
+
+
+async def test_lists_of_work_are_empty_and_say_who_leads() -> None:
+    found = await site()
+    for kind in ("jobs", "deployments", "evaluations", "allocations", "plugins", "volumes"):
+        response = await found.get(f"/v1/{kind}?type=csi")
+        assert (response.status, response.json) == (200, [])
+        assert response.headers["x-nomad-knownleader"] == "true"
+
+
+async def test_without_a_leader_nobody_knows_what_runs() -> None:
+    one = alone(server(1))
+    response = await one.get("/v1/jobs")
+    assert (response.status, response.text) == (500, "No cluster leader")
+    assert (await one.get("/v1/jobs?region=nowhere")).text == "No path to region"
+
+
+async def test_there_is_no_licence() -> None:
+    response = await alone(server(1)).get("/v1/operator/license")
+    assert (response.status, response.raw) == (204, b"")
+    assert "content-length" not in response.headers  # as RFC 9110 demands of this status
+
+
+async def test_a_search_finds_nodes_by_the_beginning_of_their_ids() -> None:
+    found = await site()
+    for number in range(1, 23):
+        apply(found.region.state, RegisterNode(node(number)))
+    answer = await found.ask("PUT", "/v1/search", {"prefix": "0000000A-", "Context": "all"})
+    assert answer.json["Matches"] == {
+        **dict.fromkeys(("allocs", "deployment", "evals", "jobs", "plugins", "volumes")),
+        **dict.fromkeys(("namespaces", "scaling_policy")),
+        "nodes": [uuid(10)],
+    }
+    assert answer.json["Index"] == int(answer.headers["x-nomad-index"]) == 22
+    answer = await found.ask("PUT", "/v1/search", {"Prefix": "000", "Context": "nodes"})
+    assert len(answer.json["Matches"]["nodes"]) == 20
+    assert answer.json["Truncations"] == {"nodes": True}
+
+
+@pytest.mark.parametrize("body", [b"", b"{", b'{"Prefix": 1}', b'"\xff"'])
+async def test_a_search_for_nonsense_is_refused(body: bytes) -> None:
+    assert (await (await site()).ask("PUT", "/v1/search", body)).status == 400
+
+
+@pytest.mark.parametrize(
+    "path", ["jobs", "evaluations", "allocations", "deployments", f"node/{uuid(1)}/allocations"]
+)
+async def test_a_blocking_query_waits_for_a_change(path):
+    one, found = JobSite(), []
+
+    async def read():
+        found.extend(await one.read(f"{path}?index=1"))
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(read)
+        await trio.testing.wait_all_tasks_blocked()
+        await one.write("jobs", job())
+    assert found
+
+
+async def test_a_list_comes_filtered_and_in_pages():
+    one = JobSite(4)
+    first = await one.get("/v1/nodes?per_page=2&filter=Name!=c2")
+    rest = await one.read(f"nodes?next_token={first.headers['x-nomad-nexttoken']}")
+    assert [[row["Name"] for row in page] for page in (first.json, rest)] == [["c1", "c3"], ["c4"]]
+
+
+@pytest.mark.parametrize(
+    ("rules", "statuses"),
+    [
+        ('namespace "default" { policy = "write" }', [200, 200, 200]),
+        ('namespace "default" { capabilities = ["list-jobs"] }', [200, 403, 403]),
+        ('namespace "other" { policy = "write" }', [403, 403, 403]),
+        ('namespace "*" { policy = "write" } namespace "de*" { policy = "read" }', [200, 200, 403]),
+        (
+            'namespace "default*" { policy = "write" } namespace "default" { policy = "deny" }',
+            [403] * 3,
+        ),
+        # Refused today, but version 0.1.0 stored it.
+        ('namespace "default" { capabilities = ["fly", "read-job"] }', [403, 200, 403]),
+    ],
+)
+async def test_jobs_need_the_capabilities_of_their_namespace(rules, statuses):
+    one = JobSite(acl=True)
+    secret = one.token_for(rules)
+    asked = (("GET", "/v1/jobs"), ("GET", "/v1/allocations"), ("PUT", "/v1/jobs", job()))
+    assert [(await one.ask(*each, X_Nomad_Token=secret)).status for each in asked] == statuses
+
+
+async def test_rights_in_another_namespace_show_no_job():
+    one = JobSite(acl=True)
+    secret = one.token_for('namespace "default" { policy = "write" }')
+    assert (await one.ask("PUT", "/v1/jobs", job(), X_Nomad_Token=secret)).status == 200
+    await one.settle()
+    one.token_for('namespace "other" { policy = "write" } node { policy = "read" }')
+    for path in ("jobs", "allocations", "namespaces", f"node/{uuid(1)}/allocations"):
+        assert (
+            await one.ask("GET", f"/v1/{path}?namespace=other", X_Nomad_Token=secret)
+        ).json == []
+    found = await one.ask("PUT", "/v1/search", {"Context": "all"}, X_Nomad_Token=secret)
+    assert list(found.json["Matches"]) == ["nodes"]
+
+
+def test_a_policy_with_an_unknown_capability_is_refused():
+    assert rules_flaw('namespace "default" { capabilities = ["fly"] }') == (
+        "Invalid namespace capability 'fly': "
+        '&acl.NamespacePolicy{Name:"default", Policy:"", Capabilities:[]string{"fly"}}'
+    )
+    assert rules_flaw('host_volume "a" { policy = "all" }').startswith("Invalid host volume policy")
+    assert rules_flaw('namespace "a b" { policy = "read" }').startswith("Invalid namespace name")
+    assert rules_flaw('plugin { policy = "write" }').startswith("Invalid plugin policy")
+
+
+async def test_nodes_in_a_list_have_resources_only_if_these_are_asked_for():
+    """Nomad 1.0.4 leaves them out (structs.NodeListStub, `omitempty`); its clients read null."""
+    one = JobSite(0)
+    details = {"NodeResources": {"Cpu": {"CpuShares": 1}}, "ReservedResources": {"Cpu": {}}}
+    one.add_node(1, details=details)
+    (short,), (whole,) = await one.read("nodes"), await one.read("nodes?resources=true")
+    assert not details.keys() & short.keys()
+    assert {key: whole[key] for key in details} == details
+
+
+@pytest.mark.parametrize("body", [{}, {"Prefix": "0000"}, {"Context": ""}, b"null"])
+async def test_a_search_without_a_context_searches_all(body):
+    one = JobSite(1)
+    matches = (await one.write("search", body))["Matches"]
+    assert (matches["nodes"], matches["jobs"]) == ([uuid(1)], None)
+
+
+@pytest.mark.parametrize("kind", ["plugins", "volumes"])
+async def test_only_csi_lists_need_a_permission(kind):
+    one = JobSite(acl=True)
+    assert await one.read(kind) == await one.read(f"{kind}?type=host") == []
+    assert (await one.get(f"/v1/{kind}?type=csi")).status == 403
+
+
+async def test_any_prefix_selects_allocations():
+    one = JobSite()
+    await one.write("jobs", job(1))
+    (alloc,) = await one.read("allocations")
+    assert await one.read(f"allocations?prefix={alloc['ID'][0]}") == [alloc]
+    assert await one.read("allocations?prefix=zz") == []

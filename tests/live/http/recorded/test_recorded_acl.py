@@ -1,0 +1,210 @@
+"""A whole session with real Nomad agents that had ACLs on, played again with ours.
+
+The requests are made in the recorded order; the first ones make the first token and the policies,
+whose identifiers are those of the recording. Status, type and body must be as recorded, but for the
+values that the recording itself calls volatile.
+"""
+
+from __future__ import annotations
+
+import json
+import random
+from pathlib import Path
+from typing import Any
+
+import pytest
+import trio
+
+from swimnomad.live.http.app import create_app
+from swimnomad.nomad.api.acl import Token
+from swimnomad.nomad.api.operators import AutopilotConfig
+from swimnomad.nomad.client.node import ClientNode
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.load import load_config
+from swimnomad.nomad.requests.client import OwnLink
+from swimnomad.nomad.state.commands import RegisterNode, SetAutopilot, UpsertTokens
+from tests.agent_world import COMMAND_LINE, AgentWorld
+from tests.live.http.asgi_client import Json, Response, Stream, call, stream
+from tests.nomad.consensus_fakes import LoneRaft, WatchedState, apply, replicated
+from tests.nomad.state.state_support import node, uuid
+from tests.vectors.recorded_tokens import VECTORS
+
+HOST = ("Disk", "Environment", "Hosts", "Network", "OS", "ResolvConf")
+"""What a host tells of itself: another one tells other things under the same keys."""
+
+EXCHANGES: list[dict[str, Any]] = VECTORS["exchanges"]
+SETUPS = {"acl": ("a1", "ac1"), "debug-on-acl-on": ("d2",)}
+"""The agents of each set-up, its server first."""
+
+LISTING = "a1/GET /v1/acl/tokens [token: management]"
+LOG_INTERVAL = 0.242
+"""Seconds between two requests of whoever made the recorded logs."""
+
+_answers: dict[str, Response] = {}
+_logs: dict[str, tuple[Stream, list[bytes]]] = {}
+
+
+def recorded_ids(exchanges: list[dict[str, Any]]) -> list[str]:
+    """Accessors and secrets in the order in which they were drawn."""
+    found: list[str] = []
+    for exchange in exchanges:
+        body = exchange["response"]["body"]
+        if exchange["request"]["method"] in ("PUT", "POST") and isinstance(body, dict):
+            found += (body["AccessorID"], body["SecretID"]) if "SecretID" in body else ()
+    return found
+
+
+class Session:
+    """The agents of a set-up, and requests to them in the recorded order."""
+
+    def __init__(self, setup: str, folder: Path) -> None:
+        self.exchanges = [each for each in EXCHANGES if each["setup"] == setup]
+        self.world = AgentWorld(f"recorded {setup}")
+        configs = {name: recorded_config(name, folder) for name in SETUPS[setup]}
+        server, *clients = SETUPS[setup]
+        self.raft = LoneRaft.at(configs[server].bind("rpc"))
+        watch = WatchedState(self.raft.state, self.world.world.run_for)
+        kept = replicated(self.raft, watch, acl_enabled=True)
+        object.__setattr__(kept, "new_id", iter(recorded_ids(self.exchanges)).__next__)
+        apply(self.raft.state, SetAutopilot(AutopilotConfig(), initial=True), 4)
+        self.agents = {server: self.world.start(configs[server], None, kept)}
+        for name in clients:
+            known = node(1, id=VECTORS["node"], name=name, http_addr="127.0.63.11:4646")
+            apply(self.raft.state, RegisterNode(known), 16)
+            own = ClientNode(known, "global", random.Random(0))
+            self.agents[name] = self.world.start(configs[name], node=own)
+            client = self.agents[name].agent.client
+            assert client is not None
+            kept.links.note(known.id, OwnLink(client, 0.0))
+        self.world.world.run_for(1.0)
+        self.apps = {name: create_app(agent.agent) for name, agent in self.agents.items()}
+
+    async def play(self) -> None:
+        """Make all requests, once."""
+        for exchange in self.exchanges:
+            if exchange["name"] == LISTING:
+                self.make_unrecorded_token(exchange["response"]["body"][-1])
+            request = exchange["request"]
+            target = request["path"] + (f"?{request['query']}" if request["query"] else "")
+            app, headers = self.apps[exchange["node"]], request["headers"]
+            if exchange["name"] in LOGS:
+                _logs[exchange["name"]] = await self.read_log(exchange, target)
+                continue
+            body = (request["body"] or "").encode()
+            _answers[exchange["name"]] = await call(
+                app, request["method"], target, headers=headers, body=body
+            )
+
+    def make_unrecorded_token(self, shown: dict[str, Any]) -> None:
+        """The recording left out the request that made this one."""
+        token = Token(
+            accessor_id=shown["AccessorID"],
+            secret_id=uuid(1),
+            name=shown["Name"],
+            type=shown["Type"],
+            policies=tuple(shown["Policies"]),
+            is_global=shown["Global"],
+        )
+        apply(self.raft.state, UpsertTokens((token,)))
+
+    async def read_log(self, exchange: dict[str, Any], target: str) -> tuple[Stream, list[bytes]]:
+        """As many pieces of a log as were recorded, of an agent that logs what was recorded."""
+        world, agent = self.world.world, self.agents[exchange["node"]]
+        texts = LOGS[exchange["name"]]
+
+        def write(text: str) -> None:
+            assert agent.services.log is not None
+            agent.services.log.lines += text.encode().splitlines(keepends=True)
+
+        for number, text in enumerate(texts):
+            world.schedule.at(world.now + 0.01 + number * LOG_INTERVAL, write, text)
+        app, headers = self.apps[exchange["node"]], exchange["request"]["headers"]
+        with trio.fail_after(10.0):  # a log has no end
+            async with stream(app, target, headers=headers) as log:
+                body = exchange["response"]["body"]
+                count = len(texts) if isinstance(body, str) else len(body)
+                return log, [await log.pieces.receive() for _ in range(count)]
+
+
+def recorded_config(name: str, folder: Path) -> AgentConfig:
+    """What a recorded agent was told."""
+    path = folder / f"{name}.hcl"
+    path.write_text(VECTORS["agents"][name].replace("<data_dir>", "/var/lib/nomad"))
+    return load_config([str(path)]).config
+
+
+def texts_of(body: str | list[dict[str, Any]]) -> list[str]:
+    """What was logged for each request, of which every one is two lines."""
+    if isinstance(body, list):
+        return [piece["Data_decoded"] for piece in body if "Data_decoded" in piece]
+    lines = body.splitlines(keepends=True)
+    return ["".join(lines[first : first + 2]) for first in range(0, len(lines), 2)]
+
+
+LOGS = {
+    exchange["name"]: texts_of(exchange["response"]["body"])
+    for exchange in EXCHANGES
+    if "chunk_lengths" in exchange["response"]
+}
+"""Exchanges whose answer is a log without an end, and what the agent logged meanwhile."""
+
+
+async def play_all(folder: Path) -> None:
+    """Make every recorded request, unless that was done."""
+    if not _answers:
+        for setup in SETUPS:
+            await Session(setup, folder).play()
+
+
+def comparable(body: Json, volatile: set[str], pointer: str = "/body") -> Json:
+    """A body without its volatile values."""
+    if pointer in volatile:
+        return "volatile"
+    if isinstance(body, dict):
+        return {
+            key: key if key in HOST else comparable(body[key], volatile, f"{pointer}/{key}")
+            for key in body
+        }
+    if isinstance(body, list):
+        return [comparable(each, volatile, f"{pointer}/{n}") for n, each in enumerate(body)]
+    return body
+
+
+@pytest.mark.parametrize(
+    "exchange",
+    [exchange for exchange in EXCHANGES if exchange["name"] not in LOGS],
+    ids=lambda exchange: exchange["name"],
+)
+async def test_the_answer_is_the_recorded_one(exchange: dict[str, Any], tmp_path: Path) -> None:
+    """acl-5, acl-7, acl-19, acl-20, acl-21, acl-23, acl-24"""
+    await play_all(tmp_path)
+    ours, recorded = _answers[exchange["name"]], exchange["response"]
+    assert ours.status == recorded["status"], ours.text
+    assert ours.headers.get("content-type") == recorded["headers"].get("Content-Type")
+    if recorded["body_kind"] == "base64":
+        assert ours.text == "\0".join(COMMAND_LINE)
+    elif recorded["body_kind"] != "json":
+        assert ours.text == (recorded["body"] or "")
+    elif isinstance(recorded["body"], dict) and "cut_to_keys" in recorded["body"]:
+        assert sorted(ours.json) == recorded["body"]["cut_to_keys"]
+    elif exchange["request"]["path"] == "/v1/nodes":  # the node here has few attributes
+        later = {"NodePool"}
+        assert [set(each) for each in ours.json] == [{*each, *later} for each in recorded["body"]]
+    else:
+        volatile = set(exchange["volatile"])
+        assert comparable(ours.json, volatile) == comparable(recorded["body"], volatile)
+
+
+@pytest.mark.parametrize("name", LOGS)
+async def test_the_log_is_the_recorded_one(name: str, tmp_path: Path) -> None:
+    await play_all(tmp_path)
+    log, pieces = _logs[name]
+    (recorded,) = (each["response"] for each in EXCHANGES if each["name"] == name)
+    assert log.status == recorded["status"]
+    assert log.headers["content-type"] == recorded["headers"]["Content-Type"]
+    if recorded["body_kind"] == "text":
+        assert b"".join(pieces).decode() == recorded["body"]
+    else:
+        assert [json.loads(piece) for piece in pieces] == [
+            piece["frame"] for piece in recorded["body"]
+        ]

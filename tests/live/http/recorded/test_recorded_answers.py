@@ -1,0 +1,241 @@
+"""The answers of real Nomad agents, recorded, against ours to the same requests.
+
+Every exchange of `vectors/nomad-http.json` is made. What this version cannot answer alike is listed
+below with the reason; everything else must be equal, but for the values the recording itself calls
+volatile.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import uuid
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.live.http.asgi_client import Json, Response, call
+from tests.live.http.recorded_agents import Agents, exchanges, start_setup
+
+EXCHANGES = exchanges()
+
+CLIENTS = {"c1", "gc1", "ec1", "tc1"}
+
+HEADERS = (
+    "content-type",
+    "content-encoding",
+    "vary",
+    "location",
+    "access-control-allow-origin",
+    "x-test",
+    "x-nomad-knownleader",
+)
+"""Headers that must be the same, absence included."""
+
+EMPTY_HOST = "an empty host is shown as the address it stands for"
+
+DIFFERENT: dict[str, tuple[str, ...]] = {
+    EMPTY_HOST: ("c1/POST /v1/agent/servers?address=",),
+    "the page for people is another one": ("hd1/GET /ui/", "dev1/GET /ui/nope"),
+}
+"""Reason to the names of the exchanges whose answer is another one here."""
+
+TASKS = "this version runs no client tasks, and so describes no drivers and resources"
+
+ADDED = {"/v1/nodes": ("/*/NodePool",), "/v1/node": ("/NodePool",)}
+"""Fields of later Nomad versions; `test_later_versions.py` checks their values."""
+
+ABSENT = {
+    "/v1/agent/self": {
+        "/config/Version/Revision": "the revision of Nomad's source is not ours",
+        "/config/Vault/Token": "the recorded agent found a token in its environment",
+        "/config/Files": "files lie elsewhere",
+        "/config/DataDir": "a placeholder in the recording",
+        "/config/PluginDir": "a placeholder in the recording",
+        "/config/TLSConfig/CAFile": "a placeholder in the recording",
+        "/config/TLSConfig/CertFile": "a placeholder in the recording",
+        "/config/TLSConfig/KeyFile": "a placeholder in the recording",
+        "/config/TLSConfig/Checksum": "of other certificates",
+        "/stats/vault": "this version knows no Vault",
+        "/stats/runtime/version": "Python and not Go",
+        "/stats/runtime/goroutines": "tasks and not goroutines",
+    },
+    "/v1/nodes": {f"/*/{key}": TASKS for key in ("Drivers", "NodeResources", "ReservedResources")},
+    "/v1/node": {
+        f"/{key}": TASKS
+        for key in (
+            "Attributes",
+            "ComputedClass",
+            "Drivers",
+            "HostNetworks",
+            "HostVolumes",
+            "Links",
+            "Meta",
+            "NodeResources",
+            "Reserved",
+            "ReservedResources",
+            "Resources",
+        )
+    },
+}
+"""By path: pointers into the answer whose values differ, and why. `*` is any place in a list."""
+
+_worlds: dict[str, Agents] = {}
+
+
+def state_of(exchange: dict[str, Any]) -> tuple[str, str]:
+    """Set-up of an exchange, and what had been done to it by then."""
+    setup, name = exchange["setup"], exchange["name"]
+    if "[before join]" in name:
+        return setup, "before join"
+    if setup == "cluster3" and "/servers [after]" in name:
+        return setup, "one server"  # the recording left out the request that did it
+    return "tls" if setup == "tls-verify-client" else setup, ""
+
+
+async def agents_of(setup: str, state: str, folder: Path) -> Agents:
+    """The agents of a recorded set-up, started once."""
+    known = f"{setup} {state}"
+    if known not in _worlds:
+        _worlds[known] = agents = await start_setup(setup, folder, joined=state != "before join")
+        if state == "one server":
+            await agents["c1"][0].agent.set_servers(["127.0.61.1:4647"])
+    return _worlds[known]
+
+
+async def ask(exchange: dict[str, Any], folder: Path) -> Response:
+    """Make a recorded request to our agent."""
+    agent, app = (await agents_of(*state_of(exchange), folder))[exchange["node"]]
+    request = exchange["request"]
+    target = request["path"] + (f"?{request['query']}" if request["query"] else "")
+    before = agent.services.world.now
+    response = await call(
+        app,
+        request["method"],
+        target,
+        headers=request["headers"],
+        body=(request["body"] or "").encode(),
+    )
+    if exchange.get("took_seconds", 0) >= 5:
+        assert agent.services.world.now - before >= 5
+    return response
+
+
+def why_different(exchange: dict[str, Any], ours: Response) -> str:
+    """What is not as recorded; empty if all that matters is the same."""
+    recorded = exchange["response"]
+    if ours.status != recorded["status"]:
+        return f"status {ours.status} and not {recorded['status']}"
+    expected = {name.lower(): value for name, value in recorded["headers"].items()}
+    for name in HEADERS:
+        if ours.headers.get(name) != expected.get(name):
+            return f"{name}: {ours.headers.get(name)!r} and not {expected.get(name)!r}"
+    wanted = comparable(recorded["body"], exchange, recorded["body_kind"])
+    found = comparable(ours.text, exchange, "text")
+    return "" if found == wanted else f"body {found!r} and not {wanted!r}"
+
+
+def comparable(body: Json, exchange: dict[str, Any], kind: str) -> Json:
+    """A body without what changes from run to run."""
+    if kind == "empty":
+        return ""
+    if kind == "text":
+        try:
+            value = json.loads(body)
+        except ValueError:
+            # A client may ask the leader, or a server that has to.
+            return re.sub("^(rpc error: )+", "rpc error: ", body)
+        # The recorded layout, but for the order of maps, is part of what is compared.
+        layout = "pretty" if body.endswith(("}\n", "]\n")) else "compact"
+        if exchange["response"]["body_kind"] == "text":
+            return [layout, comparable(value, exchange, "json")]
+        body = value
+    path = exchange["request"]["path"]
+    if path == "/v1/agent/members" and isinstance(body, dict):
+        found = {**body, "Members": sorted(map(without_id, body["Members"]), key=by_name)}
+        if exchange["node"] in CLIENTS:
+            del found["ServerName"]  # whom a client asks is a matter of chance
+        return found
+    if path == "/v1/agent/join" and isinstance(body, dict):
+        # Where a connection was tried, and which resolver was asked, is for the driver to say.
+        words = re.sub(r" on [0-9.]+:53|dial tcp [0-9.:]+: connect: ", "", body["error"])
+        return {**body, "error": words}
+    if path == "/v1/agent/self" and isinstance(body, dict):
+        body = in_voters_order({**body, "member": without_id(body["member"])})
+    if path == "/v1/status/peers" and isinstance(body, list):
+        return sorted(body)
+    if path == "/v1/operator/raft/configuration" and isinstance(body, dict):
+        return {**body, "Servers": sorted(body["Servers"] or [], key=lambda one: str(one["ID"]))}
+    if path == "/v1/client/stats":
+        return kinds(body)
+    topic = "/v1/node" if path.startswith("/v1/node/") else path
+    volatile = [
+        re.sub("/[0-9]+(?=/|$)", "/*", pointer.removeprefix("/body"))
+        for pointer in exchange["volatile"]
+    ]
+    return without(body, "", {*ABSENT.get(topic, ()), *ADDED.get(topic, ()), *volatile})
+
+
+def in_voters_order(found: dict[str, Any]) -> dict[str, Any]:
+    """An agent whose voters, which stand in the order of their coming, are sorted."""
+    raft = found["stats"].get("raft")
+    if raft is None:
+        return found
+    voters = sorted(re.findall("{.*?}", raft["latest_configuration"]))
+    return {**found, "stats": {**found["stats"], "raft": {**raft, "latest_configuration": voters}}}
+
+
+def kinds(value: Json) -> Json:
+    """A measurement: what is measured, and not what was found."""
+    if isinstance(value, dict):
+        return {key: kinds(item) for key, item in value.items()}
+    if isinstance(value, list):
+        return [kinds(item) for item in value[:1]]
+    return type(value).__name__
+
+
+def by_name(member: dict[str, Any]) -> str:
+    name = member["Name"]
+    assert isinstance(name, str)
+    return name
+
+
+def without_id(member: dict[str, Any]) -> dict[str, Any]:
+    """A member without its identifier, which must be a UUID; a client has neither."""
+    if member["Tags"] is None:
+        return member
+    tags = dict(member["Tags"])
+    uuid.UUID(tags.pop("id"))
+    return {**member, "Tags": tags}
+
+
+def without(value: Json, pointer: str, absent: set[str]) -> Json:
+    """A value without what the pointers point at."""
+    if isinstance(value, list):
+        return [without(item, f"{pointer}/*", absent) for item in value]
+    if not isinstance(value, dict):
+        return value
+    return {
+        key: without(item, f"{pointer}/{key}", absent)
+        for key, item in value.items()
+        if f"{pointer}/{key}" not in absent
+    }
+
+
+REASONS = {name: reason for reason, names in DIFFERENT.items() for name in names}
+
+
+@pytest.mark.parametrize("exchange", EXCHANGES, ids=lambda exchange: exchange["name"])
+async def test_the_answer_is_the_recorded_one(exchange: dict[str, Any], tmp_path: Path) -> None:
+    response = await ask(exchange, tmp_path)
+    difference = why_different(exchange, response)
+    if exchange["name"] in REASONS:
+        # An exception that is none any more must be taken off the list.
+        assert difference, REASONS[exchange["name"]]
+    else:
+        assert not difference
+
+
+def test_exceptions_name_recorded_exchanges() -> None:
+    assert set(REASONS) <= {exchange["name"] for exchange in EXCHANGES}

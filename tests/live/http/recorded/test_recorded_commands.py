@@ -1,0 +1,43 @@
+"""What the real command `nomad` asks for, run by run: our agents answer as its own did.
+
+The command itself is not here. Every request that it makes gets the status that it got from a real
+agent, so that it goes on as it did then; the answers are held by `test_recorded_answers.py`.
+"""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from tests.live.http.asgi_client import call
+from tests.live.http.recorded_agents import SETUPS, start_setup
+
+VECTORS = Path(__file__).parents[3] / "vectors" / "nomad-cli.json"
+RUNS: list[dict[str, Any]] = json.loads(VECTORS.read_text())["runs"]
+
+SETUP_OF = {node: setup for setup, nodes in SETUPS.items() for node in nodes}
+
+DIFFERENT = {
+    "/v1/operator/scheduler/configuration": "nothing is scheduled here; the command goes on",
+    "/v1/client/stats": "simulated clients keep no connections; real ones are asked live",
+    "/v1/agent/monitor": "a stream without an end; shown by tests of its own",
+}
+
+
+@pytest.mark.parametrize("run", RUNS, ids=lambda run: run["name"])
+async def test_every_request_gets_the_status_that_it_got(
+    run: dict[str, Any], tmp_path: Path
+) -> None:
+    """client-1, client-2, client-4, client-5, client-6, client-8, client-9, client-11"""
+    agents = await start_setup(SETUP_OF[run["node"]], tmp_path)
+    _, app = agents[run["node"]]
+    for request in run["requests"]:
+        if request["path"] in DIFFERENT:
+            continue
+        target = f"{request['path']}?{request['query']}"
+        body = request.get("body", "").encode()
+        answer = await call(app, request["method"], target, body=body)
+        assert answer.status == request["status"], (request, answer.text)

@@ -1,0 +1,77 @@
+"""Pages of other sites change nothing through an agent; programs are never asked."""
+
+from __future__ import annotations
+
+import msgspec
+import pytest
+
+from swimnomad.nomad.config.blocks import HttpConfig
+from tests.live.http.asgi_client import call
+from tests.live.http.http_support import Served, alone, server
+
+WRITE = "/v1/swimnomad/event?name=x"
+TOOLS = "https://tools.example"
+
+
+def served(*allowed: str) -> Served:
+    config = msgspec.structs.replace(server(1), http=HttpConfig(allowed_origins=allowed))
+    return alone(config)
+
+
+async def status_of(site: Served, method: str = "PUT", **headers: str) -> int:
+    named = {name.replace("_", "-"): value for name, value in headers.items()}
+    return (await call(site.app, method, WRITE, headers=named)).status
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {},  # programs
+        {"host": "nomad.example:4646"},
+        {"sec_fetch_site": "same-origin", "origin": "https://nomad.example", "host": "10.0.0.1"},
+        {"sec_fetch_site": "none"},
+        {"origin": "http://10.0.0.1:4646", "host": "10.0.0.1:4646"},
+        {"origin": "http://[fd00::1]:4646", "host": "[fd00::1]:4646"},
+        {"origin": "http://s1:4646", "host": "S1:4646"},
+        {"origin": "http://10.0.0.1", "host": "10.0.0.1:80"},
+        {"origin": "https://nomad.example", "host": "nomad.example"},
+    ],
+)
+async def test_programs_and_own_pages_may_write(headers: dict[str, str]) -> None:
+    assert await status_of(served(), **headers) == 200
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        {"sec_fetch_site": "cross-site"},
+        {"sec_fetch_site": "cross-site", "origin": TOOLS},
+        {"sec_fetch_site": "same-site", "origin": "http://localhost:3000", "host": "localhost"},
+        {"origin": TOOLS, "host": "10.0.0.1:4646"},
+        {"origin": "null", "host": "10.0.0.1:4646"},
+        {"origin": "http://10.0.0.1:8080", "host": "10.0.0.1:4646"},
+        {"origin": "http://rebound.example:4646", "host": "rebound.example:4646"},
+        {"origin": "http://", "host": ""},
+    ],
+)
+async def test_other_pages_may_not(headers: dict[str, str]) -> None:
+    site = served()
+    for method in ("PUT", "POST", "DELETE", "PATCH"):
+        assert await status_of(site, method, **headers) == 403
+    assert await status_of(site, "GET", **headers) == 405  # reads are not looked at
+    assert await status_of(served("*"), **headers) == 200
+
+
+async def test_an_origin_that_is_allowed_may_write() -> None:
+    site = served(TOOLS)
+    assert await status_of(site, origin=TOOLS, sec_fetch_site="cross-site") == 200
+    assert await status_of(site, origin="https://evil.example", sec_fetch_site="cross-site") == 403
+
+
+async def test_the_refusal_names_the_setting() -> None:
+    headers = {"origin": "https://evil.example"}
+    response = await call(served().app, "PUT", WRITE, headers=headers)
+    assert response.text == (
+        "a web page of https://evil.example may not change anything here; to allow it, add its"
+        " origin to allowed_origins in the http block of the agent's configuration"
+    )

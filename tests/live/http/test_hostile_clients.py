@@ -1,0 +1,312 @@
+"""What is no proper request, as bytes on the socket of a live agent.
+
+Each gets a bounded answer, and the next client is served. What is no HTTP is refused by Hypercorn,
+with the status that Go's server gives, which a Nomad agent uses; all else gets the whole answer of
+Go's server. Where Go is installed, it is asked for them.
+"""
+
+from __future__ import annotations
+
+import itertools
+import re
+import subprocess
+from collections.abc import AsyncIterator, Iterator, Mapping
+from contextlib import AsyncExitStack, asynccontextmanager, contextmanager, suppress
+from pathlib import Path
+from typing import NamedTuple
+
+import pytest
+import trio
+
+from swimnomad.base.names import Address
+from swimnomad.live.agent.agent import LiveAgent, open_agent
+from swimnomad.live.http import bodies, serve
+from swimnomad.live.http.routes import ENDPOINTS
+from tests.live.http.http_support import alone, dev
+from tests.live.live_support import fresh_host, until
+from tests.live.rpc_clusters import server_config
+
+pytestmark = pytest.mark.live
+
+LIMIT = 60.0
+MEGABYTE = 1 << 20
+TEXT, BINARY, JSON = "text/plain; charset=utf-8", "application/octet-stream", "application/json"
+
+
+class Answer(NamedTuple):
+    """What tells answers apart; a reason on the status line says nothing that the body does not."""
+
+    status: int
+    content_type: str
+    body: bytes
+
+
+def plain(status: int, text: str) -> Answer:
+    return Answer(status, TEXT, text.encode())
+
+
+def bad_level(level: bytes) -> Answer:
+    return Answer(400, TEXT, b"Unknown log level: " + level)
+
+
+BAD, ENCODED, TOO_LARGE = Answer(400, "", b""), Answer(501, "", b""), Answer(431, "", b"")
+"""Hypercorn's answers to what is no HTTP: Go's status, without its text."""
+REGIONS = Answer(200, JSON, b'["global"]')
+NO_ADDRESS = plain(400, "missing address to join")
+NOT_FOUND = Answer(404, "", b"")
+
+
+def get(target: bytes, *headers: bytes) -> bytes:
+    """A request after which the connection ends."""
+    lines = b"GET " + target + b" HTTP/1.1", b"Host: x", b"Connection: close", *headers
+    return b"\r\n".join(lines) + b"\r\n\r\n"
+
+
+def put(body: bytes, *headers: bytes) -> bytes:
+    """A request with a body, which is ignored where it goes."""
+    lines = b"PUT /v1/agent/join HTTP/1.1", b"Host: x", *headers
+    return b"\r\n".join(lines) + b"\r\n\r\n" + body
+
+
+CHUNKED = b"Transfer-Encoding: chunked"
+
+HEADS: Mapping[str, tuple[bytes, list[Answer]]] = {
+    "one header too large": (get(b"/v1/regions", b"X: " + b"x" * 2 * MEGABYTE), [TOO_LARGE]),
+    "very many headers": (get(b"/v1/regions", *[b"X: x"] * 400_000), [TOO_LARGE]),
+    "a line too long": (get(b"/v1/regions?x=" + b"x" * 2 * MEGABYTE), [TOO_LARGE]),
+    "no HTTP": (b"GET there, how are you\r\n\r\n", [BAD]),
+    "NUL bytes": (b"\0" * 100 + b"\r\n\r\n", [BAD]),
+    "a NUL byte in the path": (get(b"/v1/\0"), [BAD]),
+    "an escaped one": (get(b"/v1/%00"), [NOT_FOUND]),
+    "a path that is not UTF-8": (get(b"/v1/%ff%fe"), [NOT_FOUND]),
+    "a header without a colon": (get(b"/v1/regions", b"nonsense"), [BAD]),
+    "no host": (
+        b"GET /v1/regions HTTP/1.1\r\n\r\n",
+        [BAD],
+    ),
+}
+"""What is wrong before a body could begin."""
+
+BODIES: Mapping[str, tuple[bytes, list[Answer]]] = {
+    "an unknown encoding": (put(b"abc", b"Transfer-Encoding: gzip"), [ENCODED]),
+    "one beside chunks": (put(b"0\r\n\r\n", b"Transfer-Encoding: gzip, chunked"), [ENCODED]),
+    "two lengths": (put(b"abc", b"Content-Length: 3", b"Content-Length: 2"), [BAD]),
+    "a length below 0": (put(b"", b"Content-Length: -1"), [BAD]),
+    "a length that is none": (put(b"", b"Content-Length: many"), [BAD]),
+    "a body longer than its length": (
+        put(b"abGET nowhere\r\n\r\n", b"Content-Length: 2"),
+        [NO_ADDRESS, BAD],
+    ),
+}
+"""What is wrong with the length of a body, or with what comes behind it."""
+
+PARAMETERS: Mapping[str, tuple[bytes, list[Answer]]] = {
+    "not UTF-8": (get(b"/v1/agent/monitor?log_level=%ffx"), [bad_level(b"\xffx")]),
+    "an escaped NUL byte": (
+        get(b"/v1/agent/monitor?log_level=%00"),
+        [bad_level(b"\0")._replace(content_type=BINARY)],
+    ),
+    "a broken escape": (get(b"/v1/agent/monitor?log_level=%zz&log_level=b"), [bad_level(b"b")]),
+    "twice": (get(b"/v1/agent/monitor?log_level=a&log_level=b"), [bad_level(b"a")]),
+    "blanks": (get(b"/v1/agent/monitor?log_level=a+b%20c"), [bad_level(b"a b c")]),
+    "a thousand empty ones": (get(b"/v1/regions?" + b"&" * 1000), [REGIONS]),
+}
+"""Parameters as nobody should write them."""
+
+REQUESTS = {**HEADS, **BODIES, **PARAMETERS}
+
+OTHERWISE: Mapping[str, tuple[bytes, list[Answer]]] = {
+    "a broken escape in the path": (get(b"/v1/%zz"), [NOT_FOUND]),
+    "a chunk without a size": (put(b"zz\r\nab\r\n0\r\n\r\n", CHUNKED), [BAD]),
+    "bytes that ought to be escaped": (get(b"/v1/regions?x=\xff"), [BAD]),
+}
+"""Bad requests that Go takes in another way."""
+
+
+async def bytes_for(address: Address, request: bytes) -> bytes:
+    """All that comes back until the connection ends, to a client that writes on all the while."""
+    received = bytearray()
+    async with await trio.open_tcp_stream(*address) as stream, trio.open_nursery() as nursery:
+
+        async def write() -> None:
+            with suppress(trio.BrokenResourceError):
+                await stream.send_all(request)
+
+        nursery.start_soon(write)
+        with suppress(trio.BrokenResourceError):
+            async for part in stream:
+                received += part
+        nursery.cancel_scope.cancel()
+    return bytes(received)
+
+
+def answers_in(received: bytes) -> list[Answer]:
+    """The answers on one connection; one without a length takes all the rest."""
+    answers = []
+    while received:
+        head, _, received = received.partition(b"\r\n\r\n")
+        first, *lines = head.decode("latin-1").split("\r\n")
+        headers = {
+            name.lower(): value for name, _, value in (line.partition(": ") for line in lines)
+        }
+        length = int(headers.get("content-length", len(received)))
+        body, received = received[:length], received[length:]
+        answers.append(Answer(int(first.split()[1]), headers.get("content-type", ""), body))
+    return answers
+
+
+@asynccontextmanager
+async def an_agent() -> AsyncIterator[LiveAgent]:
+    """A server that serves within the time of a test, and must be well at its end."""
+    with trio.fail_after(LIMIT):
+        async with open_agent(server_config("s1")) as agent:
+            yield agent
+            await check_health(agent)
+
+
+async def check_health(agent: LiveAgent) -> None:
+    """Whoever comes next is served."""
+    answers = answers_in(await bytes_for(agent.http, get(b"/v1/regions")))
+    assert answers == [REGIONS]
+
+
+@pytest.mark.parametrize("what", REQUESTS)
+async def test_a_bad_request_gets_its_answer_and_the_next_client_is_served(what: str) -> None:
+    request, answers = REQUESTS[what]
+    async with an_agent() as agent:
+        assert answers_in(await bytes_for(agent.http, request)) == answers
+
+
+@pytest.mark.parametrize("what", OTHERWISE)
+async def test_some_bad_requests_get_another_answer_than_from_go(what: str) -> None:
+    request, answers = OTHERWISE[what]
+    async with an_agent() as agent:
+        assert answers_in(await bytes_for(agent.http, request)) == answers
+
+
+@contextmanager
+def go_server(folder: Path) -> Iterator[Address]:
+    """Go's HTTP server with a few of Nomad's paths."""
+    program, source = folder / "goserver", Path(__file__).parent / "goserver"
+    subprocess.run(["go", "build", "-o", str(program), "."], cwd=source, check=True)
+    command = [str(program), f"{fresh_host()}:0"]
+    with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        assert process.stdout is not None
+        host, _, port = process.stdout.readline().decode().strip().rpartition(":")
+        try:
+            yield Address(host, int(port))
+        finally:
+            process.kill()
+
+
+@pytest.mark.needs("go")
+async def test_these_answers_are_those_of_gos_server(tmp_path: Path) -> None:
+    with go_server(tmp_path) as address, trio.fail_after(LIMIT):
+        found = {
+            what: answers_in(await bytes_for(address, request))
+            for what, (request, _) in REQUESTS.items()
+        }
+    for what, (_, ours) in REQUESTS.items():
+        of_go = [
+            go if own.body else Answer(go.status, "", b"")
+            for go, own in zip(found[what], ours, strict=True)
+        ]
+        assert of_go == ours, what
+
+
+UNFINISHED = {
+    "nothing": b"",
+    "half a line": b"GET /v1/reg",
+    "half a head": b"GET /v1/regions HTTP/1.1\r\nHost: x\r\n",
+    "half a body": put(b"ab", b"Content-Length: 99"),
+    "half a chunk": put(b"9\r\nab", CHUNKED),
+}
+
+
+@pytest.mark.parametrize("what", UNFINISHED)
+async def test_who_goes_away_within_a_request_leaves_nothing_behind(what: str) -> None:
+    async with an_agent() as agent:
+        tasks = agent.services.task_count()
+        for _ in range(20):
+            async with await trio.open_tcp_stream(*agent.http) as stream:
+                await stream.send_all(UNFINISHED[what])
+        await until(lambda: agent.services.task_count() <= tasks)
+
+
+def cut_off_after(seconds: float, patch: pytest.MonkeyPatch) -> None:
+    patch.setattr(serve, "IDLE_MAX", seconds)
+    patch.setattr(bodies, "BODY_SECONDS_MAX", seconds)
+
+
+@pytest.mark.parametrize("what", UNFINISHED)
+async def test_a_client_that_stops_within_a_request_is_cut_off(
+    what: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cut_off_after(0.2, monkeypatch)
+    late = [plain(408, "the body took longer than 0.2 s")] if UNFINISHED[what][:3] == b"PUT" else []
+    async with an_agent() as agent:
+        assert answers_in(await bytes_for(agent.http, UNFINISHED[what])) == late
+
+
+@pytest.mark.parametrize("what", ["half a line", "half a head", "half a body"])
+async def test_a_byte_now_and_then_does_not_keep_a_request_going(
+    what: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    cut_off_after(0.5, monkeypatch)
+    async with an_agent() as agent, await trio.open_tcp_stream(*agent.http) as stream:
+        await stream.send_all(UNFINISHED[what])
+        begin, sent = trio.current_time(), 0
+        with suppress(trio.BrokenResourceError):
+            while sent < 90:  # the body has 99 bytes
+                await stream.send_all(b"x")
+                await trio.sleep(0.05)
+                sent += 1
+        assert 0.4 < trio.current_time() - begin < 4.0
+
+
+async def test_idle_connections_make_room_and_busy_ones_do_not(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    monkeypatch.setattr(serve, "CONNECTIONS_MAX", 3)
+    async with an_agent() as agent, AsyncExitStack() as stack:
+        tasks = agent.services.task_count()
+
+        async def connect() -> trio.SocketStream:
+            return await stack.enter_async_context(await trio.open_tcp_stream(*agent.http))
+
+        idle = [await connect() for _ in range(10)]
+        await check_health(agent)
+        assert await idle[0].receive_some() == b""
+        readers = [await connect() for _ in range(3)]
+        for reader in readers:
+            await reader.send_all(get(b"/v1/agent/monitor"))
+            assert (await reader.receive_some()).startswith(b"HTTP/1.1 200")
+        assert await bytes_for(agent.http, get(b"/v1/regions")) == b""
+        await stack.aclose()
+        await until(lambda: agent.services.task_count() <= tasks)
+
+
+VALUES = ("%00", "%ff", "%F0%9F%92%A5", "..", "-1", "NaN", "9" * 400, "x" * 5000, "%0d%0aX:y")
+"""What no parameter wants to be."""
+NAMES = (
+    *("address", "cas", "debug", "gc", "id", "index", "log_level", "ltime", "name", "namespace"),
+    *("node", "node_id", "prefix", "prune", "region", "relay", "resources", "server_id", "tag"),
+    *("timeout", "type", "wait"),
+)
+"""Parameters of all endpoints."""
+ENDLESS = "/events", "/stream", "/leave", "/monitor"
+"""How the paths end that do not answer and go on."""
+
+
+async def test_no_value_of_a_parameter_breaks_an_endpoint(caplog: pytest.LogCaptureFixture) -> None:
+    """In virtual time: some of these requests wait for what never comes."""
+    one = alone(dev())
+    asked = [endpoint for endpoint in ENDPOINTS if not endpoint.path.endswith(ENDLESS)]
+    for number, (endpoint, name) in enumerate(itertools.product(asked, NAMES)):
+        value = VALUES[number % len(VALUES)]  # their numbers have no factor in common: all meet
+        path = re.sub(r"\{.*\}", value, endpoint.path)
+        for method in {"GET", "PUT"}.intersection(endpoint.methods):
+            response = await one.send(method, f"{path}?{name}={value}&{name}=1")
+            broken = [record.message for record in caplog.records if "raised" in record.message]
+            assert not broken, (method, path, name, value, response.text)
+    assert (await one.get("/v1/agent/members")).status == 200

@@ -1,0 +1,247 @@
+"""Small applications behind the listener: what Hypercorn alone would get wrong."""
+
+import socket
+import struct
+import tracemalloc
+from contextlib import asynccontextmanager, suppress
+from functools import partial
+
+import pytest
+import trio
+import trio.testing
+from hypercorn.config import Config
+from hypercorn.trio.worker_context import WorkerContext
+
+from swimnomad.base.names import Address
+from swimnomad.live.http import sending
+from swimnomad.live.http import serve as serve_module
+from swimnomad.live.http.calls import HttpAnswer
+from swimnomad.live.http.hypercorn_workarounds import HypercornConnection
+from swimnomad.live.http.lingering import LINGER_MAX
+from swimnomad.live.http.serve import serve
+from tests.live.live_support import until
+
+pytestmark = pytest.mark.live
+
+PATIENCE = 10.0
+GET = b"GET / HTTP/1.1\r\nHost: x\r\n\r\n"
+END = b"plain\r\n0\r\n\r\n"
+MEGABYTE = 1 << 20
+
+
+class App:
+    """Counts its calls, and answers with a short text as soon as it may."""
+
+    def __init__(self):
+        self.scopes = []
+        self.may_answer = trio.Event()
+        self.may_answer.set()
+
+    async def __call__(self, scope, receive, send):
+        self.scopes.append(scope)
+        await self.may_answer.wait()
+        await self.answer(send, b"plain")
+
+    async def answer(self, send, body, **more):
+        await send({"type": "http.response.start", "status": 200, "headers": []})
+        await send({"type": "http.response.body", "body": body, **more})
+
+
+class Listening:
+    def __init__(self, address, stop):
+        self.address = address
+        self.stop = stop
+
+    async def connect(self):
+        return await trio.open_tcp_stream(*self.address)
+
+    async def exchange(self, request):
+        """One answer on a connection of its own, as soon as the server has room for it."""
+        answer = b""
+        while not answer:  # a connection too many is closed unanswered
+            with suppress(trio.BrokenResourceError):
+                async with await self.connect() as stream:
+                    await stream.send_all(request)
+                    while not answer.endswith(END) and (part := await stream.receive_some()):
+                        answer += part
+        return answer
+
+
+@asynccontextmanager
+async def listening(app, **options):
+    stop = trio.Event()
+    start = partial(serve, app, Address("127.0.0.1", 0), shutdown_trigger=stop.wait, **options)
+    with trio.fail_after(PATIENCE):
+        async with trio.open_nursery() as nursery:
+            address = await nursery.start(start)
+            yield Listening(address, stop)
+            stop.set()
+
+
+async def rest_of(stream):
+    return b"".join([part async for part in stream])
+
+
+async def read_until(stream, end):
+    data = b""
+    while not data.endswith(end):
+        part = await stream.receive_some()
+        assert part, data
+        data += part
+    return data
+
+
+async def test_a_client_that_is_gone_makes_room_at_once():
+    async with listening(App(), connections_max=1) as one:
+        for _ in range(3):
+            assert (await one.exchange(GET)).endswith(END)
+
+
+async def test_a_client_that_is_gone_before_it_is_served_leaves_nothing_behind():
+    with trio.fail_after(PATIENCE):
+        (listener,) = await trio.open_tcp_listeners(0, host="127.0.0.1")
+        async with listener:
+            client = await trio.open_tcp_stream(*listener.socket.getsockname())
+            stream = await listener.accept()
+            client.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
+            await client.aclose()  # with a reset, as this option says
+            with pytest.raises(trio.BrokenResourceError):
+                await stream.receive_some()
+            await HypercornConnection(App(), Config(), WorkerContext(None), stream)
+            assert stream.socket.fileno() == -1
+
+
+async def test_requests_that_a_client_sent_ahead_are_forgotten_when_it_is_gone():
+    app = App()
+    app.may_answer = trio.Event()
+    async with listening(app, connections_max=1) as one:
+        stream = await one.connect()
+        await stream.send_all(GET * 100)
+        await until(lambda: app.scopes)
+        await stream.aclose()
+        app.may_answer.set()
+        assert (await one.exchange(GET)).endswith(END)
+        assert len(app.scopes) < 10
+
+
+async def test_requests_sent_ahead_do_not_hold_up_the_end_of_the_server():
+    app = App()
+    app.may_answer = trio.Event()
+    async with listening(app) as one:
+        stream = await one.connect()
+        await stream.send_all(GET * 100)
+        await until(lambda: app.scopes)
+        one.stop.set()
+        await trio.testing.wait_all_tasks_blocked()
+        app.may_answer.set()
+        assert (await rest_of(stream)).count(END) == 1
+        await stream.aclose()
+        started = trio.current_time()
+    assert trio.current_time() - started < serve_module.GRACE / 2
+
+
+async def test_a_client_that_sends_ahead_and_never_reads_costs_little_memory():
+    app, clients = App(), 50
+    app.may_answer = trio.Event()
+    async with listening(app, connections_max=0) as one:
+        streams = [await one.connect() for _ in range(clients)]
+        ahead = GET * 3000
+        tracemalloc.start()
+        try:
+            for stream in streams:
+                with trio.move_on_after(0.01):
+                    await stream.send_all(ahead)
+            await until(lambda: len(app.scopes) == clients)
+            held, _ = tracemalloc.get_traced_memory()
+        finally:
+            tracemalloc.stop()
+        assert held / clients < 64 * 1024
+        for stream in streams:
+            await stream.aclose()
+        app.may_answer.set()
+
+
+async def test_a_refusal_reaches_a_client_that_is_still_sending():
+    async with listening(App()) as one, await one.connect() as stream:
+        head = b"PUT / HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n" % (4 * MEGABYTE)
+        await stream.send_all(head + b"x" * 3 * MEGABYTE)
+        assert (await rest_of(stream)).endswith(END)
+
+
+async def test_a_body_that_nobody_reads_does_not_keep_the_connection():
+    class Late(App):
+        async def __call__(self, scope, receive, send):
+            await trio.testing.wait_all_tasks_blocked(0.05)  # until no more of the body is read
+            await self.answer(send, b"plain")
+
+    chunked = b"PUT / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
+    async with listening(Late(), connections_max=1) as one:
+        for _ in range(2):
+            assert (await one.exchange(chunked + b"1\r\nx\r\n" * 1000)).endswith(END)
+
+
+@pytest.mark.parametrize("target", [b"http://agent:4646/a%20b?c", b"/a%20b?c"])
+async def test_a_target_may_name_the_server(target):
+    app = App()
+    async with listening(app) as one, await one.connect() as stream:
+        await stream.send_all(GET.replace(b"/ ", target + b" ", 1))
+        await read_until(stream, END)
+    assert (app.scopes[0]["path"], app.scopes[0]["query_string"]) == ("/a b", b"c")
+
+
+WEBSOCKET = (
+    b"Connection: Upgrade\r\nUpgrade: websocket\r\nSec-WebSocket-Version: 13\r\n"
+    b"Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ==\r\n"
+)
+HTTP_2 = (
+    b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\n"
+    b"HTTP2-Settings: AAMAAABkAARAAAAAAAIAAAAA\r\n"
+)
+
+
+@pytest.mark.parametrize("wish", [WEBSOCKET, HTTP_2])
+async def test_a_wish_for_another_protocol_is_ignored(wish):
+    app = App()
+    async with listening(app) as one, await one.connect() as stream:
+        await stream.send_all(GET.replace(b"Host", wish + b"Host"))
+        answer = await read_until(stream, END)
+        assert answer.startswith(b"HTTP/1.1 200")
+    assert app.scopes[0]["method"] == "GET"
+
+
+async def test_a_stream_may_last_longer_than_an_idle_connection(monkeypatch):
+    monkeypatch.setattr(serve_module, "IDLE_MAX", 0.1)
+
+    class Streaming(App):
+        async def __call__(self, scope, receive, send):
+            await self.answer(send, b"one", more_body=True)
+            await trio.sleep(0.5)
+            await send({"type": "http.response.body", "body": b"two"})
+
+    async with listening(Streaming()) as one, await one.connect() as stream:
+        await stream.send_all(GET)
+        await read_until(stream, b"two\r\n0\r\n\r\n")
+        started = trio.current_time()
+        assert await stream.receive_some() == b""
+        assert trio.current_time() - started < LINGER_MAX
+
+
+async def test_a_client_may_say_that_it_sends_no_more_and_still_gets_its_answer():
+    async with listening(App()) as one, await one.connect() as stream:
+        await stream.send_all(GET)
+        await stream.send_eof()
+        assert (await rest_of(stream)).endswith(END)
+
+
+async def test_a_client_that_takes_no_answer_is_cut_off(monkeypatch):
+    monkeypatch.setattr(sending, "ANSWER_SECONDS_MAX", 0.1)
+    given_up = trio.Event()
+
+    async def app(scope, receive, send):
+        await sending.send_answer(scope, send, HttpAnswer(200, b"x" * 32 * MEGABYTE), {})
+        given_up.set()
+
+    async with listening(app) as one, await one.connect() as stream:
+        await stream.send_all(GET)
+        await given_up.wait()
+        assert len(await rest_of(stream)) < 32 * MEGABYTE

@@ -1,0 +1,141 @@
+"""`/v1/agent/keyring/`, as recorded and row by row."""
+
+from __future__ import annotations
+
+import json
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from tests.live.http.asgi_client import Response, call
+from tests.live.http.http_support import Served, alone, client, server, several
+from tests.live.http.recorded.test_recorded_answers import ask, why_different
+from tests.live.http.recorded_agents import start_setup
+
+VECTORS = Path(__file__).parents[2] / "vectors" / "nomad-keyring.json"
+EXCHANGES: list[dict[str, Any]] = json.loads(VECTORS.read_text())["exchanges"]
+CHANGING = "gossip-encrypted"
+"""The set-up whose requests change what the next ones see."""
+
+KEY, OTHER = "cg8StVXbQJ0gPvMd9o7yrg==", "5K9OtfP7efFrNKe5WCQvXg=="
+LEFT_OUT = {
+    "k1/GET /v1/agent/keyring/list [after install]": ("install", OTHER),
+    "k1/GET /v1/agent/keyring/list [after use]": ("use", OTHER),
+}
+"""What was done before an exchange, and is not in the record: its answer was there already."""
+
+
+def encrypted(number: int) -> Any:
+    config = server(number)
+    return msgspec.structs.replace(
+        config, server=msgspec.structs.replace(config.server, encrypt=KEY)
+    )
+
+
+async def change(served: Served, operation: str, key: str) -> Response:
+    body = json.dumps({"Key": key}).encode()
+    return await served.put(f"/v1/agent/keyring/{operation}", body)
+
+
+async def keys_of(served: Served) -> dict[str, int]:
+    answer = await served.get("/v1/agent/keyring/list")
+    assert answer.status == 200, answer.text
+    keys: dict[str, int] = answer.json["Keys"]
+    return keys
+
+
+@pytest.mark.parametrize(
+    "exchange",
+    [one for one in EXCHANGES if one["setup"] != CHANGING],
+    ids=lambda exchange: exchange["name"],
+)
+async def test_agents_without_keys_answer_as_recorded(
+    exchange: dict[str, Any], tmp_path: Path
+) -> None:
+    if exchange["node"] == "g1":  # recorded when the other region was not there
+        exchange = {**exchange, "name": f"{exchange['name']} [before join]"}
+    assert not why_different(exchange, await ask(exchange, tmp_path))
+
+
+async def test_keys_are_changed_as_recorded(tmp_path: Path) -> None:
+    agents = await start_setup(CHANGING, tmp_path)
+    for exchange in EXCHANGES:
+        if exchange["setup"] != CHANGING:
+            continue
+        agent, app = agents[exchange["node"]]
+        if exchange["name"] in LEFT_OUT:
+            answer = await change(Served(agent, app), *LEFT_OUT[exchange["name"]])
+            assert answer.json == {"Keys": {}, "Messages": {}, "NumNodes": 2}
+        request = exchange["request"]
+        target = "?".join(filter(None, (request["path"], request["query"])))
+        body = (request["body"] or "").encode()
+        answer = await call(app, request["method"], target, headers=request["headers"], body=body)
+        assert not why_different(exchange, answer), exchange["name"]
+
+
+async def test_a_key_is_listed_installed_and_removed() -> None:
+    """keyring-1, keyring-2, keyring-3"""
+    one = alone(encrypted(1))
+    listed = await one.get("/v1/agent/keyring/list")
+    assert (listed.status, listed.json) == (200, {"Keys": {KEY: 1}, "Messages": {}, "NumNodes": 1})
+    assert (await change(one, "install", OTHER)).status == 200
+    assert await keys_of(one) == {KEY: 1, OTHER: 1}
+    assert (await change(one, "remove", OTHER)).status == 200
+    assert await keys_of(one) == {KEY: 1}
+
+
+async def test_the_primary_stays_and_a_missing_key_cannot_be_used() -> None:
+    """keyring-4, keyring-5"""
+    one = alone(encrypted(1))
+    for operation, key in (("remove", KEY), ("use", OTHER)):
+        answer = await change(one, operation, key)
+        assert (answer.status, answer.text) == (500, "1/1 nodes reported failure")
+
+
+@pytest.mark.parametrize(
+    ("body", "error"),
+    [
+        (b"", "Request body is empty"),
+        (b'{"Key":"!!"}', "illegal base64 data at input byte 0"),
+        (b"junk", "invalid character 'j' looking for beginning of value"),
+        (b" ", "EOF"),
+        (b'{"Key":', "Input data was truncated"),
+        (b"7", "json: cannot unmarshal number into Go value of type structs.KeyringRequest"),
+        (
+            b'{"Key":7}',
+            "json: cannot unmarshal number into Go struct field KeyringRequest.Key of type string",
+        ),
+        (b"null", "1/1 nodes reported failure"),
+        (b'{"Key":null}', "1/1 nodes reported failure"),
+    ],
+)
+async def test_a_body_without_a_key_is_refused(body: bytes, error: str) -> None:
+    """keyring-6, keyring-7"""
+    answer = await alone(encrypted(1)).put("/v1/agent/keyring/install", body)
+    assert (answer.status, answer.text) == (500, error)
+
+
+async def test_a_pool_without_encryption_has_no_keys() -> None:
+    """keyring-8"""
+    _, (one, _) = await several(server(1), server(2))
+    answer = await one.get("/v1/agent/keyring/list")
+    assert (answer.status, answer.text) == (500, "2/2 nodes reported failure")
+
+
+async def test_a_client_has_no_keyring_and_nobody_has_other_operations() -> None:
+    """keyring-9, keyring-10"""
+    for operation in ("list", "install", "use", "remove", "bogus"):
+        for method in ("GET", "PUT", "DELETE"):
+            answer = await alone(client()).send(method, f"/v1/agent/keyring/{operation}")
+            assert (answer.status, answer.text) == (501, "Invalid method")
+    answer = await alone(encrypted(1)).get("/v1/agent/keyring/bogus")
+    assert (answer.status, answer.text) == (404, "resource not found")
+
+
+async def test_a_member_that_does_not_answer_is_missing() -> None:
+    world, (one, two) = await several(encrypted(1), encrypted(2))
+    world.kill(two.agent)
+    answer = await change(one, "install", OTHER)
+    assert (answer.status, answer.text) == (500, "1/2 nodes reported success")

@@ -1,0 +1,204 @@
+"""Logs and hosts over HTTP: what is refused, and how a stream looks, in virtual time."""
+
+from __future__ import annotations
+
+import random
+import zlib
+from collections.abc import AsyncIterator, Callable, MutableMapping
+from contextlib import asynccontextmanager
+from typing import Any
+
+import pytest
+import trio
+
+from swimnomad.live.http.app import create_app
+from swimnomad.live.http.sending import send_stream
+from swimnomad.live.http.streams import log_stream
+from swimnomad.nomad.agent import Agent
+from swimnomad.nomad.api.acl import TokenFound
+from swimnomad.nomad.client.node import ClientNode
+from swimnomad.nomad.config.agent import AgentConfig
+from swimnomad.nomad.config.blocks import AclConfig, ClientConfig
+from swimnomad.nomad.interfaces.remote import RemoteStreamFailed
+from swimnomad.nomad.state.commands import RegisterNode
+from tests.agent_world import AgentWorld
+from tests.live.http.asgi_client import call, stream
+from tests.live.http.http_support import Served, alone, dev
+from tests.live.http.role_table import served
+from tests.nomad.consensus_fakes import apply
+from tests.nomad.request_support import region
+from tests.nomad.state.state_support import node, uuid
+
+PATH = "/v1/agent/monitor"
+SYNTAX = 'strconv.ParseBool: parsing "no": invalid syntax'
+
+
+@pytest.fixture
+def one() -> Served:
+    return alone(dev())
+
+
+@pytest.mark.parametrize(
+    ("query", "text"),
+    [
+        ("log_level=unknown", "Unknown log level: unknown"),
+        ("log_level=warning&log_json=no", "Unknown log level: warning"),
+        ("log_json=no&plain=no", f"Unknown option for log json: {SYNTAX}"),
+        ("plain=no&node_id=a&server_id=b", f"Unknown option for plain: {SYNTAX}"),
+        ("node_id=a&server_id=b&wait=x", "Cannot target node and server simultaneously"),
+        ("wait=x", "Invalid wait time"),
+        ("index=-1", "Invalid index"),
+    ],
+)
+async def test_bad_parameters_are_refused_in_this_order(one: Served, query: str, text: str) -> None:
+    """monitor-1, monitor-2, monitor-3, monitor-4"""
+    response = await one.get(f"{PATH}?{query}")
+    assert (response.status, response.text) == (400, text)
+    assert response.headers["content-type"] == "text/plain; charset=utf-8"
+
+
+@pytest.mark.parametrize("method", ["GET", "POST", "PUT", "DELETE", "PATCH", "OPTIONS"])
+async def test_every_method_is_served(one: Served, method: str) -> None:
+    """http-12, monitor-22"""
+    response = await one.send(method, f"{PATH}?server_id=nope")
+    assert (response.status, response.text) == (400, "unknown Nomad server nope")
+    assert response.headers["content-type"] == "application/json"
+
+
+async def test_the_log_comes_in_frames_between_signs_of_life(one: Served) -> None:
+    """monitor-7, monitor-11, monitor-12, monitor-14"""
+    async with stream(one.app, f"{PATH}?log_level=%20DEBUG%20&log_json=t") as log:
+        assert log.headers["content-type"] == "application/json"
+        assert await log.pieces.receive() == b"{}"
+        kept = one.agent.services.log
+        assert kept is not None
+        assert (kept.level, kept.as_json) == ("debug", True)
+        kept.lines.append(b"<script>\n")
+        while (piece := await log.pieces.receive()) == b"{}":
+            pass
+        assert piece == b'{"Data":"PHNjcmlwdD4K","FileEvent":"log"}'
+
+
+async def test_a_log_is_compressed_piece_by_piece(one: Served) -> None:
+    """http-18"""
+    async with stream(one.app, PATH, headers={"Accept-Encoding": "gzip"}) as log:
+        assert log.headers["content-encoding"] == "gzip"
+        unpack = zlib.decompressobj(wbits=31)
+        for _ in range(3):
+            assert unpack.decompress(await log.pieces.receive()) == b"{}"
+
+
+Sent = list[MutableMapping[str, Any]]
+
+
+async def sent_for(
+    pieces: Callable[[Sent], AsyncIterator[bytes | None]], *, plain: bool = False
+) -> tuple[Sent, RemoteStreamFailed | None]:
+    """What is sent for a log of these pieces, and how it failed."""
+    sent: Sent = []
+
+    async def send(message: MutableMapping[str, Any]) -> None:
+        sent.append(message)
+
+    async def receive() -> MutableMapping[str, Any]:
+        await trio.sleep_forever()
+
+    @asynccontextmanager
+    async def log() -> AsyncIterator[AsyncIterator[bytes | None]]:
+        yield pieces(sent)
+
+    scope = {"method": "GET", "headers": []}
+    failure = await send_stream(scope, receive, send, log_stream(log(), plain=plain), {})
+    return sent, failure
+
+
+async def test_a_plain_log_has_no_head_before_its_first_line() -> None:
+    """monitor-8, monitor-13"""
+
+    async def pieces(sent: Sent) -> AsyncIterator[bytes | None]:
+        for _ in range(3):
+            yield None
+            assert not sent
+        yield b"<script>\n"
+
+    sent, failure = await sent_for(pieces, plain=True)
+    assert failure is None
+    head, *parts = sent
+    assert (b"content-type", b"text/plain") in head["headers"]
+    assert [part["body"] for part in parts] == [b"<script>\n", b""]
+
+
+async def test_an_error_after_the_first_piece_stands_behind_it() -> None:
+    async def pieces(sent: Sent) -> AsyncIterator[bytes | None]:
+        yield b"{}"
+        raise RemoteStreamFailed("session shutdown", code=500)
+
+    sent, failure = await sent_for(pieces)
+    assert failure is not None
+    assert [part.get("status", part.get("body")) for part in sent] == [
+        200,
+        b"{}",
+        b"session shutdown",
+        b"",
+    ]
+
+
+async def test_an_error_without_a_number_only_ends_the_log() -> None:
+    async def pieces(sent: Sent) -> AsyncIterator[bytes | None]:
+        if sent:
+            yield b""
+        raise RemoteStreamFailed("ACL token not found", code=None)
+
+    sent, _ = await sent_for(pieces)
+    assert (sent[0]["status"], sent[1]["body"]) == (200, b"")
+    assert (b"content-type", b"application/json") in sent[0]["headers"]
+
+
+@pytest.mark.parametrize(
+    ("query", "status", "text"),
+    [
+        ("node_id=a&server_id=b", 400, "Can only forward to either client node or server"),
+        ("node_id=x", 500, "node lookup failed: index error: UUID must be 36 characters"),
+        ("server_id=nope", 500, "unknown Nomad server nope"),
+        # Nobody looks at these here.
+        (f"server_id=nope&wait=soon&index={'9' * 5000}", 500, "unknown Nomad server nope"),
+    ],
+)
+async def test_hosts_that_cannot_be_asked(one: Served, query: str, status: int, text: str) -> None:
+    """host-6, host-8, host-9"""
+    response = await one.get(f"/v1/agent/host?{query}")
+    assert (response.status, response.text) == (status, text)
+
+
+async def test_nodes_that_cannot_be_asked_for_their_host() -> None:
+    """host-7, host-15, host-16"""
+    found = await region(debug=True)
+    app = create_app(found.agents[0].agent)
+    versions = {"": (400, "Unable to determine Nomad version")}
+    versions["0.7.1"] = (400, "Node does not support RPC; requires 0.8 or later")
+    versions["1.0.4"] = (404, "No path to node")
+    target = f"/v1/agent/host?node_id={uuid(3)}"
+    response = await call(app, "GET", target)
+    assert (response.status, response.text) == (404, f'Unknown node "{uuid(3)}"')
+    for index, (version, answer) in enumerate(versions.items(), 7):
+        shown = node(3, attributes={"nomad.version": version})
+        apply(found.state, RegisterNode(shown), index)
+        response = await call(app, "GET", target)
+        assert (response.status, response.text) == answer
+
+
+async def test_a_server_shows_nothing_to_a_token_that_nobody_knows() -> None:
+    """monitor-27"""
+    response = await call(served(acl=True), "GET", PATH, headers={"X-Nomad-Token": uuid(90)})
+    assert (response.status, response.raw) == (200, b"")
+    config = AgentConfig(client=ClientConfig(enabled=True), acl=AclConfig(enabled=True))
+    world = AgentWorld()
+    node_core = ClientNode(node(), "global", random.Random(0))
+    refusing = Agent(config, None, world.start(config).services, node=node_core)
+
+    async def nobody(secret_id: str) -> TokenFound:
+        return TokenFound()
+
+    refusing.access._tokens.token = nobody  # type: ignore[union-attr, method-assign]
+    response = await call(create_app(refusing), "GET", PATH, headers={"X-Nomad-Token": uuid(90)})
+    assert (response.status, response.text) == (403, "ACL token not found")

@@ -1,0 +1,38 @@
+"""The files of the page under /ui/: they belong together, and know all that an agent tells."""
+
+from __future__ import annotations
+
+import re
+
+from swimnomad.base.web import FOLDER
+from swimnomad.live.http import page
+from swimnomad.nomad.gossip import gossip_view
+
+IMPORT = re.compile(r'^} from "\./([\w-]+\.js)";$|^import \{.*\} from "\./([\w-]+\.js)";$', re.M)
+
+
+def test_every_module_that_the_page_imports_is_served() -> None:
+    files = page.page_files()
+    seen, wanted = set(), {"page.js"}
+    while wanted:
+        name = wanted.pop()
+        seen.add(name)
+        found = {one or other for one, other in IMPORT.findall(files[name].read_text())}
+        wanted |= found - seen
+    assert "timeline.js" in seen
+    assert "record.js" in seen
+
+
+def test_no_file_of_the_page_hides_a_shared_one() -> None:
+    own = {path.name for path in page.page_files().values() if path.parent != FOLDER}
+    assert not own & {path.name for path in FOLDER.iterdir() if path.suffix != ".py"}
+
+
+def test_the_page_has_a_sentence_for_every_event() -> None:
+    source = page.page_files()["events.js"].read_text()
+    sentences = set(re.findall(r'^  "?([a-z-]+)"?: \(', source, re.M))
+    told = set(gossip_view._MEMBER_EVENTS.values()) | {"events-lost"}
+    with open(gossip_view.__file__) as view:
+        told |= set(re.findall(r'_named\(\s*"([a-z-]+)"', view.read()))
+    assert len(told) > 12
+    assert told <= sentences

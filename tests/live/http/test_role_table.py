@@ -1,0 +1,48 @@
+"""Who may ask what: the documented table is what agents answer, and what Nomad's document says."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from tests.live.http.role_table import DOCUMENT, ROLES, table, with_table
+
+NOMAD = {
+    "GET /v1/agent/members": "node:read",
+    "GET /v1/agent/servers": "agent:read",
+    "PUT /v1/agent/servers": "agent:write",
+    "GET /v1/agent/self": "agent:read",
+    "PUT /v1/agent/join": "nothing",
+    "PUT /v1/agent/force-leave": "agent:write",
+    "GET /v1/agent/health": "nothing",
+    "GET /v1/agent/host": "agent:read",
+    "GET /v1/agent/monitor": "agent:read",
+    "GET /v1/agent/keyring/OPERATION": "agent:write",
+    "GET /v1/status/leader": "nothing",
+    "GET /v1/status/peers": "nothing",
+    "GET /v1/regions": "nothing",
+    "GET /v1/operator/raft/configuration": "management",
+    "GET /v1/operator/autopilot/health": "operator:read",
+    "GET /v1/operator/autopilot/configuration": "operator:read",
+}
+"""What Nomad's API asks for."""
+
+
+def documented() -> dict[str, str]:
+    """Request to the right it needs, as the document has it."""
+    rows = re.findall(r"^\| (\w+) `(.+?)` \| (.+?) \|", DOCUMENT.read_text(), re.MULTILINE)
+    return {f"{method} {path}": needed for method, path, needed in rows}
+
+
+async def test_the_documented_roles_are_the_real_ones() -> None:
+    """acl-1, acl-2, acl-3, acl-4, acl-6, acl-8, acl-9, acl-10, \
+acl-11, acl-15, acl-17, acl-18"""
+    text = DOCUMENT.read_text()
+    assert with_table(text, await table()) == text, "run python -m tests.live.http.role_table"
+    assert all(f"| {role} |" in text for role in ROLES)
+
+
+@pytest.mark.parametrize(("request_line", "right"), NOMAD.items())
+def test_rights_are_those_of_nomad(request_line: str, right: str) -> None:
+    assert documented()[request_line] == right

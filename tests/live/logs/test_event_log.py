@@ -1,0 +1,125 @@
+"""Trouble with the network as the log tells it: in the reference's words, and not too often."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+
+from swimnomad.base.names import Address, Value
+from swimnomad.live.gossip.trouble import (
+    AcceptFailed,
+    DatagramDropped,
+    ReceiveFailed,
+    SendFailed,
+    StreamRefused,
+)
+from swimnomad.live.logs.event_log import CAUSES_MAX, TROUBLE_INTERVAL, EventLog
+from swimnomad.live.logs.log import AgentLog, Level, LogLine, text_form
+from swimnomad.protocol.serf.events import QueueTooLong
+from swimnomad.protocol.swim.remarks import BroadcastsDropped, PublicWithoutKey, StreamOnlyContact
+
+PEER = Address("10.0.0.2", 4648)
+
+
+class Written:
+    """An event log, its clock and its lines."""
+
+    def __init__(self) -> None:
+        self.now = 0.0
+        self._lines: list[LogLine] = []
+        log = AgentLog(Level.INFO, self._lines.append)
+        self._log = EventLog("me.global", log.write, lambda: self.now)
+
+    def lines(self, *events: Value) -> list[str]:
+        """What is written about events that come now."""
+        self._lines.clear()
+        for event in events:
+            self._log.note(event)
+        return [text_form(line).partition(" ")[2] for line in self._lines]
+
+
+TROUBLE: list[tuple[Value, str]] = [
+    (
+        StreamOnlyContact("s2.global", PEER),
+        "[WARN]  nomad: memberlist: Was able to connect to s2.global over TCP but UDP probes "
+        "failed, network may be misconfigured: address=10.0.0.2:4648",
+    ),
+    (
+        SendFailed(PEER, "network is unreachable"),
+        "[ERROR] nomad: memberlist: Failed to send gossip to 10.0.0.2:4648: network is unreachable",
+    ),
+    (
+        ReceiveFailed("cannot allocate memory"),
+        "[ERROR] nomad: memberlist: Error reading UDP packet: cannot allocate memory",
+    ),
+    (
+        AcceptFailed("too many open files"),
+        "[ERROR] nomad: memberlist: Error accepting TCP connection: too many open files",
+    ),
+    (
+        DatagramDropped(PEER),
+        "[WARN]  nomad: memberlist: handler queue full, dropping message from=10.0.0.2:4648",
+    ),
+    (
+        StreamRefused(PEER),
+        "[WARN]  nomad: memberlist: too many open connections, closing one from=10.0.0.2:4648",
+    ),
+    (QueueTooLong("event", 130, 0), "[WARN]  nomad: serf: Event queue depth: 130"),
+    (
+        QueueTooLong("intent", 5000, 904),
+        "[WARN]  nomad: serf: Intent queue depth (5000) exceeds limit (4096), dropping messages!",
+    ),
+    (
+        BroadcastsDropped(12, 65_536),
+        "[WARN]  nomad: memberlist: broadcast queue exceeds limit (65536), "
+        "dropping messages!: dropped=12",
+    ),
+]
+"""Each kind of trouble, and its line."""
+EXPOSED = (
+    PublicWithoutKey(Address("8.8.8.8", 4648)),
+    "[WARN]  nomad: memberlist: Binding to public address without encryption!: "
+    "address=8.8.8.8:4648",
+)
+
+
+@pytest.mark.parametrize(
+    ("event", "line"),
+    TROUBLE,
+    ids=lambda value: type(value).__name__ if isinstance(value, Value) else "",
+)
+def test_trouble_is_told_once_an_interval(event: Value, line: str) -> None:
+    log = Written()
+    assert log.lines(event, event, event) == [line]
+    log.now = TROUBLE_INTERVAL
+    (again,) = log.lines(event, event)
+    text, colon, pairs = line.partition(": dropped=")
+    text, colon, pairs = (text, colon, pairs) if colon else line.partition(": address=")
+    assert again == f"{text} (2 more since the last such line){colon}{pairs}"
+
+
+def test_an_agent_in_the_open_says_so() -> None:
+    assert Written().lines(EXPOSED[0]) == [EXPOSED[1]]
+
+
+def test_the_page_on_warnings_has_a_row_for_each_line_and_no_other() -> None:
+    page = Path(__file__).resolve().parents[3] / "docs" / "warnings.md"
+    rows = re.findall(r"^\| `((?:memberlist|serf): [^`]+)`", page.read_text(), re.MULTILINE)
+    patterns = [re.sub(r"\b(?:N|[A-Z]{4,})\b", ".+", re.escape(row)) for row in rows]
+    lines = [line.partition("nomad: ")[2] for _, line in (*TROUBLE, EXPOSED)]
+    assert len(rows) == len(lines)
+    for line in lines:
+        assert any(re.fullmatch(pattern, line) for pattern in patterns), line
+
+
+def test_each_cause_has_its_line_and_half_a_pool_out_of_reach_no_flood() -> None:
+    log = Written()
+    assert len(log.lines(QueueTooLong("event", 130, 0), QueueTooLong("query", 130, 0))) == 2
+    # First it grows, then it is cut: the second is news.
+    assert len(log.lines(QueueTooLong("event", 5000, 904))) == 1
+    lost = [SendFailed(Address(f"10.0.{n // 250}.{n % 250}", 4648), "no route") for n in range(999)]
+    assert len(log.lines(*lost)) == CAUSES_MAX + 1
+    log.now = TROUBLE_INTERVAL
+    assert len(log.lines(*lost)) == CAUSES_MAX + 1

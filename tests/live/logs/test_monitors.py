@@ -1,0 +1,195 @@
+"""Logs over HTTP between live agents: whose they are, and what a slow reader gets."""
+
+from __future__ import annotations
+
+import base64
+import json
+import re
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+import httpx
+import msgspec
+import pytest
+import trio
+import trio.lowlevel
+
+from swimnomad.live.agent.agent import LiveAgent, open_agent
+from swimnomad.live.logs.log import AgentLog, Level
+from swimnomad.nomad.config.blocks import Limits
+from swimnomad.nomad.requests.monitor import LINES_MAX
+from tests.live.live_support import until
+from tests.live.logs.test_recorded_host_and_monitor import a_client, a_server, is_ready
+from tests.live.rpc_clusters import server_config
+
+pytestmark = pytest.mark.live
+
+PATIENCE = 30.0
+
+
+@asynccontextmanager
+async def reading(agent: LiveAgent, query: str) -> AsyncIterator[trio.SocketStream]:
+    """A connection that has asked for the log and whose system keeps little for it."""
+    with trio.socket.socket() as one:
+        one.setsockopt(trio.socket.SOL_SOCKET, trio.socket.SO_RCVBUF, 2048)
+        await one.connect(tuple(agent.http))
+        stream = trio.SocketStream(one)
+        await stream.send_all(f"GET /v1/agent/monitor?{query} HTTP/1.1\r\nHost: x\r\n\r\n".encode())
+        yield stream
+
+
+async def text_until(stream: trio.SocketStream, wanted: bytes) -> re.Match[bytes]:
+    """What matches in all that came so far, which is in pieces as HTTP sends them."""
+    found = b""
+    while not (match := re.search(wanted, found)):
+        found += await stream.receive_some()
+    return match
+
+
+async def name_in(reader: LiveAgent, query: str, *writers: LiveAgent) -> str:
+    """Whose log `reader` shows, while every writer says its name."""
+
+    async def write() -> None:
+        while True:
+            for agent in writers:
+                agent.log.write(Level.DEBUG, "test", "I am", name=agent.config.name)
+            await trio.sleep(0.05)
+
+    with trio.fail_after(PATIENCE):
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(write)
+            async with reading(reader, f"plain=true&{query}") as stream:
+                found = await text_until(stream, rb"\[DEBUG\] test: I am: name=(\w+)\n")
+            nursery.cancel_scope.cancel()
+    return found[1].decode()
+
+
+async def test_every_agent_can_be_watched_through_every_other() -> None:
+    """monitor-6, monitor-18, monitor-19, monitor-20, monitor-23, monitor-26"""
+    async with open_agent(a_server("s1"), AgentLog(Level.INFO)) as first:
+        assert first.endpoint is not None
+        seed = str(first.endpoint.address)
+        async with (
+            open_agent(server_config("s2")) as second,
+            open_agent(a_client("c1", first)) as c1,
+        ):
+            assert (await second.facade.join([seed])).joined == 1
+            await until(lambda: is_ready(first, [first, c1]))
+            everybody = first, second, c1
+            assert c1.client is not None
+            node = c1.client.node.node.id
+            for reader, query, name in (
+                (first, "", "s1"),
+                (first, "server_id=s2.global", "s2"),
+                (first, f"node_id={node}", "c1"),
+                (second, "server_id=s1.global", "s1"),
+                (second, f"node_id={node}", "c1"),
+                (c1, "", "c1"),
+                (c1, "server_id=anything", "c1"),
+                (c1, f"node_id={node}", "c1"),
+            ):
+                found = await name_in(reader, f"log_level=trace&{query}", *everybody)
+                assert found == name, query
+            async with open_agent(a_server("lead")) as alone:
+                await until(lambda: is_ready(alone, [alone]))
+                found = await name_in(alone, "log_level=debug&server_id=leader", alone)
+                assert found == "lead"
+
+
+async def test_a_reader_that_does_not_read_loses_lines_and_is_told() -> None:
+    """monitor-24"""
+    async with open_agent(server_config("s1")) as agent, reading(agent, "plain=1") as stream:
+        with trio.fail_after(PATIENCE):
+            await until(lambda: bool(agent.log.readers))
+            for _ in range(200):  # megabytes: more than the system keeps for both ends
+                for _ in range(LINES_MAX):
+                    agent.log.write(Level.WARN, "test", "x" * 100)
+                await trio.lowlevel.checkpoint()
+            found = b""
+            while b"[WARN] Monitor dropped " not in found:
+                found = found[-200:] + await stream.receive_some()
+
+
+async def test_a_reader_that_goes_away_is_forgotten() -> None:
+    """monitor-25"""
+    async with open_agent(server_config("s1")) as agent:
+        with trio.fail_after(PATIENCE):
+            async with reading(agent, ""):
+                await until(lambda: agent.log.readers == 1)
+            await until(lambda: agent.log.readers == 0)
+
+
+async def test_only_so_many_logs_are_shown_whoever_asks() -> None:
+    limits = Limits(monitors_max=2)
+    async with (
+        open_agent(server_config("s1", limits=limits)) as s1,
+        open_agent(a_server("s2")) as s2,
+    ):
+        assert s1.endpoint is not None
+        assert (await s2.facade.join([str(s1.endpoint.address)])).joined == 1
+        refusal = re.escape(
+            b"s1.global serves 2 monitors already, as many as limits.monitors_max allows: "
+            b"try again when one of them has ended"
+        )
+        with trio.fail_after(PATIENCE):
+            async with reading(s1, "") as own:
+                await text_until(own, b"{}")
+                async with reading(s2, "server_id=s1.global") as passed_on:
+                    await text_until(passed_on, b"{}")
+                    for agent, query in ((s1, ""), (s1, "plain=1"), (s2, "server_id=s1.global")):
+                        async with reading(agent, query) as refused:
+                            answer = b"HTTP/1.1 429 [^{]*" + refusal
+                            await text_until(refused, answer)
+                    async with reading(s2, "") as another:  # whose own log nobody reads yet
+                        await text_until(another, b"{}")
+                await until(lambda: s1.log.readers == 1)
+                async with reading(s1, "") as next_one:
+                    await text_until(next_one, b"{}")
+                    url = f"{s1.http_url}/v1/swimnomad/events"
+                    async with httpx.AsyncClient(trust_env=False) as client:
+                        assert (await client.get(url)).status_code == 429
+
+
+async def test_a_client_node_has_a_limit_of_its_own() -> None:
+    async with open_agent(a_server("s1")) as s1:
+        client = msgspec.structs.replace(a_client("c1", s1), limits=Limits(monitors_max=1))
+        async with open_agent(client) as c1:
+            await until(lambda: is_ready(s1, [s1, c1]))
+            assert c1.client is not None
+            query = f"node_id={c1.client.node.node.id}"
+            with trio.fail_after(PATIENCE):
+                async with reading(s1, query) as first:
+                    await text_until(first, b"{}")
+                    for agent in (s1, c1):
+                        async with reading(agent, query) as refused:
+                            await text_until(
+                                refused, b"HTTP/1.1 429 [^{]*c1.global serves 1 monitor"
+                            )
+
+
+async def test_lines_come_as_objects_if_asked_for() -> None:
+    """monitor-5, monitor-9, monitor-10"""
+    async with open_agent(server_config("s1")) as agent:
+        with trio.fail_after(PATIENCE):
+            async with reading(agent, "log_json=true") as stream:
+                await until(lambda: agent.log.readers == 1)
+                agent.log.write(Level.DEBUG, "test", "nobody asked")
+                agent.log.write(Level.INFO, "test", "hello", number=7)
+                found = await text_until(stream, rb'{"Data":"([^"]+)","FileEvent":"log"}')
+        line = json.loads(base64.b64decode(found[1]))
+    assert line.pop("@timestamp")
+    assert line == {"@level": "info", "@message": "hello", "@module": "test", "number": 7}
+
+
+async def test_the_host_of_another_region_is_asked_through_our_own() -> None:
+    """host-10"""
+    async with (
+        open_agent(a_server("g1", debug=True)) as first,
+        open_agent(a_server("e1", "eu", debug=True)) as other,
+    ):
+        assert other.endpoint is not None
+        assert (await first.facade.join([str(other.endpoint.address)])).joined == 1
+        url = f"{first.http_url}/v1/agent/host?region=eu&server_id=e1.eu"
+        async with httpx.AsyncClient(trust_env=False) as client:
+            response = await client.get(url)
+        assert (response.status_code, response.json()["AgentID"]) == (200, "e1.eu")

@@ -1,0 +1,306 @@
+"""`peers.json`: other servers take part, what was written stays, bad files are refused."""
+
+from __future__ import annotations
+
+import json
+import shutil
+from pathlib import Path
+
+import msgspec
+import pytest
+import trio
+
+from swimnomad.errors import UsageError
+from swimnomad.live.agent.agent import LiveAgent, open_agent
+from swimnomad.live.logs.log import Level
+from swimnomad.live.storage.marks import write_marks
+from swimnomad.live.storage.raft_directory import DiskStore
+from swimnomad.live.storage.recovery import ADDRESSES, INFO, PEERS, RECORDS, recover_peers
+from swimnomad.nomad.config.blocks import ServerConfig
+from swimnomad.protocol.raft.config import RaftConfig
+from swimnomad.protocol.raft.effects import PersistEntries, PersistTerm
+from swimnomad.protocol.raft.log import EntryKind, LogEntry
+from swimnomad.protocol.raft.messages import Mark
+from swimnomad.protocol.raft.servers import Configuration, Server, Suffrage
+from swimnomad.protocol.raft.snapshot import Snapshot
+from swimnomad.protocol.raft.stored import Stored
+from tests.live.live_support import fresh_host, until
+from tests.live.raft_clusters import Cluster, address_of
+from tests.live.rpc_clusters import server_config
+from tests.live.server_processes import AgentProcess, Region, region_of
+from tests.live.server_processes import until as until_seen
+
+A, B, C = "10.0.0.1:4647", "10.0.0.2:4647", "10.0.0.3:4647"
+OLD = Configuration(tuple(Server(name, name) for name in (A, B, C)))
+PATIENCE = 90.0
+"""Seconds; far more than processes take to start on a machine that does nothing else."""
+
+
+class Disk:
+    """The Raft directory of a server that is stopped, and what the recovery logs."""
+
+    def __init__(self, path: Path) -> None:
+        self.path = path
+        self.log: list[tuple[Level, str]] = []
+        self.recover()  # the first start
+
+    def recover(self, protocol: int = 2, own: str = A) -> None:
+        def write_log(level: Level, module: str, message: str, **pairs: object) -> None:
+            self.log.append((level, message))
+
+        recover_peers(self.path, RaftConfig(own, A), protocol, write_log)
+
+    def list_peers(self, text: str) -> None:
+        (self.path / PEERS).write_text(text)
+
+    def fill(self, *, snapshot: bool = False) -> None:
+        """Ten entries, of which the first and the sixth are configurations."""
+        store = DiskStore(self.path)
+        log = tuple(
+            LogEntry(index, 2, EntryKind.CONFIGURATION, configuration=OLD)
+            if index in (1, 6)
+            else LogEntry(index, 2, data=b"%d" % index)
+            for index in range(1, 11)
+        )
+        store.write([PersistTerm(4, B), PersistEntries(log)])
+        if snapshot:
+            draft = store.draft()
+            draft.write(b"contents")
+            store.keep(draft, Snapshot(7, 2, OLD, 6, 8))
+        store.close()
+
+    def load(self) -> tuple[Stored, bytes]:
+        """What the next start finds, the contents of the snapshot included."""
+        store = DiskStore(self.path)
+        try:
+            stored = store.load()
+            if stored.snapshot is None:
+                return stored, b""
+            with store.open_contents(stored.snapshot) as file:
+                return stored, file.read(stored.snapshot.size)
+        finally:
+            store.close()
+
+
+@pytest.fixture
+def disk(tmp_path: Path) -> Disk:
+    return Disk(tmp_path / "server" / "raft")
+
+
+def test_the_first_start_explains_and_removes_a_list_unread(tmp_path: Path) -> None:
+    (tmp_path / PEERS).write_text("this is never read")
+    found = Disk(tmp_path)
+    assert not (tmp_path / PEERS).exists()
+    text = (tmp_path / INFO).read_text()
+    assert ADDRESSES in text
+    assert RECORDS in text
+    assert found.log == [(Level.INFO, "deleted peers.json file (see peers.info for details)")]
+
+
+def test_a_place_that_cannot_be_written_is_told(tmp_path: Path) -> None:
+    (tmp_path / "server").write_text("a file where a directory belongs")
+    with pytest.raises(UsageError, match=r"^cannot write .*/peers\.info: "):
+        Disk(tmp_path / "server" / "raft")
+
+
+def test_without_a_list_nothing_happens(disk: Disk) -> None:
+    disk.fill()
+    disk.recover()
+    assert disk.load()[0].log.entries(1, 1)[0].configuration == OLD
+    assert disk.log == []
+
+
+@pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+def test_a_list_may_have_a_byte_order_mark(disk: Disk, encoding: str) -> None:
+    disk.fill()
+    (disk.path / PEERS).write_text(json.dumps([A]), encoding=encoding)
+    disk.recover()
+    assert disk.load()[0].log.entries(1, 1)[0].configuration == Configuration((Server(A, A),))
+
+
+def test_the_listed_servers_take_the_place_of_all_others_and_the_rest_stays(disk: Disk) -> None:
+    disk.fill(snapshot=True)
+    disk.list_peers(json.dumps([A]))
+    disk.recover()
+    stored, contents = disk.load()
+    new = Configuration((Server(A, A),))
+    entries = stored.log.entries(1, 10)
+    assert [entry.configuration for entry in entries if entry.configuration] == [new, new]
+    assert [entry.data for entry in entries] == [
+        b"" if index in (1, 6) else b"%d" % index for index in range(1, 11)
+    ]
+    assert {entry.term for entry in entries} == {2}
+    assert (stored.term, stored.voted_for) == (4, B)
+    assert (stored.snapshot, contents) == (Snapshot(7, 2, new, 6, 8), b"contents")
+    assert not (disk.path / PEERS).exists()
+    assert [message for _, message in disk.log] == [
+        "found peers.json file, recovering Raft configuration...",
+        "deleted peers.json file after successful recovery",
+    ]
+
+
+def test_with_protocol_3_servers_are_listed_with_their_ids(disk: Disk) -> None:
+    disk.fill()
+    records = [{"id": "one", "address": A}, {"id": "two", "address": B, "non_voter": True}]
+    disk.list_peers(json.dumps(records))
+    disk.recover(protocol=3, own="three")
+    assert disk.load()[0].log.entries(1, 1)[0].configuration == Configuration(
+        (Server("one", A), Server("two", B, Suffrage.NONVOTER))
+    )
+    level, message = disk.log[-1]
+    assert level is Level.WARN
+    assert message.startswith("this server is not in peers.json")
+
+
+@pytest.mark.parametrize(
+    ("protocol", "text", "what"),
+    [
+        (2, "", "truncated"),
+        (2, f'["{A}"', "truncated"),
+        (2, RECORDS, "Expected `str`"),
+        (3, ADDRESSES, "Expected `object`"),
+        (3, f'[{{"address": "{A}"}}]', "missing required field `id`"),
+        (3, f'[{{"id": "", "address": "{A}"}}]', "an id or address of 0 characters"),
+        (3, f'[{{"id": "x", "address": "{A}", "non_voter": true}}]', "need at least one voter"),
+        (2, "[]", "need at least one voter in configuration"),
+        (2, f'["{A}", "{A}"]', "two servers share one id"),
+        (2, '["10.0.0.1"]', "address 10.0.0.1: no IP address with a port"),
+        (2, '["server-1:4647"]', "'server-1'"),
+        (2, f'["{A}"]' + " " * 1024 * 1024, "more than 1048576 bytes"),
+    ],
+)
+def test_a_list_that_cannot_be_followed_stops_the_start(
+    disk: Disk, protocol: int, text: str, what: str
+) -> None:
+    disk.fill()
+    disk.list_peers(text)
+    with pytest.raises(UsageError) as refused:
+        disk.recover(protocol)
+    said = str(refused.value)
+    assert said.startswith(f"recovery failed to parse peers.json: {disk.path / PEERS}: ")
+    assert what in said
+    assert said.endswith(ADDRESSES if protocol == 2 else RECORDS)
+    assert (disk.path / PEERS).exists()
+    assert disk.load()[0].log.entries(1, 1)[0].configuration == OLD
+
+
+def test_a_server_that_has_no_log_recovers_nothing(disk: Disk) -> None:
+    disk.list_peers(ADDRESSES)
+    with pytest.raises(UsageError, match="refused to recover cluster with no initial state"):
+        disk.recover()
+    assert (disk.path / PEERS).exists()
+
+
+def test_a_recovery_that_broke_off_is_done_again(
+    disk: Disk, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    disk.fill(snapshot=True)
+    disk.list_peers(json.dumps([A]))
+    with monkeypatch.context() as patched:
+        patched.setattr(DiskStore, "write", _fail)  # behind the snapshot, before the log
+        with pytest.raises(UsageError, match="recovery failed: the power is gone"):
+            disk.recover()
+    disk.recover()
+    stored, contents = disk.load()
+    assert stored.log.entries(1, 1)[0].configuration == Configuration((Server(A, A),))
+    assert contents == b"contents"
+
+
+def _fail(store: DiskStore, changes: object) -> None:
+    raise OSError("the power is gone")
+
+
+def test_what_the_others_had_acknowledged_is_given_up_with_them(disk: Disk) -> None:
+    disk.fill()
+    write_marks(disk.path, (Mark(A, 99, 4), Mark(B, 99, 4)))
+    disk.recover()
+    assert disk.load()[0].marks
+    disk.list_peers(json.dumps([A]))
+    disk.recover()
+    assert disk.load()[0].marks == ()
+
+
+async def test_survivors_whose_logs_end_differently_agree_afterwards(tmp_path: Path) -> None:
+    """An entry that only one of them holds, in a term that is over, must not stay in one state."""
+    names = [address_of(name) for name in "abcde"]
+    old = Configuration(tuple(Server(name, name) for name in names))
+    first = LogEntry(1, 1, EntryKind.CONFIGURATION, configuration=old)
+    kept = LogEntry(2, 1, data=b"kept")
+    for name, last in (("a", LogEntry(3, 2, data=b"stray")), ("b", LogEntry(3, 3, data=b"newer"))):
+        store = DiskStore(tmp_path / name)
+        store.write([PersistTerm(3, None), PersistEntries((first, kept, last))])
+        store.close()
+        (tmp_path / name / INFO).touch()
+        (tmp_path / name / PEERS).write_text(json.dumps(names[:2]))
+        recover_peers(tmp_path / name, RaftConfig(names[0], names[0]), 2, lambda *_, **__: None)
+    async with trio.open_nursery() as nursery:
+        cluster = Cluster(nursery)
+        members = [await cluster.add(name, DiskStore(tmp_path / name)) for name in "ab"]
+        await cluster.leader()
+        for member in members:
+            assert await member.machine.until(2) == ["kept", "newer"]
+        for member in members:
+            await member.stop()
+
+
+@pytest.mark.live
+async def test_a_server_that_moved_to_another_address_leads_again(tmp_path: Path) -> None:
+    """With protocol 3, by the identifier that its data directory holds."""
+    server = ServerConfig(enabled=True, bootstrap_expect=1, raft_protocol=3)
+    config = server_config("s1", server=server, data_dir=str(tmp_path))
+    async with open_agent(config) as agent:
+        await until(lambda: _leads(agent))
+        config = msgspec.structs.replace(config, bind_addr=fresh_host(), ports=agent.config.ports)
+    identifier = (tmp_path / "server" / "node-id").read_text()
+    record = {"id": identifier, "address": str(config.advertised("rpc"))}
+    (tmp_path / "server" / "raft" / PEERS).write_text(json.dumps([record]))
+    async with open_agent(config) as agent:
+        await until(lambda: _leads(agent))
+        assert agent.raft is not None
+        (peer,) = agent.raft.consensus.configuration
+        assert (peer.id, str(peer.address)) == (identifier, record["address"])
+
+
+def _leads(agent: LiveAgent) -> bool:
+    return agent.raft is not None and agent.raft.consensus.is_ready
+
+
+async def _until_held(region: Region, server: AgentProcess, names: set[str]) -> None:
+    """Wait until a server itself, not its leader, has tokens of these names."""
+
+    async def holds() -> bool:
+        found = await region.look(server, "/v1/acl/tokens?stale")
+        return names <= {token["Name"] for token in found or ()}
+
+    await until_seen(holds, PATIENCE)
+
+
+@pytest.mark.live
+async def test_one_of_three_that_is_left_recovers_with_every_token(tmp_path: Path) -> None:
+    async with region_of(3, tmp_path) as region:
+        leader = await region.leader(seconds=PATIENCE)
+        written = set()
+        for number in range(20):
+            status, text = await region.put_token(leader, f"token-{number}")
+            assert status == 200, text
+            written.add(f"token-{number}")
+        left, *lost = sorted(region.servers, key=lambda server: server is leader)
+        # What is written is on two of three; the last write may not have reached this one.
+        await _until_held(region, left, written)
+        for server in region.servers:
+            server.kill()
+        for server in lost:
+            shutil.rmtree(server.data_dir)
+        peers = left.data_dir / "server" / "raft" / PEERS
+        peers.write_text(json.dumps([left.rpc]))
+        left.start()
+        assert await region.leader([left], seconds=PATIENCE) is left
+        assert not peers.exists()
+        await _until_held(region, left, written)
+        assert (await region.put_token(left, "afterwards"))[0] == 200
+        # New servers at the old places find a region and join it.
+        for server in lost:
+            server.start()
+        await region.leader(seconds=PATIENCE)
+        for server in lost:
+            await _until_held(region, server, {*written, "afterwards"})

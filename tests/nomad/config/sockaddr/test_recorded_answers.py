@@ -1,0 +1,38 @@
+"""Templates give here what go-sockaddr gives on the same host."""
+
+from __future__ import annotations
+
+from swimnomad.nomad.config.sockaddr.errors import TemplateError
+from swimnomad.nomad.config.sockaddr.evaluate import evaluate
+from swimnomad.nomad.config.sockaddr.rfcs import KNOWN, blocks_of
+from tests.nomad.config.sockaddr.hosts import HOSTS, RECORDED
+
+ONLY_IN_THE_MANUAL = ('offset "-2"', "{{ Attr ", "| reverse}}", "($ip | len) gt 0")
+"""What the library's manual and tests have, and the library with its newer Go refuses."""
+ONLY_THERE = ("{{ 'a' }}",)
+"""Gives the character's number there. Here the error says which quotes strings stand in."""
+
+
+def test_every_template_gives_what_the_library_gives() -> None:
+    differ = []
+    for template, *answers in RECORDED["answers"]:
+        if any(text in template for text in (*ONLY_IN_THE_MANUAL, *ONLY_THERE)):
+            continue
+        for (name, host), answer in zip(HOSTS.items(), answers, strict=True):
+            try:
+                found: object = evaluate(template, host)
+            except TemplateError as error:
+                found = None if isinstance(answer, dict) else str(error)
+            if found != (None if isinstance(answer, dict) else answer):
+                differ.append(f"{template} on {name}: {found!r} instead of {answer!r}")
+    assert not differ, "\n".join(differ)
+
+
+def test_the_blocks_of_every_rfc_are_those_of_the_library() -> None:
+    recorded = {int(number): blocks for number, blocks in RECORDED["rfcs"].items()}
+    assert set(KNOWN) == set(recorded)
+    for number, blocks in recorded.items():
+        found = [
+            f"{block.network_address.packed.hex()}/{block.prefixlen}" for block in blocks_of(number)
+        ]
+        assert sorted(found) == sorted(blocks), number

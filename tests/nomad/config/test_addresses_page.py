@@ -1,0 +1,49 @@
+"""`docs/addresses.md` says what templates give, and has every function, criterion and attribute."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+from swimnomad.nomad.config.load import load_config
+from swimnomad.nomad.config.sockaddr.attributes import NAMES
+from swimnomad.nomad.config.sockaddr.builtins import BUILTINS
+from swimnomad.nomad.config.sockaddr.evaluate import evaluate
+from swimnomad.nomad.config.sockaddr.filters import CRITERIA
+from swimnomad.nomad.config.sockaddr.functions import functions_of
+from swimnomad.nomad.config.sockaddr.order import KEYS
+from tests.nomad.config.sockaddr.hosts import SERVER
+
+PAGE = (Path(__file__).parents[3] / "docs" / "addresses.md").read_text()
+
+
+def test_every_example_gives_what_the_page_says() -> None:
+    (block,) = re.findall("```text\n(.*?)```", PAGE, re.DOTALL)
+    examples = [re.split(r"(?<=\}\}) +(?=\S+$)", line) for line in block.splitlines()]
+    assert len(examples) >= 10
+    assert [(text, evaluate(text, SERVER)) for text, _ in examples] == [(t, g) for t, g in examples]
+
+
+def test_the_configurations_on_the_page_can_be_loaded(tmp_path: Path) -> None:
+    blocks = re.findall("```hcl\n(.*?)```", PAGE, re.DOTALL)
+    assert len(blocks) == 2
+    for block in blocks:
+        file = tmp_path / "agent.hcl"
+        file.write_text(f"server {{ enabled = true }}\n{block}")
+        config = load_config([str(file)], read_interfaces=lambda: SERVER).config
+        assert config.advertised("rpc").host == "10.20.0.5"
+
+
+def test_the_host_of_the_examples_is_shown() -> None:
+    for address in SERVER.addresses:
+        row = next(line for line in PAGE.splitlines() if f"| {address.interface.name} |" in line)
+        assert str(address.ip) in row
+        is_default = address.interface.name == SERVER.default_interface
+        assert ("default route" in row) == is_default
+        assert ("down" in row) == ("up" not in address.interface.flags)
+
+
+def test_the_page_names_everything_that_templates_know() -> None:
+    words = set(re.findall(r"`([\w-]+)[` ]", PAGE))
+    known = {*functions_of(SERVER), *BUILTINS, *CRITERIA, *KEYS, *NAMES}
+    assert known - {"flag", "rfcs"} <= words

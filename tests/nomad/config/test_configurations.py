@@ -1,0 +1,67 @@
+"""Files as people write them for Nomad mean here what they mean there."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterator
+from pathlib import Path
+
+import pytest
+
+from swimnomad.nomad.config.load import load_config
+from swimnomad.nomad.config.self_config import describe_config
+from tests.nomad.config.sockaddr.hosts import SERVER
+
+FOLDER = Path(__file__).parent / "configurations"
+RECORDED = json.loads((Path(__file__).parents[2] / "vectors/nomad-configurations.json").read_text())
+SHOWN_OTHERWISE = (
+    "Client.TemplateConfig.FunctionDenylist",
+    "Client.HostNetworks",
+    "Client.HostVolumes",
+    "Plugins",
+    "Server.DefaultSchedulerConfig",
+)
+"""Without effect here; `/v1/agent/self` has them as they were written."""
+
+
+def flat(value: object, path: str = "") -> Iterator[tuple[str, object]]:
+    if isinstance(value, dict) and value:
+        for key, inner in value.items():
+            yield from flat(inner, f"{path}.{key}" if path else key)
+    else:
+        yield path, value
+
+
+def test_every_file_was_recorded() -> None:
+    assert sorted(RECORDED) == sorted(path.name for path in FOLDER.iterdir())
+    assert len(RECORDED) >= 20
+
+
+@pytest.mark.parametrize("name", RECORDED)
+def test_a_file_means_what_it_means_to_nomad(name: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("swimnomad.nomad.config.addresses.this_host", lambda: SERVER)
+    config = load_config([str(FOLDER / name)], read_interfaces=lambda: SERVER).config
+    config.validate()
+    found = dict(flat(json.loads(json.dumps(describe_config(config)))))
+    wanted = {
+        path: value
+        for path, value in RECORDED[name].items()
+        if not path.startswith(SHOWN_OTHERWISE)
+    }
+    assert {path: found.get(path, "absent") for path in wanted} == wanted
+
+
+@pytest.mark.parametrize("name", ["aws-server.hcl", "packer-client.json"])
+def test_servers_that_only_a_cloud_knows_are_told(name: str) -> None:
+    warnings = load_config([str(FOLDER / name)], read_interfaces=lambda: SERVER).warnings
+    (warning,) = (text for text in warnings if text.startswith('retry_join has "provider=aws …"'))
+    assert "asks no cloud for servers" in warning
+
+
+def test_a_template_that_finds_nothing_to_advertise_is_told() -> None:
+    path = str(FOLDER / "public-server.json")
+    (warning,) = load_config([path], read_interfaces=lambda: SERVER).warnings
+    assert warning.startswith("advertise.http is '{{ GetAllInterfaces | ")
+    assert warning.endswith(
+        "No addresses found, please configure one. The bind address is advertised."
+    )

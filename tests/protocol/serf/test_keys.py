@@ -1,0 +1,217 @@
+"""Gossip keys, changed in a whole pool."""
+
+from __future__ import annotations
+
+import base64
+import random
+from base64 import b64decode
+from collections.abc import Sequence
+
+import msgspec
+import pytest
+
+from swimnomad.base.names import Address
+from swimnomad.protocol.serf.events import KeyQueryAnswered
+from swimnomad.protocol.serf.inputs import KeyAction
+from swimnomad.protocol.serf.keys import list_keys
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.swim.effects import SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived, Start
+from swimnomad.protocol.wire.encryption import open_untrusted, seal
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.serf_bodies import KeyResponse, QueryResponse
+from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted, encode_serf
+from tests.protocol.serf.helpers import Host, Net, serf_config
+from tests.protocol.serf.test_sent_queries import USER, query_of, read_user_message
+from tests.vectors.vector_files import load, wire_bytes
+
+OLD, NEW = bytes(range(32)), bytes(range(32, 48))
+INSTALL, USE, REMOVE, LIST = KeyAction.INSTALL, KeyAction.USE, KeyAction.REMOVE, KeyAction.LIST
+
+
+def text(key: bytes) -> str:
+    return base64.b64encode(key).decode()
+
+
+def test_a_key_is_rotated_in_the_whole_pool() -> None:
+    """serf-47: install/use/remove/list keys work cluster-wide."""
+    net = Net()
+    a, b, c = hosts = net.pool(3, key=OLD)
+    assert a.change_keys(INSTALL, NEW).error == ""
+    listed = b.change_keys(LIST)
+    assert listed.keys == {text(OLD): 3, text(NEW): 3}
+    assert listed.primary_keys == {text(OLD): 3}
+    assert c.change_keys(USE, NEW).error == ""
+    assert a.change_keys(LIST).primary_keys == {text(NEW): 3}
+    assert a.change_keys(REMOVE, OLD).error == ""
+    assert a.change_keys(REMOVE, OLD).error == ""  # Gone already.
+    assert b.change_keys(LIST).keys == {text(NEW): 3}
+    net.run(5)
+    assert all(set(host.statuses().values()) == {"alive"} for host in hosts)
+
+
+def test_a_key_change_ends_once_everybody_has_answered() -> None:
+    net = Net()
+    a, *_ = net.pool(3, key=OLD)
+    begin = net.now
+    a.change_keys(LIST)
+    assert net.now - begin < 1.0  # Its time would be 1.6 s.
+
+
+@pytest.mark.parametrize(
+    ("action", "key", "message"),
+    [
+        (USE, NEW, "Requested key is not in the keyring"),
+        (REMOVE, OLD, "Removing the primary key is not allowed"),
+        (INSTALL, b"short", "key size must be 16, 24 or 32 bytes"),
+        (INSTALL, b"", "key size must be 16, 24 or 32 bytes"),
+    ],
+)
+def test_what_no_node_can_do_is_a_failure_of_all(
+    action: KeyAction, key: bytes, message: str
+) -> None:
+    a, _ = Net().pool(2, key=OLD)
+    outcome = a.change_keys(action, key)
+    assert outcome.error == "2/2 nodes reported failure"
+    assert outcome.messages == {"a": message, "b": message}
+    assert not outcome.may_have_happened
+
+
+@pytest.mark.parametrize(
+    ("action", "message"),
+    [
+        (LIST, "Keyring is empty (encryption not enabled)"),
+        (INSTALL, "No keyring to modify (encryption not enabled)"),
+    ],
+)
+def test_a_pool_without_encryption_has_no_keys_to_change(action: KeyAction, message: str) -> None:
+    a, _ = Net().pool(2)
+    outcome = a.change_keys(action, NEW)
+    assert outcome.error == "2/2 nodes reported failure"
+    assert set(outcome.messages.values()) == {message}
+
+
+def test_a_protocol_without_queries_cannot_change_keys() -> None:
+    a = Net().add(serf_config("a", protocol_version=3), keyring=Keyring(primary=OLD))
+    outcome = a.change_keys(INSTALL, NEW)
+    assert (outcome.error, outcome.may_have_happened) == ("Feature not supported", False)
+
+
+def test_a_node_that_does_not_answer_is_missed() -> None:
+    net = Net()
+    a, b = net.pool(2, key=OLD)
+    b.kill()
+    outcome = a.change_keys(INSTALL, NEW)
+    assert outcome.error == "1/2 nodes reported success"
+    assert outcome.may_have_happened
+
+
+def test_keys_are_kept_whenever_a_query_has_changed_them() -> None:
+    """serf-30: install adds a key and keeps the primary first; use moves it; remove deletes."""
+    kept: list[tuple[bytes, ...]] = []
+    problem = ""
+
+    def keep(keys: Sequence[bytes]) -> str:
+        kept.append(tuple(keys))
+        return problem
+
+    a = Net().add(serf_config("a"), keyring=Keyring(primary=OLD), keep_keys=keep)
+    for action, key in ((INSTALL, NEW), (USE, NEW), (REMOVE, OLD)):
+        assert a.change_keys(action, key).error == ""
+    assert kept == [(OLD, NEW), (NEW, OLD), (NEW,)]
+    problem = "the disk is full"
+    outcome = a.change_keys(INSTALL, OLD)
+    assert (outcome.error, outcome.messages) == ("1/1 nodes reported failure", {"a": problem})
+    answered = a.announced(KeyQueryAnswered)
+    assert [(event.action, event.error) for event in answered[2:]] == [
+        ("remove-key", ""),
+        ("install-key", problem),
+    ]
+
+
+def test_a_member_says_itself_why_it_lists_no_keys() -> None:
+    """Its log is where an operator looks: answers of Nomad's agents only count the refusals."""
+    a = Net().add(serf_config("a"))
+    a.change_keys(LIST)
+    reasons = [event.error for event in a.announced(KeyQueryAnswered)]
+    assert reasons == ["Keyring is empty (encryption not enabled)"]
+
+
+@pytest.mark.parametrize(
+    ("count", "shown"), [(1, 1), (18, 18), (50, 18)], ids=["one", "all that fit", "too many"]
+)
+def test_a_list_of_keys_is_cut_to_what_an_answer_can_hold(count: int, shown: int) -> None:
+    """serf-46: truncates key lists to fit the response limit: 18 of 50 keys of 32 bytes."""
+    keys = [text(bytes((number,)) * 32) for number in range(count)]
+
+    def fits(payload: bytes) -> bool:
+        return len(encode_serf(QueryResponse(0, 0, "", 0, payload))) <= 1024
+
+    # The reference's own test knows no primary key.
+    response = decode_serf_untrusted(list_keys(keys, "", 1024, fits))
+    assert isinstance(response, KeyResponse)
+    assert response.keys == tuple(keys[:shown])
+    cut = f"truncated key list response, showing first 18 of {count} keys"
+    assert response.message == (cut if shown < count else "")
+
+
+def test_whoever_asks_for_too_many_keys_learns_that_there_are_more() -> None:
+    keys = [bytes((number,)) * 32 for number in range(50)]
+    a = Net().add(serf_config("a"), keyring=Keyring(keys, primary=keys[0]))
+    outcome = a.change_keys(LIST)
+    assert outcome.error == ""
+    assert list(outcome.keys) == [text(key) for key in keys[:17]]
+    assert "showing first 17 of 50 keys" in outcome.messages["a"]
+
+
+def test_a_key_query_of_a_real_agent_gets_the_answer_of_a_real_agent() -> None:
+    vectors = {vector["name"]: vector for vector in load("gossip-udp")}
+    query = vectors["keyring/encrypted.has-crc.serf-query(_serf_list-keys){key-request}/2"]
+    answer = vectors["keyring/encrypted.serf-query-response{key-response}/3"]
+    listed = answer["decoded"]["inner"]["serf"]["Payload_decoded"]["body"]["Keys"]
+    ring = [b64decode(key) for key in listed]
+    node = SerfNode(serf_config("c"), random.Random(1), keyring=Keyring(ring, primary=ring[0]))
+    node.handle(Start(Address("127.0.1.3", 7946)), 0.0)
+    datagram = DatagramReceived(wire_bytes(query), Address("127.0.1.1", 7946))
+    (sent,) = [one for one in node.handle(datagram, 1.0) if isinstance(one, SendDatagram)]
+    assert sent.to == Address("127.0.1.1", 7946)
+    recorded = open_untrusted(ring, wire_bytes(answer))
+    assert read_user_message(open_untrusted(ring, sent.data)) == read_user_message(recorded)
+    assert open_untrusted(ring, sent.data).endswith(recorded)
+
+
+@pytest.mark.parametrize("payload", [None, b"", b"\x07", b"\x07\xc1", b"\x00\x80", b"\xff"])
+def test_a_key_query_without_a_key_fails_and_harms_nobody(payload: bytes | None) -> None:
+    node = SerfNode(serf_config("n"), random.Random(1), keyring=Keyring(primary=OLD))
+    node.handle(Start(Address("127.0.0.1", 7946)), 0.0)
+    query = USER + encode_serf(query_of("_serf_install-key", payload=payload))
+    datagram = DatagramReceived(seal(OLD, bytes(12), query), Address("127.0.0.2", 7946))
+    (data,) = [one.data for one in node.handle(datagram, 1.0) if isinstance(one, SendDatagram)]
+    reply = read_user_message(open_untrusted([OLD], data))
+    assert isinstance(reply, QueryResponse)
+    assert decode_serf_untrusted(reply.payload or b"") == KeyResponse(False)
+
+
+@pytest.mark.parametrize(
+    ("payload", "message"),
+    [
+        (b"\x06\xc0", "Invalid key query response type"),
+        (b"\x08\xc1", "Failed to decode key query response"),
+    ],
+)
+def test_answers_that_make_no_sense_count_as_failures(payload: bytes, message: str) -> None:
+    net = Net()
+    a, b = net.pool(2)
+    send = net.send_datagram
+
+    def send_nonsense(sender: Host, to: Address, data: bytes) -> None:
+        if sender is b and USER + b"\x05" in data:
+            reply = read_user_message(data)
+            assert isinstance(reply, QueryResponse)
+            data = USER + encode_serf(msgspec.structs.replace(reply, payload=payload))
+        send(sender, to, data)
+
+    net.send_datagram = send_nonsense  # type: ignore[method-assign]
+    outcome = a.change_keys(LIST)
+    assert outcome.failures == 2  # The own answer says that there are no keys.
+    assert message in outcome.messages["b"]

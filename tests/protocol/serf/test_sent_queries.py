@@ -1,0 +1,357 @@
+"""Queries from question to answer, through a small pool."""
+
+from __future__ import annotations
+
+import random
+from collections.abc import Sequence
+
+import pytest
+
+from swimnomad.base.names import Address
+from swimnomad.protocol.serf.events import (
+    MessageDropped,
+    QueryFinished,
+    QueryReceived,
+    QueryReplied,
+)
+from swimnomad.protocol.serf.inputs import KeyAction, SendQuery
+from swimnomad.protocol.serf.node import SerfNode
+from swimnomad.protocol.serf.query_replies import UNANSWERED_MAX
+from swimnomad.protocol.swim.effects import Emit, SendDatagram
+from swimnomad.protocol.swim.inputs import DatagramReceived, Shutdown, Start
+from swimnomad.protocol.wire.serf_bodies import (
+    ConflictResponse,
+    NodeFilter,
+    Query,
+    QueryFlag,
+    QueryResponse,
+    Relay,
+    ResponseFlag,
+    SerfMessage,
+    TagFilter,
+)
+from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted, encode_serf
+from tests.protocol.serf.helpers import Host, Net, serf_config
+
+USER = b"\x08"
+"""Type of an application's message in the gossip layer."""
+
+
+def read_user_message(data: bytes) -> SerfMessage:
+    """The Serf message of a datagram that holds nothing else."""
+    return decode_serf_untrusted(data[data.index(USER) + 1 :])
+
+
+def answer_all(hosts: Sequence[Host], name: str) -> None:
+    """Let each host that has heard a query answer it with its own name."""
+    for host in hosts:
+        for query in host.announced(QueryReceived):
+            if query.name == name:
+                assert host.answer(query, host.name.encode()) == ""
+
+
+def test_a_query_yields_an_ack_of_everybody_and_the_answers_of_the_application() -> None:
+    """serf-24: a query with acks in a two-node pool yields two acks and the response."""
+    net = Net()
+    a, b = net.pool(2)
+    net.at(net.now + 0.5, lambda: answer_all([b], "load"))
+    outcome = a.query("load", b"now", wants_acks=True)
+    assert sorted(outcome.acks) == ["a", "b"]
+    assert outcome.answers == (("b", b"b"),)
+    assert [event.payload for event in b.announced(QueryReceived)] == [b"now"]
+    replies = [(event.node, event.payload) for event in a.announced(QueryReplied)]
+    assert sorted(replies, key=str) == [("a", None), ("b", None), ("b", b"b")]
+
+
+def test_a_filtered_query_with_a_relay_yields_one_ack_and_one_answer() -> None:
+    """serf-25: filtered to one node with relay factor 1 it yields one ack and one response."""
+    net = Net()
+    a, b, c = net.pool(3)
+    net.at(net.now + 0.5, lambda: answer_all([b, c], "load"))
+    outcome = a.query("load", wants_acks=True, relay_factor=1, filters=(NodeFilter(("b",)),))
+    assert outcome.acks == ("b",)
+    assert outcome.answers == (("b", b"b"),)
+    assert not c.announced(QueryReceived)
+
+
+def test_replies_find_their_way_through_others_when_the_straight_one_is_cut() -> None:
+    net = Net(7)
+    a, b, c = net.pool(3, gossip={"indirect_checks": 0})
+    straight: list[bytes] = []
+    send = net.send_datagram
+
+    def send_but_not_straight(sender: Host, to: Address, data: bytes) -> None:
+        if sender is b and to == a.address and USER + b"\x05" in data:
+            straight.append(data)
+        else:
+            send(sender, to, data)
+
+    net.send_datagram = send_but_not_straight  # type: ignore[method-assign]
+    outcome = a.query("load", wants_acks=True, relay_factor=2)
+    assert straight
+    assert sorted(outcome.acks) == ["a", "b", "c"]
+    assert c.status("a") == "alive"
+
+
+def test_repeated_replies_are_delivered_once() -> None:
+    """serf-26: duplicate acks/responses from one node are delivered once."""
+    net = Net()
+    (a, b) = net.pool(2)
+    operation = 99
+    a.feed(SendQuery(operation, "load", wants_acks=True))
+    heard = net.until(lambda: bool(b.announced(QueryReceived)))
+    assert heard < 1
+    query = b.announced(QueryReceived)[0]
+    for flags, payload in ((ResponseFlag.ACK, None), (0, b"first"), (0, b"second")):
+        reply = QueryResponse(query.ltime, query.id, "b", flags, payload)
+        for _ in range(3):
+            a.feed(DatagramReceived(USER + encode_serf(reply), b.address))
+    net.until(lambda: bool(a.announced(QueryFinished)))
+    (outcome,) = a.announced(QueryFinished)
+    assert sorted(outcome.acks) == ["a", "b"]
+    assert outcome.answers == (("b", b"first"),)
+    assert len([r for r in a.announced(QueryReplied) if r.node == "b"]) == 2
+    replies = {name: count for name, count in a.node.counters.items() if name.startswith("query_")}
+    assert replies == {
+        "query_acks": 2,
+        "query_duplicate_acks": 3,  # b itself has acknowledged, too
+        "query_responses": 1,
+        "query_duplicate_responses": 5,
+    }
+
+
+def test_a_query_above_the_limit_is_refused_and_the_limit_can_be_raised() -> None:
+    """serf-27: refuses queries above QuerySizeLimit, accepts them when it is raised."""
+    net = Net()
+    a = net.add(serf_config("a"))
+    b = net.add(serf_config("b", query_bytes_max=2048))
+    error = "query exceeds limit of 1024 bytes"
+    assert a.query("load", bytes(1024)).error == error
+    assert b.query("load", bytes(1024)).error == ""
+
+
+@pytest.mark.parametrize(
+    ("settings", "error"),
+    [
+        ({"name": "_serf_list-keys"}, "cannot contain the '_serf_' prefix"),
+        ({"name": "_serf_ping", "payload": b"x"}, "cannot contain the '_serf_' prefix"),
+        ({"name": "\ud800"}, "is not text"),
+        ({"name": "q", "timeout": -1.0}, "lasts 0 to 86400 s, not -1"),
+        ({"name": "q", "timeout": float("nan")}, "lasts 0 to 86400 s, not nan"),
+        ({"name": "q", "relay_factor": 256}, "the relay factor is 0 to 255, not 256"),
+        ({"name": "q", "filters": (TagFilter("role", "("),)}, "tag 'role' is not valid: missing )"),
+    ],
+)
+def test_a_query_that_makes_no_sense_is_refused(settings: dict[str, object], error: str) -> None:
+    a = Net().add(serf_config("a"))
+    outcome = a.query(**settings)  # type: ignore[arg-type]  # settings vary
+    assert error in outcome.error
+    assert not outcome.may_have_happened
+
+
+def test_the_protocol_before_queries_knows_none() -> None:
+    a = Net().add(serf_config("a", protocol_version=3))
+    assert a.query("load").error == "Feature not supported"
+
+
+def test_a_query_lasts_as_long_as_gossip_needs_in_a_pool_of_this_size() -> None:
+    net = Net()
+    a, *_ = net.pool(10, "lan")
+    begin = net.now
+    a.query("load")
+    # 0.2 s × 16 × two digits of 11, as the reference reckons.
+    assert net.now - begin == pytest.approx(6.4)
+    a.query("load", timeout=0.5)
+    assert net.now - begin == pytest.approx(6.9)
+
+
+def test_an_answer_is_sent_once_and_in_time() -> None:
+    net = Net()
+    a, b = net.pool(2)
+    a.query("load", timeout=1.0)
+    a.query("load", timeout=5.0)
+    late, later = b.announced(QueryReceived)
+    assert b.answer(later, bytes(1024)) == "response exceeds limit of 1024 bytes"
+    net.run(1.0)
+    assert b.answer(late, b"1") == b.answer(later, b"1") == "response is past the deadline"
+    net.at(net.now + 0.5, lambda: answer_all([b], "again"))
+    assert a.query("again", timeout=1.0).answers == (("b", b"b"),)
+    assert "has been answered" in b.answer(b.announced(QueryReceived)[2], b"2")
+
+
+def test_queries_that_nobody_answers_make_room() -> None:
+    net = Net()
+    a = net.add(serf_config("a", waits_max=2 * UNANSWERED_MAX))
+    for _ in range(UNANSWERED_MAX + 1):
+        a.feed(SendQuery(1, "load", timeout=10.0))
+    first, second, *_, last = a.announced(QueryReceived)
+    assert "no such query" in a.answer(first, b"")
+    assert a.answer(second, b"") == a.answer(last, b"") == ""
+
+
+def test_too_many_queries_at_once_are_refused() -> None:
+    net = Net()
+    a = net.add(serf_config("a", waits_max=1))
+    a.feed(SendQuery(1, "load", timeout=10.0))
+    assert a.query("load").error == "too many queries wait for their answers"
+
+
+def test_a_node_that_is_shut_down_reports_what_it_has_and_refuses_more() -> None:
+    net = Net()
+    a = net.add(serf_config("a"))
+    a.feed(SendQuery(99, "load", wants_acks=True, timeout=10.0))
+    a.feed(Shutdown())
+    (outcome,) = a.announced(QueryFinished)
+    assert (outcome.acks, outcome.may_have_happened) == (("a",), True)
+    assert outcome.error == "this node was shut down before the time was up"
+    error = "this node is shut down"
+    (query,) = a.announced(QueryReceived)
+    assert a.query("load").error == a.answer(query, b"") == error
+    assert a.change_keys(KeyAction.LIST).error == error
+
+
+# -- what others ask
+
+
+class Asker:
+    """A node that has been asked something by hand, and what it sent back."""
+
+    def __init__(self) -> None:
+        self.node = SerfNode(serf_config("n1"), random.Random(1))
+        self.node.handle(Start(Address("127.0.0.1", 7946)), 0.0)
+
+    def ask(self, query: Query) -> tuple[list[tuple[Address, SerfMessage]], list[object]]:
+        datagram = DatagramReceived(USER + encode_serf(query), Address("127.0.0.2", 7946))
+        effects = self.node.handle(datagram, 1.0)
+        sent = [
+            (effect.to, read_user_message(effect.data))
+            for effect in effects
+            if isinstance(effect, SendDatagram)
+        ]
+        return sent, [effect.event for effect in effects if isinstance(effect, Emit)]
+
+
+def query_of(name: str, **changes: object) -> Query:
+    fields: dict[str, object] = {
+        "ltime": 5,
+        "id": 77,
+        "ip": bytes((127, 0, 0, 2)),
+        "port": 7946,
+        "source_node": "n2",
+        "filters": None,
+        "flags": 0,
+        "relay_factor": 0,
+        "timeout_ns": 10**9,
+        "name": name,
+        "payload": None,
+    }
+    return Query(**(fields | changes))  # type: ignore[arg-type]  # fields vary
+
+
+def test_ordinary_queries_reach_the_application_and_a_ping_is_swallowed() -> None:
+    """serf-45: passes ordinary queries through, swallows `_serf_ping`."""
+    asked = Asker()
+    sent, events = asked.ask(query_of("load", payload=b"x"))
+    assert not sent
+    assert events == [QueryReceived(5, 77, "load", b"x", 1.0)]
+    sent, events = asked.ask(query_of("_serf_ping", id=78, flags=QueryFlag.ACK))
+    assert sent == [(Address("127.0.0.2", 7946), QueryResponse(5, 78, "n1", 1))]
+    assert not events
+
+
+def test_a_node_says_whom_it_knows_by_a_name_but_not_about_itself() -> None:
+    """serf-45: does not answer `_serf_conflict` about itself."""
+    asked = Asker()
+    assert asked.ask(query_of("_serf_conflict", payload=b"n1")) == ([], [])
+    ((_, reply),), _ = asked.ask(query_of("_serf_conflict", id=78, payload=b"n2"))
+    assert isinstance(reply, QueryResponse)
+    assert decode_serf_untrusted(reply.payload or b"") == ConflictResponse(None)
+
+
+def test_a_node_tells_where_a_contested_name_lives() -> None:
+    net = Net()
+    a, b = net.pool(2)
+    outcome = a.node.members["b"]
+    query = encode_serf(query_of("_serf_conflict", ip=bytes((10, 0, 0, 9)), payload=b"b"))
+    effects = a.node.handle(DatagramReceived(USER + query, b.address), net.now)
+    (data,) = [one.data for one in effects if isinstance(one, SendDatagram)]
+    reply = read_user_message(data)
+    assert isinstance(reply, QueryResponse)
+    found = decode_serf_untrusted(reply.payload or b"")
+    assert isinstance(found, ConflictResponse)
+    assert found.member is not None
+    assert (found.member.ip, found.member.port) == (outcome.ip, outcome.port)
+    assert (found.member.protocol_max, found.member.delegate_current) == (5, 4)
+
+
+@pytest.mark.parametrize(
+    "changes",
+    [{"ip": None}, {"ip": b"abc"}, {"port": 0}],
+    ids=["no address", "half an address", "no port"],
+)
+def test_a_query_without_a_way_back_is_reported(changes: dict[str, object]) -> None:
+    sent, events = Asker().ask(query_of("load", flags=QueryFlag.ACK, **changes))
+    assert not sent
+    assert MessageDropped("query 'load' names no address to answer to") in events
+
+
+def test_an_unknown_internal_query_is_reported() -> None:
+    assert Asker().ask(query_of("_serf_dance")) == (
+        [],
+        [MessageDropped("the internal query '_serf_dance' is unknown")],
+    )
+
+
+def test_a_relay_that_would_be_too_large_is_left_out() -> None:
+    net = Net()
+    a, b = net.pool(2)
+
+    def answer() -> None:
+        assert b.answer(b.announced(QueryReceived)[0], bytes(950)) == ""
+
+    net.at(net.now + 0.5, answer)
+    sent: list[bytes] = []
+    send = net.send_datagram
+
+    def note(sender: Host, to: Address, data: bytes) -> None:
+        sent.append(data)
+        send(sender, to, data)
+
+    net.send_datagram = note  # type: ignore[method-assign]
+    assert a.query("load", relay_factor=1).answers == (("b", bytes(950)),)
+    assert not [data for data in sent if USER + b"\x09" in data]
+
+
+def test_a_query_that_shall_not_spread_does_not() -> None:
+    asked = Asker()
+    asked.ask(query_of("load", flags=QueryFlag.NO_BROADCAST))
+    assert asked.node.stats()["query_queue"] == "0"
+    asked.ask(query_of("load", id=78))
+    assert asked.node.stats()["query_queue"] == "1"
+
+
+def test_a_reply_to_no_query_of_ours_is_reported() -> None:
+    asked = Asker()
+    reply = USER + encode_serf(QueryResponse(1, 2, "n9"))
+    (effect,) = asked.node.handle(DatagramReceived(reply, Address("127.0.0.2", 7946)), 1.0)
+    assert isinstance(effect, Emit)
+    assert effect.event == MessageDropped("a reply of 'n9' to a query that is over or not ours")
+
+
+def test_a_relay_needs_more_members_than_it_wants() -> None:
+    net = Net()
+    a, b = net.pool(2)
+    query = encode_serf(
+        query_of("load", ip=bytes((10, 0, 0, 9)), flags=QueryFlag.ACK, relay_factor=1)
+    )
+    effects = a.node.handle(DatagramReceived(USER + query, b.address), net.now)
+    sent = {one.to: one.data for one in effects if isinstance(one, SendDatagram)}
+    assert set(sent) == {Address("10.0.0.9", 7946), b.address}
+    relay = read_user_message(sent[b.address])
+    assert isinstance(relay, Relay)
+    assert decode_serf_untrusted(relay.inner) == QueryResponse(5, 77, "a", 1)
+    more = encode_serf(
+        query_of("load", id=78, ip=bytes((10, 0, 0, 9)), flags=QueryFlag.ACK, relay_factor=2)
+    )
+    effects = a.node.handle(DatagramReceived(USER + more, b.address), net.now)
+    assert len([one for one in effects if isinstance(one, SendDatagram)]) == 1

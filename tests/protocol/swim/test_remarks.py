@@ -1,0 +1,111 @@
+"""What a node remarks on: listeners hear it, and no effect changes."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from swimnomad.base.names import Address
+from swimnomad.protocol.swim.config import SwimConfig
+from swimnomad.protocol.swim.inputs import Start
+from swimnomad.protocol.swim.node import SwimNode
+from swimnomad.protocol.swim.remarks import (
+    BroadcastsDropped,
+    PublicWithoutKey,
+    Remark,
+    StreamOnlyContact,
+    SuspicionEnded,
+)
+from swimnomad.protocol.swim.timers import ProbeDeadline, ProbeTick, ProbeTimeout, SuspicionTimeout
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import Ack, Dead, PacketMessage, Suspect
+from tests.protocol.swim.swim_support import PEER, alive, rig_with
+
+KEY = bytes(16)
+
+
+def test_a_member_that_answers_over_tcp_alone_is_remarked_on() -> None:
+    rig, remarks = rig_with("b"), list[Remark]()
+    rig.node.tell_remarks(remarks.append)
+    rig.fire(ProbeTick)
+    rig.fire(ProbeTimeout)
+    rig.reply(rig.opened(), Ack(1))
+    assert remarks == []  # the datagram may still arrive
+    rig.fire(ProbeDeadline)
+    assert remarks == [StreamOnlyContact("b", PEER)]
+
+
+def test_a_member_that_answers_a_datagram_is_not() -> None:
+    rig, remarks = rig_with("b"), list[Remark]()
+    rig.node.tell_remarks(remarks.append)
+    rig.fire(ProbeTick)
+    rig.hear(Ack(1))
+    assert remarks == []
+
+
+@pytest.mark.parametrize(
+    ("host", "key", "is_exposed"),
+    [
+        ("8.8.8.8", None, True),
+        ("2606:4700::1", None, True),
+        ("8.8.8.8", KEY, False),
+        ("10.0.0.1", None, False),
+        ("100.64.0.1", None, False),
+        ("127.0.0.1", None, False),
+        ("fd00::1", None, False),
+        ("fe80::1", None, False),
+    ],
+)
+def test_a_public_address_without_a_key_is_remarked_on_once(
+    host: str, key: bytes | None, is_exposed: bool
+) -> None:
+    keyring = Keyring([key], primary=key) if key else None
+    node = SwimNode(SwimConfig(name="a"), random.Random(1), keyring=keyring)
+    remarks: list[Remark] = []
+    node.tell_remarks(remarks.append)
+    node.handle(Start(Address(host, 4648)), 0.0)
+    assert remarks == [PublicWithoutKey(Address(host, 4648))] * is_exposed
+
+
+def test_dropped_broadcasts_are_counted_and_remarked_on_at_the_next_check() -> None:
+    rig, remarks = rig_with(*"bcdef", broadcasts_max=2), list[Remark]()
+    rig.node.tell_remarks(remarks.append)
+    dropped = rig.node.counters.get("queue.dropped", 0)
+    rig.node.check_queue()
+    rig.node.check_queue()
+    assert remarks == [BroadcastsDropped(rig.node.counters["queue.dropped"] - dropped, 2)]
+
+
+@pytest.mark.parametrize(
+    ("claims", "outcome"),
+    [
+        ([alive("b", 2)], "refuted"),
+        ([Dead("b", 1, "c")], "failed"),
+        ([Dead("b", 1, "b")], "left"),
+    ],
+)
+def test_the_end_of_a_suspicion_is_remarked_on_with_the_time_that_was_left(
+    claims: list[PacketMessage], outcome: str
+) -> None:
+    rig, remarks = rig_with("b", "c", "d", "e"), list[Remark]()
+    rig.node.tell_remarks(remarks.append)
+    rig.hear(Suspect("b", 1, "c"))
+    rig.hear(Suspect("b", 1, "d"))
+    timeout = rig.at_of(SuspicionTimeout)
+    rig.now += 1.5
+    assert remarks == []
+    rig.hear(*claims)
+    (ended,) = remarks
+    assert isinstance(ended, SuspicionEnded)
+    assert (ended.node, ended.confirmations, ended.outcome) == ("b", 1, outcome)
+    assert ended.left == pytest.approx(timeout - 1.5)
+    assert ended.reserve <= ended.left
+
+
+def test_a_suspicion_that_ran_out_had_no_time_left() -> None:
+    rig, remarks = rig_with("b", "c"), list[Remark]()
+    rig.node.tell_remarks(remarks.append)
+    rig.hear(Suspect("b", 1, "c"))
+    rig.fire(SuspicionTimeout)
+    assert remarks == [SuspicionEnded("b", 0, 0.0, "failed")]

@@ -1,0 +1,114 @@
+"""What a node sends, counted by kind of message."""
+
+from __future__ import annotations
+
+import random
+
+import pytest
+
+from swimnomad.protocol.swim.datagrams import USER_PREFIX
+from swimnomad.protocol.swim.effects import OpenStream, SendDatagram
+from swimnomad.protocol.swim.inputs import SendUserMessage
+from swimnomad.protocol.swim.sent_kinds import NAMES, NativeSentCounts, SentCounts
+from swimnomad.protocol.swim.timers import ProbeTick, ProbeTimeout, PushPullTick
+from swimnomad.protocol.wire.codec import encode
+from swimnomad.protocol.wire.compound import make_compound
+from swimnomad.protocol.wire.messages import Alive, Nack, Ping, Suspect
+from tests.protocol.swim.swim_support import PEER, rig_with
+
+
+@pytest.fixture(params=["python", pytest.param("c", marks=pytest.mark.needs("compiler"))])
+def counts(request):
+    return (SentCounts if request.param == "python" else NativeSentCounts)(NAMES)
+
+
+def test_nothing_is_counted_unless_somebody_asks() -> None:
+    rig = rig_with("b")
+    rig.fire(ProbeTick)
+    assert not [name for name in rig.node.counters if name.startswith("sent.")]
+
+
+def test_each_kind_is_counted_with_its_bytes(counts) -> None:
+    rig = rig_with("b", "c", "d")
+    rig.node.count_kinds(counts)
+    total = 0
+    for kind in (ProbeTick, ProbeTimeout, PushPullTick, PushPullTick):  # the first waits
+        rig.fire(kind)
+        total += sum(len(one.data) for one in (*rig.of(SendDatagram), *rig.of(OpenStream)))
+    rig.feed(SendUserMessage(PEER, b"hello", "b"))
+    total += sum(len(one.data) for one in rig.of(SendDatagram))
+    found = counts.kinds()
+    assert (rig.node.counters["sent.ping"], rig.node.counters["sent.ping.bytes"]) == found["ping"]
+    assert {kind: messages for kind, (messages, _) in found.items()} == {
+        "ping": 2,  # the second over TCP, beside the indirect ones
+        "indirect-ping": 2,
+        "push-pull": 1,
+        "user": 1,
+    }
+    assert sum(size for _, size in found.values()) == total
+
+
+@pytest.mark.parametrize("size", [40, 1400])
+def test_the_messages_in_a_datagram_share_its_bytes(counts, size: int) -> None:
+    parts = [
+        encode(Ping(1, "b")),
+        encode(Suspect("c", 1, "a")),
+        encode(Suspect("d", 1, "a")),
+        encode(Alive("e", 1, bytes(4), 1, None, bytes(6))),
+        USER_PREFIX + b"x",
+    ]
+    counts.add_datagram(make_compound(parts), size, parts)
+    counts.add_datagram(encode(Nack(1)), 9, None)
+    found = counts.kinds()
+    assert {kind: messages for kind, (messages, _) in found.items()} == {
+        "ping": 1,
+        "suspect": 2,
+        "alive": 1,
+        "user": 1,
+        "nack": 1,
+    }
+    assert sum(size for _, size in found.values()) == size + 9
+
+
+def test_shared_bytes_go_by_length_and_none_is_lost_however_many_datagrams_wait(counts) -> None:
+    parts = [b"\x00" + bytes(29), b"\x03" + bytes(9)]  # a ping three times as long as a suspicion
+    for _ in range(1000):
+        counts.add_datagram(make_compound(parts), 48, parts)
+    assert counts.take() == {"ping": (1000, 36_000), "suspect": (1000, 12_000)}
+    assert counts.kinds() == {}
+
+
+def test_terabytes_are_shared_out_as_well(counts) -> None:
+    parts = [bytes(3 << 20), b"\x03" * (1 << 20)]
+    counts.add_datagram(b"\x07", 4 << 50, parts)
+    assert counts.take() == {"ping": (1, 3 << 50), "suspect": (1, 1 << 50)}
+
+
+def test_what_is_no_message_is_refused(counts) -> None:
+    for wrong in (b"", b"\x0e", b"\xff"):
+        with pytest.raises(IndexError):
+            counts.add_datagram(wrong, 1, None)
+        with pytest.raises(IndexError):
+            counts.add_datagram(b"\x07", 1, [wrong, wrong])
+    with pytest.raises(IndexError):
+        counts.add(len(NAMES), 1)
+
+
+@pytest.mark.needs("compiler")
+def test_counts_in_c_and_in_python_are_the_same() -> None:
+    rng, both = random.Random(1), (SentCounts(NAMES), NativeSentCounts(NAMES))
+    for _ in range(3000):
+        parts = [
+            bytes([rng.choice((0, 1, 2, 3, 4, 5, 8, 11))]) * rng.randint(1, 99)
+            for _ in range(rng.randint(1, 4))
+        ]
+        call, *given = rng.choice(
+            [
+                *[("add_datagram", parts[0], rng.randint(1, 1400), parts)] * 5,
+                ("add_datagram", parts[0], rng.randint(1, 1400), None),
+                ("add", rng.choice((6, 13)), rng.randint(1, 9999)),
+                ("kinds",),
+                ("take",),
+            ]
+        )
+        assert getattr(both[0], call)(*given) == getattr(both[1], call)(*given)

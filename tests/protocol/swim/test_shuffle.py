@@ -1,0 +1,17 @@
+"""Journals depend on every draw, so the quick shuffle must be the library's."""
+
+from __future__ import annotations
+
+import random
+
+from swimnomad.protocol.swim.shuffle import shuffle
+
+
+def test_order_and_draws_are_those_of_the_library():
+    ours, theirs = random.Random(1), random.Random(1)
+    for size in (*range(140), 1023, 1024, 1025, 70_000):
+        found, expected = list(range(size)), list(range(size))
+        shuffle(found, ours)
+        theirs.shuffle(expected)
+        assert found == expected
+        assert ours.getstate() == theirs.getstate()

@@ -1,0 +1,75 @@
+"""What is remembered of recent work changes nothing but the time it takes."""
+
+from __future__ import annotations
+
+from typing import Any
+
+import pytest
+
+from swimnomad.errors import MalformedMessage
+from swimnomad.protocol.wire import cache
+from swimnomad.protocol.wire.cache import Cache
+from swimnomad.protocol.wire.compression import unwrap_untrusted, wrap
+from swimnomad.protocol.wire.frames import StreamCodec, StreamSettings
+from swimnomad.protocol.wire.keyring import Keyring
+from swimnomad.protocol.wire.messages import NodeRecord, PushPull
+
+RECORD = NodeRecord("memory", 1, bytes(4), 1, b"tags", bytes((1, 5, 2, 0, 0, 0)), 0)
+
+
+def codec(**settings: Any) -> StreamCodec:
+    return StreamCodec(StreamSettings(**settings), Keyring(), lambda: bytes(12))
+
+
+def test_the_last_few_are_remembered_and_use_keeps_them() -> None:
+    recent: Cache[int] = Cache()
+    for number in range(cache.COUNT_MAX):
+        recent.put(b"%d" % number, number)
+    assert recent.get(b"0") == 0
+    recent.put(b"new", 99)
+    assert recent.get(b"1") is None
+    assert (recent.get(b"0"), recent.get(b"new")) == (0, 99)
+
+
+def test_what_is_remembered_twice_takes_one_place() -> None:
+    recent: Cache[int] = Cache()
+    recent.put(b"first", 1)
+    for _ in range(2 * cache.COUNT_MAX):
+        recent.put(b"again", 2)
+    assert recent.get(b"first") == 1
+
+
+def test_long_writings_are_not_remembered() -> None:
+    recent: Cache[int] = Cache()
+    long = bytes(cache.BYTES_MAX + 1)
+    recent.put(long, 1)
+    assert recent.get(long) is None
+
+
+@pytest.mark.parametrize("nodes", [1, 40])
+def test_a_push_pull_that_was_just_written_is_read_as_from_a_stranger(nodes: int) -> None:
+    message = PushPull(False, (RECORD,) * nodes, b"state")
+    data = codec().pack(message, dialer=True)
+    at_once = codec().reader(dialer=False).feed(data)
+    for number in range(cache.COUNT_MAX):  # crowd it out of the cache
+        codec().pack(PushPull(False, (RECORD,) * (50 + number)), dialer=True)
+    anew = codec().reader(dialer=False).feed(data)
+    assert at_once == anew == message
+    assert anew is not message
+
+
+@pytest.mark.parametrize(
+    "limits", [{"nodes_max": 2}, {"user_state_bytes_max": 4}, {"total_bytes_max": 60}]
+)
+def test_limits_hold_for_what_is_remembered_too(limits: dict[str, int]) -> None:
+    data = codec().pack(PushPull(False, (RECORD,) * 3, b"state"), dialer=True)
+    with pytest.raises(MalformedMessage):
+        codec(**limits).reader(dialer=False).feed(data)
+
+
+def test_the_limit_of_expansion_holds_for_what_is_remembered_too() -> None:
+    message = b"x" * 5000
+    body = wrap(message)[1:]
+    assert unwrap_untrusted(body, 5000) == message
+    with pytest.raises(MalformedMessage, match="expands to more than 4999"):
+        unwrap_untrusted(body, 4999)

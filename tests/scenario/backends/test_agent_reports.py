@@ -1,0 +1,95 @@
+"""What real agents report, put together for who watches a run."""
+
+from __future__ import annotations
+
+from swimnomad.scenario.backends.agents.events import AgentEvent, EventTeller, Leaders, SentByKind
+from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.relaying import ForwardingObserver, Told
+
+
+class Witness(RunObserver):
+    """Remembers leaders and views."""
+
+    def __init__(self) -> None:
+        self.leaders: list[tuple[float, str | None, int, str]] = []
+        self.views: list[tuple[object, ...]] = []
+
+    def leader(self, now: float, node: str | None, term: int, region: str) -> None:
+        self.leaders.append((now, node, term, region))
+
+    def saw(
+        self,
+        now: float,
+        observer: str,
+        subject: str,
+        seen: str,
+        incarnation: int | None = None,
+        accuser: str | None = None,
+    ) -> None:
+        self.views.append((observer, subject, seen, incarnation, accuser))
+
+
+def test_a_leader_that_stands_still_leads_until_another_one_does() -> None:
+    told = Witness()
+    leaders = Leaders(told)
+    for server in "abc":
+        leaders.named(0.0, server, "global", "a", 1)
+    leaders.gone(1.0, "a")  # frozen: the others have not noticed yet
+    leaders.named(3.0, "b", "global", None, 1)
+    leaders.named(3.1, "c", "global", None, 1)
+    leaders.named(3.5, "b", "global", "b", 2)
+    leaders.named(3.6, "c", "global", "b", 2)
+    leaders.named(9.0, "a", "global", "a", 1)  # it wakes, and knows nothing of that
+    assert told.leaders == [
+        (0.0, "a", 1, "global"),
+        (3.1, None, 1, "global"),
+        (3.5, "b", 2, "global"),
+    ]
+
+
+def test_each_region_has_its_leader() -> None:
+    told = Witness()
+    leaders = Leaders(told)
+    leaders.named(0.0, "a", "north", "a", 1)
+    leaders.named(0.1, "b", "south", "b", 7)
+    leaders.gone(1.0, "a")
+    assert told.leaders == [(0.0, "a", 1, "north"), (0.1, "b", 7, "south"), (1.0, None, 1, "north")]
+
+
+def test_traffic_of_an_agent_that_was_started_again_counts_from_its_start() -> None:
+    traffic = SentByKind()
+    traffic.begin("a", {"sent.ping": 100, "sent.ping.bytes": 1000})
+    traffic.read("a", {"sent.ping": 103, "sent.ping.bytes": 1030})
+    assert traffic.take() == {"ping": (3, 30)}
+    traffic.read("a", {"sent.ping": 2, "sent.ping.bytes": 20})
+    assert traffic.take() == {"ping": (2, 20)}
+    assert traffic.take() == {}
+
+
+def test_agents_that_do_not_know_the_kinds_have_their_traffic_counted_all_the_same() -> None:
+    traffic = SentByKind()
+    traffic.read("a", {"udp.datagrams": 4, "udp.sent": 300, "tcp.connect": 1, "tcp.sent": 700})
+    assert traffic.take() == {"other": (5, 1000)}
+
+
+def test_strangers_are_told_of_as_accusers_only() -> None:
+    told = Witness()
+    names = {"s1.global": "node-1", "s2.global": "node-2"}
+    teller = EventTeller(told, names.get, str, lambda _: "global")
+    suspected = AgentEvent("node-suspected", node="s2.global", incarnation=3, accuser="who?")
+    teller.note(1.0, "node-1", suspected)
+    teller.note(1.0, "node-1", AgentEvent("member-failed", node="stranger"))
+    teller.note(1.0, "node-1", AgentEvent("of-a-later-version", node="s2.global"))
+    assert told.views == [("node-1", "node-2", "suspect", 3, "who?")]
+
+
+def test_what_is_relayed_arrives_as_it_was_told() -> None:
+    told, sent = Witness(), list[Told]()
+    relay = ForwardingObserver(sent.append)
+    relay.leader(1.0, "a", 2, "global")
+    relay.saw(1.0, "a", "b", "suspect", accuser="c")
+    relay.close()  # the watcher's own business
+    for one in sent:
+        one.tell(told)
+    assert told.leaders == [(1.0, "a", 2, "global")]
+    assert told.views == [("a", "b", "suspect", None, "c")]

@@ -1,0 +1,203 @@
+"""Scenarios on hosts of this machine, some of them with real Serf agents."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import msgspec
+import psutil
+import pytest
+
+from swimnomad.errors import ConfigError
+from swimnomad.live.hosts.real_serf import event_in
+from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.result import Result
+
+SHIPPED = sorted((Path(__file__).resolve().parents[3] / "scenarios" / "hosts").glob("*.yaml"))
+MIXED = "cluster: {nodes: 4, kind: {serf: [node-3, node-4]}}\n"
+
+
+def run(text: str, settle: float = 0.0) -> Result:
+    scenario = msgspec.structs.replace(load_text(text, "hosts"), settle=settle)
+    result = run_scenario(scenario, on="hosts")
+    assert result.passed, result.checks
+    return result
+
+
+@pytest.mark.parametrize(
+    ("line", "event"),
+    [
+        (b"serf: EventMemberJoin: b.global 10.77.0.2", ("MemberJoin", "b.global")),
+        (b"serf: EventMemberLeave (forced): b.global 10.77.0.2", ("MemberLeave", "b.global")),
+        (b"serf: EventMemberReap: b.global", ("MemberReap", "b.global")),
+        (b"agent: Received event: user-event: new version", ("Received", "new version")),
+        (b"agent: Received event: member-leave", None),
+    ],
+)
+def test_the_log_of_a_real_serf_agent_is_understood(
+    line: bytes, event: tuple[str, str] | None
+) -> None:
+    assert event_in(b"    2026/12/19 18:47:00 [INFO] " + line) == event
+
+
+@pytest.mark.live
+@pytest.mark.needs("namespaces", "tun", "ip", "nft", "serf")
+def test_a_real_serf_agent_and_ours_lose_and_find_each_other() -> None:
+    result = run(
+        """
+        cluster: {nodes: 4, kind: {serf: node-4}}
+        steps:
+          - {after: converged, timeout: 60s, latency: {delay: {normal: [2ms, 1ms]}}}
+          - {after: 0s, kill: node-2, id: crash}
+          - {after: {status: {of: node-2, as: failed}}, partition: {side: [node-1]}, id: cut}
+          - after: {status: {of: node-1, as: failed, seen-by: [node-3, node-4]}}
+            heal: cut
+            id: mended
+        expect:
+          - {detected: , within: 35s, of: crash}
+          - {converged: , within: bound, of: mended}
+          - {agree: }
+          - {false-positives: 0, always: true}
+        """,
+        settle=0.1,
+    )
+    assert result.backend == "hosts"
+    assert result.detection.count == 3
+    assert result.load is not None
+    assert result.load.nodes == 2, "real Serf agents do not tell what they send"
+
+
+@pytest.mark.live
+@pytest.mark.needs("namespaces", "ip", "nft", "serf")
+def test_real_serf_agents_do_and_suffer_what_ours_do() -> None:
+    # With `lan` every broadcast is sent to all three others at once; `local` sends it to two of
+    # them, and in one run of thirty somebody hears nothing of an event or a leave.
+    run(
+        """
+        cluster: {nodes: 4, kind: {serf: [node-3, node-4]}, encrypt: true, profile: lan}
+        steps:
+          - {after: converged, timeout: 60s, event: {name: deploy, target: node-3}, id: first}
+          - {after: 0s, event: {name: again, target: node-1}, id: second}
+          - {after: 0s, query: {name: ready, target: node-3, relay: 1}, id: asked}
+          - {after: 0s, key-rotate: node-3}
+          - {after: 0s, join: {target: node-3, to: node-1}}
+          - {after: 0s, pause: node-4}
+          - {after: 500ms, resume: node-4}
+          - {after: 0s, leave: node-4, id: farewell}
+          - {after: {status: {of: node-4, as: left}}, timeout: 20s, kill: node-2}
+          - {after: 0s, force-leave: {target: node-2, by: node-3}}
+          - after: {status: {of: node-2, as: left}}
+            timeout: 60s
+            restart: node-4
+            id: back
+        expect:
+          - {event-delivered: deploy, within: 10s, of: first}
+          - {event-delivered: again, within: 10s, of: second}
+          - {query-answered: ready, within: 10s, of: asked}
+          - {status: {of: node-4, as: alive}, within: 30s, of: back}
+        """
+    )
+
+
+@pytest.mark.live
+@pytest.mark.needs("namespaces", "ip", "nft", "serf", "cpu groups")
+def test_agents_without_processor_time_are_given_up_and_return_once_they_have_some() -> None:
+    result = run(
+        """
+        cluster: {nodes: 3, kind: {serf: node-3}, profile: local}
+        steps:
+          - after: converged
+            timeout: 60s
+            starve: {target: [node-2, node-3], cpu: 0.1%}
+            id: short
+          - {after: {status: {of: node-2, as: failed, seen-by: node-1}}, heal: short, id: fed}
+        expect:
+          - {converged: , within: 2m, of: fed}
+        """
+    )
+    assert result.false_positives > 0
+
+
+@pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
+def test_a_shipped_scenario_for_hosts_can_be_run_there(path: Path) -> None:
+    assert load_scenario(path, "hosts").description
+
+
+@pytest.mark.parametrize("backend", ["sim", "live", "compose"])
+def test_real_serf_agents_are_possible_on_hosts_only(backend: str) -> None:
+    with pytest.raises(ConfigError, match=f"not possible on {backend}; allowed is hosts"):
+        load_text(MIXED + "expect: [converged: ]", backend)
+
+
+@pytest.mark.parametrize(
+    ("text", "complaint"),
+    [
+        ("cluster: {kind: {serf: node-9}}", "found 'node-9'; allowed are names of nodes, globs"),
+        ("cluster: {kind: {serf: '*'}}", "at least one is an agent of ours"),
+        ("cluster: {kind: {consul: node-1}}", "consul: unknown key; allowed are serf"),
+        ("cluster: {kind: {serf: node-1}, profile: nomad}", "real Serf agents know lan, wan"),
+        ("cluster: {kind: {serf: node-1}, scale: 2}", "found 2; real Serf agents know only 1"),
+        ("cluster: {kind: {serf: node-1}, raft: true}", "which elect no leader"),
+        ("cluster: {kind: {serf: node-1}, labels: {red: node-1}}", "which has none"),
+        (MIXED + "steps: [{kill: node-1}, {restart: {target: node-1, label: red}}]", "have none"),
+        (MIXED + "duration: 5s\nexpect: [{health-score: 1}]", "do not tell their health-score"),
+        (MIXED + "duration: 5s\nexpect: [{load: {bytes-per-second: 9}}]", "tell their load"),
+        (MIXED + "steps: [{after: health-score, kill: node-1}]", "do not tell their health-score"),
+    ],
+)
+def test_what_real_serf_agents_cannot_do_is_said_at_load(text: str, complaint: str) -> None:
+    expect = "" if "expect" in text else "\nexpect: [converged: ]"
+    with pytest.raises(ConfigError) as caught:
+        load_text(text + expect, "hosts")
+    assert complaint in str(caught.value)
+
+
+def test_without_root_the_command_says_so_at_once(tmp_path: Path) -> None:
+    scenario = tmp_path / "any.yaml"
+    scenario.write_text("expect: [converged: ]")
+    program = (
+        "import os, sys; os.geteuid = lambda: 1000; from swimnomad.cli import main;"
+        "sys.argv = ['swimnomad', 'run', sys.argv[1], '--on', 'hosts']; sys.exit(main())"
+    )
+    done = subprocess.run([sys.executable, "-c", program, scenario], capture_output=True, text=True)
+    assert done.returncode == 2
+    assert done.stderr.count("\n") == 1
+    assert "only root can make" in done.stderr
+
+
+@pytest.mark.live
+@pytest.mark.needs("namespaces", "ip", "nft")
+def test_a_killed_command_leaves_no_agent(tmp_path: Path) -> None:
+    scenario = tmp_path / "any.yaml"
+    scenario.write_text("cluster: {nodes: 2}\nduration: 1h\nexpect: [converged: ]")
+    command = [sys.executable, "-m", "swimnomad", "run", str(scenario), "--on", "hosts"]
+    with subprocess.Popen(command) as process:
+        try:
+            agents = wait_for_agents(psutil.Process(process.pid))
+        finally:
+            process.kill()
+    _, alive = psutil.wait_procs(agents, timeout=20)
+    assert not alive
+
+
+def is_agent(process: psutil.Process) -> bool:
+    """Whether it is one; what lays the wires between the hosts ends quickly."""
+    try:
+        return "agent" in process.cmdline()
+    except psutil.NoSuchProcess:
+        return False
+
+
+def wait_for_agents(command: psutil.Process) -> list[psutil.Process]:
+    """Both agents of a run, once they are there."""
+    deadline = time.monotonic() + 60
+    while time.monotonic() < deadline:
+        found = [one for one in command.children(recursive=True) if is_agent(one)]
+        if len(found) == 2:
+            return found
+        time.sleep(0.1)
+    raise AssertionError("no agents within a minute")

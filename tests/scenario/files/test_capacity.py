@@ -1,0 +1,47 @@
+"""Clusters that are too large for this machine end in a sentence, not in a MemoryError."""
+
+from __future__ import annotations
+
+import resource
+import subprocess
+import sys
+
+import pytest
+
+from swimnomad.errors import OperationError
+from swimnomad.scenario.files import capacity
+from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.run import run_scenario
+
+
+def written(tmp_path, nodes, start):
+    path = tmp_path / "large.yaml"
+    cluster = f"cluster: {{nodes: {nodes}, start: {start}}}"
+    path.write_text(f"{cluster}\nduration: 60s\nexpect: [converged]\n")
+    return path
+
+
+def test_a_file_is_refused_with_its_estimate(tmp_path):
+    done = subprocess.run(
+        [sys.executable, "-m", "swimnomad", "run", written(tmp_path, 5000, "empty")],
+        preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_AS, (4 * 10**9, 4 * 10**9)),
+        capture_output=True,
+        text=True,
+        timeout=60,
+    )
+    assert done.returncode == 2
+    for part in ("5,000 nodes", "GB of memory", "min of CPU time", "start: converged"):
+        assert part in " ".join(done.stderr.split())
+
+
+def test_ten_thousand_converged_nodes_fit_into_two_gigabytes(tmp_path, monkeypatch):
+    monkeypatch.setattr(capacity, "free_bytes", lambda: 2e9)
+    scenario = load_scenario(written(tmp_path, 10_000, "converged"), "sim")
+    assert capacity.estimate(scenario).memory_bytes == pytest.approx(1.38e9, rel=0.1)  # as measured
+
+
+def test_a_run_is_stopped_when_memory_runs_out(tmp_path, monkeypatch):
+    scenario = load_scenario(written(tmp_path, 250, "converged"), "sim")
+    monkeypatch.setattr(capacity, "free_bytes", iter([1e9, 1e8]).__next__)
+    with pytest.raises(OperationError, match=r"stopped after 2\.0 s of virtual time"):
+        run_scenario(scenario)

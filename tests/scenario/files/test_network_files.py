@@ -1,0 +1,199 @@
+"""Descriptions of networks: files of their own, sites, measured delays."""
+
+from __future__ import annotations
+
+import random
+import re
+import statistics
+from collections import Counter
+from itertools import islice
+from pathlib import Path
+
+import pytest
+
+from swimnomad.base.fault_json import fault_from_json
+from swimnomad.base.faults import Latency, LinkFault, fault_to_json
+from swimnomad.errors import ConfigError, UsageError
+from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.files.network_file import read_network
+from swimnomad.scenario.files.shipped import find_network, network_names, scenario_names
+from swimnomad.scenario.runtime.links import link_rules, standing_rules
+from swimnomad.scenario.spec.wiring import sites_in_turn
+
+MANUAL = Path(__file__).resolve().parents[3] / "docs" / "networks.md"
+EXAMPLES = re.findall(r"```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)
+EXPECT = "expect: [{converged: }]\n"
+MEASURED = Latency("quantiles", values=(0.001, 0.002, 0.01), shares=(0.5, 0.9, 1.0))
+
+
+def test_a_scenario_reads_its_network_from_a_file(tmp_path: Path) -> None:
+    (tmp_path / "delays").write_text("0.01\n0.02\n")
+    (tmp_path / "office.yaml").write_text("latency: {trace: delays}\nloss: 1%\n")
+    (tmp_path / "crash.yaml").write_text("network: office.yaml\n" + EXPECT)
+    scenario = load_scenario(tmp_path / "crash.yaml")
+    assert scenario.network == read_network(tmp_path / "office.yaml")
+    assert scenario.network.latency == Latency("trace", values=(0.01, 0.02))
+
+
+@pytest.mark.parametrize("place", range(len(EXAMPLES)))
+def test_every_example_in_the_manual_loads(place: int, tmp_path: Path) -> None:
+    path = tmp_path / "example.yaml"
+    path.write_text(f"cluster: {{nodes: 6}}\n{EXAMPLES[place]}{EXPECT}")
+    assert load_scenario(path, "hosts")
+
+
+def test_a_description_may_be_saved_in_other_ways(tmp_path: Path) -> None:
+    path = tmp_path / "office.yaml"
+    path.write_bytes("# é\r\nloss: 1%\r\n".encode("utf-16"))
+    assert read_network(path).loss == 0.01
+
+
+@pytest.mark.parametrize("name", network_names())
+def test_shipped_descriptions_fit_any_cluster_on_any_backend(name: str, tmp_path: Path) -> None:
+    assert name not in scenario_names()
+    path = tmp_path / "one.yaml"
+    for nodes in (2, 3, 40):
+        path.write_text(f"cluster: {{nodes: {nodes}}}\nnetwork: {name}\n{EXPECT}")
+        for backend in ("sim", "live", "hosts", "compose"):
+            assert load_scenario(path, backend).network == read_network(find_network(name) or path)
+
+
+@pytest.mark.parametrize(
+    ("text", "complaint"),
+    [
+        ("lose: 1%\n", ":1: network.lose: unknown key; allowed are"),
+        ("loss: 1%\nburst: 0.5\n", ":2: network.burst: found 0.5; allowed is 1 or more"),
+        ("- loss\n", ":1: a description of a network is a mapping"),
+        ("sites: {eu: 0}\n", ":1: network.sites.eu: found 0; allowed is a whole number"),
+        ("latency: {quantiles: {50%: 2ms, 90%: 1ms}}\n", "allowed are delays that do not fall"),
+        ("latency: {quantiles: {50%: 2ms}}\n", "found 1 shares with their delays; allowed are 2"),
+        ("latency: {quantiles: {50%: 2ms, 0.5: 3ms}}\n", "a share is allowed once"),
+        ("latency: {quantiles: {half: 2ms, 99%: 3ms}}\n", "found 'half'; allowed is a percentage"),
+        ("latency: {quantiles: {50%: 2ms, 99%: 2h}}\n", "found 7200 s; allowed is 0 to 3600 s"),
+    ],
+)
+def test_what_is_wrong_with_a_description_is_named(
+    tmp_path: Path, text: str, complaint: str
+) -> None:
+    path = tmp_path / "office.yaml"
+    path.write_text(text)
+    with pytest.raises(ConfigError, match=re.escape(str(path))) as caught:
+        read_network(path)
+    assert complaint in str(caught.value)
+    (tmp_path / "crash.yaml").write_text("network: office.yaml\n" + EXPECT)
+    with pytest.raises(ConfigError, match=r"crash.yaml:1: network: .*office.yaml"):
+        load_scenario(tmp_path / "crash.yaml")
+
+
+def test_a_file_that_is_not_there_is_named_and_so_is_what_was_meant(tmp_path: Path) -> None:
+    with pytest.raises(ConfigError, match=r"No such file.*stalling-mesh"):
+        read_network(tmp_path / "stalling-mess")
+    with pytest.raises(ConfigError, match="in no file itself can name none"):
+        load_text("network: office.yaml\n" + EXPECT)
+
+
+def test_nodes_are_spread_over_sites_however_many_there_are() -> None:
+    sites = {"eu": 2, "us": 1, "asia": 1}
+    for count in (4, 40, 400):
+        assert Counter(islice(sites_in_turn(sites), count)) == {
+            "eu": count // 2,
+            "us": count // 4,
+            "asia": count // 4,
+        }
+    assert list(sites_in_turn({})) == []
+
+
+def test_links_are_between_sites_also_for_nodes_that_come_later() -> None:
+    text = """
+cluster: {nodes: 4, profile: lan, overrides: {coordinates: true}}
+network: {latency: 1ms, sites: {eu: 1, us: 1}, links: {between: [eu, us], latency: 100ms}}
+steps: [{after: converged, start: late}, {after: 1s, start: later}]
+expect: [{converged: , within: 1m}]
+"""
+    from swimnomad.scenario.backends.sim.backend import SimBackend
+    from swimnomad.scenario.runner import Runner
+    from swimnomad.scenario.runtime.backend import run_to_end
+    from swimnomad.scenario.runtime.facts import Facts
+
+    facts = Facts(1.0)
+    backend = SimBackend(facts, 1)
+    run_to_end(Runner(load_text(text), backend, facts, 1).run())
+    places = backend.world.network.places
+    assert list(places.values()) == ["eu", "us", "eu", "us", "eu", "us"]
+
+
+def test_quantiles_are_drawn_as_often_as_they_say() -> None:
+    rng = random.Random(1)
+    draws = sorted(MEASURED.sample(rng) for _ in range(10_000))
+    assert draws[0] == 0.001
+    assert draws[5_000] == pytest.approx(0.001, abs=0.0001)
+    assert draws[7_000] == pytest.approx(0.0015, rel=0.05)
+    assert draws[9_500] == pytest.approx(0.006, rel=0.1)
+    assert draws[-1] <= 0.01
+    assert statistics.fmean(draws) == pytest.approx(
+        0.5 * 0.001 + 0.4 * 0.0015 + 0.1 * 0.006, rel=0.05
+    )
+
+
+def test_agents_take_quantiles_as_json_and_journals_of_other_faults_stay_the_same() -> None:
+    fault = LinkFault(latency=MEASURED)
+    assert fault_from_json(fault_to_json(fault)) == fault
+    assert b"shares" not in fault_to_json(LinkFault(latency=Latency("constant", 0.1)))
+    assert b"held" not in fault_to_json(fault)
+    for latency in (
+        '{"kind": "quantiles", "values": [0.1, 0.2], "shares": [0.9, 0.5]}',
+        '{"kind": "quantiles", "values": [0.1], "shares": [0.9, 0.95]}',
+        '{"kind": "constant", "a": 0.1, "shares": [0.9, 0.95]}',
+    ):
+        with pytest.raises(UsageError, match="shares"):
+            fault_from_json(f'{{"latency": {latency}}}'.encode())
+
+
+NAMES = {f"node-{number}": "global" for number in range(1, 5)}
+
+
+def test_real_agents_get_the_links_as_faults_where_packets_arrive() -> None:
+    network = load_text(
+        """
+cluster: {nodes: 4}
+network:
+  loss: 1%
+  mtu: 1400
+  sites: {eu: 1, us: 1}
+  links:
+    - {between: [eu, us], latency: 40ms}
+    - {from: node-1, to: node-2, loss: 5%, transport: udp}
+expect: [{converged: }]
+"""
+    ).network
+    hosts = {name: f"10.0.0.{number}" for number, name in enumerate(NAMES, 1)}
+    rules = standing_rules(network, NAMES, has_links=False)
+    faults: dict[str, list[LinkFault]] = {name: [] for name in NAMES}
+    for rule in rules.values():
+        for (node, _), fault in rule.faults(hosts.__getitem__, tuple(NAMES)).items():
+            faults[node].append(fault)
+    late = Latency("constant", 0.04)
+
+    def at_node_2(source: str) -> set[tuple[str, float, Latency | None, int]]:
+        return {
+            (one.transport, one.loss, one.latency, one.mtu)
+            for one in faults["node-2"]
+            if hosts[source] in one.hosts and one.direction == "in"
+        }
+
+    assert at_node_2("node-1") == {
+        ("udp", 0.05, late, 0),
+        ("tcp", 0.01, late, 0),
+        ("udp", 0.0, None, 1400),
+    }
+    assert at_node_2("node-3") == {("both", 0.01, late, 0), ("udp", 0.0, None, 1400)}
+    assert at_node_2("node-4") == {("both", 0.01, None, 0), ("udp", 0.0, None, 1400)}
+    assert at_node_2("node-2") == set()
+
+
+def test_a_network_without_links_is_one_fault_that_names_nobody() -> None:
+    network = load_text("network: {latency: 5ms, loss: 1%}\n" + EXPECT).network
+    [rule] = link_rules(network, NAMES)
+    found = rule.faults(str, tuple(NAMES))
+    assert [(node, fault.hosts) for (node, _), fault in found.items()] == [(n, ()) for n in NAMES]
+    assert not standing_rules(network, NAMES, has_links=True)

@@ -1,0 +1,93 @@
+"""docs/scenarios.md names the whole language, and its examples are in it."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+import yaml
+
+from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.reading import LATENCIES, TRACES
+from swimnomad.scenario.files.reference import with_tables
+from swimnomad.scenario.files.validate_form import EXPECT_KEYS, STEP_KEYS, TOP_KEYS
+from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.problem import fields_of
+from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.links import LinkStep, PartitionStep
+
+DOCS = Path(__file__).resolve().parents[3] / "docs" / "scenarios.md"
+TEXT = DOCS.read_text()
+BLOCKS = re.findall(r"```yaml\n(.*?)```", TEXT, re.DOTALL)
+WORDS = {**STEPS, **CHECKS}
+
+
+def test_the_tables_are_fresh() -> None:
+    assert with_tables(TEXT) == TEXT, (
+        "write them anew: python -m swimnomad.scenario.files.reference"
+    )
+    tables = "".join(re.findall(r"<!-- (?:steps|checks)(.*?)<!-- end -->", TEXT, re.DOTALL))
+    assert re.findall(r"^\| `(.*?)` ", tables, re.MULTILINE) == list(WORDS)
+
+
+@pytest.mark.parametrize("word", WORDS)
+def test_the_entry_of_a_word_names_every_argument(word: str) -> None:
+    kind = WORDS[word]
+    usual = {"target"}  # said once for all
+    usual |= {"peers", "direction", "for"} if issubclass(kind, LinkStep | PartitionStep) else set()
+    usual |= {"every", "times"} if getattr(kind, "RECURS", False) else set()
+    for key in fields_of(kind):
+        assert key in usual or f"`{key}" in (kind.__doc__ or "")
+
+
+@pytest.mark.parametrize(
+    "key",
+    [
+        *TOP_KEYS,
+        *STEP_KEYS,
+        *EXPECT_KEYS,
+        *CONDITIONS,
+        *(field.encode_name for field in msgspec.structs.fields(ScenarioCluster)),
+        *(field.encode_name for field in msgspec.structs.fields(NetworkSpec)),
+    ],
+)
+def test_every_key_is_named(key: str) -> None:
+    assert f"`{key}" in TEXT or f"\n{key}:" in TEXT
+
+
+def test_every_distribution_is_named() -> None:
+    for name in (*LATENCIES, *TRACES):
+        assert name in TEXT
+
+
+def test_every_usable_word_has_an_example() -> None:
+    examples = "\n".join(BLOCKS)
+    for word in (*STEPS, *CHECKS):
+        assert f"{word}:" in examples, word
+
+
+@pytest.mark.parametrize("place", range(len(BLOCKS)))
+def test_every_example_loads_and_can_be_written(place: int) -> None:
+    """Parts of files are completed: a cluster that fits, and the steps that they speak of."""
+    part = yaml.safe_load(BLOCKS[place])
+    text = BLOCKS[place]
+    if "cluster" not in part:
+        regions = "cluster: {regions: {eu: 2, us: 2}}\n"
+        text = (regions if "network" in part else "cluster: {nodes: 8}\n") + text
+    if "steps" not in part and "expect" in part:
+        text += """
+steps:
+  - {after: 1s, leave: node-4, id: farewell}
+  - {after: 1s, kill: node-5, id: crash}
+  - {after: 1s, heal: , id: mended}
+  - {after: 1s, event: deploy, id: sent}
+  - {after: 1s, query: ready, id: asked}
+"""
+    if "expect" not in part:
+        text += "expect: [{converged: }]\n"
+    scenario = load_text(text)
+    assert load_text(to_yaml(scenario)) == scenario

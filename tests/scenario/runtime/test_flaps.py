@@ -1,0 +1,136 @@
+"""What counts as a flap, and which fault it is attributed to."""
+
+from __future__ import annotations
+
+import pytest
+
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.results.terminal import report_lines
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.fault_log import Fault
+from swimnomad.scenario.runtime.flap_text import describe_flaps
+
+
+@pytest.fixture
+def facts():
+    facts = Facts(excuse_grace=10.0)
+    facts.set_lives(0.0, dict.fromkeys("abcd", "running"))
+    facts.all_see_all(0.0)
+    return facts
+
+
+def see(facts, now, observers, subject, seen):
+    for observer in observers:
+        facts.saw(now, observer, subject, seen)
+
+
+def test_an_episode_lasts_from_the_first_failure_event_to_the_last_recovery(facts):
+    see(facts, 1.0, "b", "a", "failed")
+    see(facts, 2.0, "c", "a", "failed")
+    see(facts, 3.0, "b", "a", "alive")
+    assert facts.flaps.episodes[0].end_s is None
+    see(facts, 4.0, "c", "a", "alive")
+    (flap,) = facts.flaps.episodes
+    assert (flap.node, flap.start_s, flap.end_s, flap.observers, flap.peers) == ("a", 1, 4, 2, 3)
+    assert (
+        describe_flaps([flap])
+        == "a was marked failed once with no fault active, by 2 peers, for 3 s"
+    )
+
+
+def test_a_slow_peer_does_not_merge_two_flaps(facts):
+    see(facts, 1.0, "bc", "a", "failed")
+    see(facts, 2.0, "b", "a", "alive")
+    see(facts, 9.0, "b", "a", "failed")
+    assert facts.flaps.count == 2
+
+
+def test_an_episode_ends_with_its_only_observer(facts):
+    see(facts, 1.0, "b", "a", "failed")
+    facts.set_lives(2.0, {"b": "killed"})
+    assert facts.flaps.episodes[0].end_s == 2.0
+
+
+def test_the_detection_of_a_crash_is_no_flap_even_after_the_restart(facts):
+    facts.set_lives(1.0, {"a": "killed"})
+    see(facts, 5.0, "b", "a", "failed")
+    facts.set_lives(6.0, {"a": "running"})
+    see(facts, 6.1, "c", "a", "failed")
+    assert facts.flaps.episodes == ()
+
+
+def test_a_restart_that_is_noticed_too_late_is_a_flap(facts):
+    facts.set_lives(1.0, {"a": "killed"})
+    facts.set_lives(6.0, {"a": "running"})
+    see(facts, 6.1, "bc", "a", "failed")
+    (flap,) = facts.flaps.episodes
+    assert (flap.fault, flap.fault_had_ended, flap.observers) == ("kill", True, 2)
+
+
+def test_a_graceful_leave_that_is_seen_as_a_failure_is_a_flap_but_no_false_positive(facts):
+    facts.set_lives(1.0, {"a": "left"})
+    see(facts, 5.0, "b", "a", "failed")
+    assert ([flap.fault for flap in facts.flaps.episodes], facts.false_positives) == (["leave"], [])
+
+
+def test_only_peers_across_a_partition_are_set_apart(facts):
+    partition = facts.faults.add(Fault("partition", 1.0, {"a", "b"}, {"c", "d"}))
+    see(facts, 5.0, "cd", "a", "failed")
+    partition.end = 6.0
+    see(facts, 7.0, "c", "b", "failed")
+    assert facts.flaps.count == 0
+    see(facts, 7.0, "b", "a", "failed")
+    see(facts, 17.0, "d", "b", "failed")
+    assert [(one.node, one.fault, one.across_partition) for one in facts.flaps.episodes] == [
+        ("a", "partition", True),
+        ("b", "partition", True),
+        ("a", "partition", False),
+        ("b", None, False),
+    ]
+
+
+def test_the_most_specific_fault_is_blamed(facts):
+    facts.faults.add(Fault("loss", 1.0, None))
+    facts.faults.add(Fault("block", 1.0, {"d"}))
+    facts.set_lives(1.0, {"a": "paused"})
+    see(facts, 5.0, "d", "a", "failed")
+    see(facts, 5.0, "d", "b", "failed")
+    see(facts, 5.0, "b", "c", "failed")
+    blamed = [(flap.fault, flap.fault_node) for flap in facts.flaps.episodes]
+    assert blamed == [("pause", "a"), ("block", "d"), ("loss", None)]
+
+
+def run(text, on="sim"):
+    return run_scenario(load_text(text, on), 1, on=on, has_journal=False)
+
+
+@pytest.mark.parametrize("on", ["sim", "model"])
+@pytest.mark.parametrize(("limit", "passed"), [(1, False), (2, True)])
+def test_the_check_counts_flaps_and_not_partitions(on, limit, passed):
+    result = run(
+        f"""
+cluster: {{nodes: 8, start: converged}}
+steps:
+  - pause: {{target: node-3, for: 15s, every: 30s, times: 2}}
+  - {{after: 80s, partition: {{side: node-5, for: 15s}}}}
+expect: [{{flaps: {limit}}}]
+""",
+        on,
+    )
+    flaps = [flap for flap in result.flap_episodes if flap.fault == "pause"]
+    assert [(flap.node, flap.observers) for flap in flaps] == [("node-3", 7)] * 2
+    assert any(flap.across_partition and flap.node == "node-5" for flap in result.flap_episodes)
+    assert result.summary[0].startswith("node-3 was marked failed twice while paused, by all 7")
+    assert (result.flaps, result.passed) == (2, passed)
+
+
+def test_a_run_that_counts_flaps_waits_for_the_last_fault_to_act():
+    result = run("steps: [{after: converged, pause: node-3}]\nexpect: [{flaps: 0}]")
+    assert (result.flaps, result.passed) == (1, False)
+
+
+def test_several_nodes_are_listed_one_by_one():
+    result = run("steps: [{after: converged, pause: {target: [node-1, node-2], for: 20s}}]")
+    rows = [line.split() for line in report_lines(result) if line.endswith("  while paused")]
+    assert sorted(row[:2] for row in rows) == [["node-1", "1"], ["node-2", "1"]]

@@ -1,0 +1,220 @@
+from __future__ import annotations
+
+import itertools
+from collections.abc import Iterator, Sequence
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from swimnomad.errors import UsageError
+from swimnomad.scenario.runtime.linearizability import (
+    AccessOutcome,
+    Action,
+    KeyAccess,
+    Verdict,
+    judge_registers,
+    take_census,
+)
+
+DONE, NOT_DONE, UNKNOWN = AccessOutcome.DONE, AccessOutcome.NOT_DONE, AccessOutcome.UNKNOWN
+
+
+def write(
+    value: object, invoked: float, returned: float | None = None, outcome: AccessOutcome = DONE
+) -> KeyAccess:
+    if returned is None and outcome is DONE:
+        outcome = UNKNOWN
+    return KeyAccess("w", "k", Action.WRITE, value, invoked, returned, outcome)
+
+
+def read(value: object, invoked: float, returned: float, client: str = "r") -> KeyAccess:
+    return KeyAccess(client, "k", Action.READ, value, invoked, returned)
+
+
+GOOD = {
+    "nothing": [],
+    "an untouched key is empty": [read(None, 0, 1)],
+    "a read during a write finds either": [write(1, 0, 9), read(None, 1, 2), read(1, 3, 4)],
+    "two writes at once may have any order": [
+        write(1, 0, 9), write(2, 0, 9), read(2, 1, 2), read(1, 3, 4), read(1, 10, 11),
+    ],
+    "one that nobody saw was just before another": [
+        write(1, 0, 9), write(2, 0, 9), read(2, 10, 11),
+    ],
+    "without an answer, it may have happened much later": [
+        write(1, 0, 1), write(2, 2), read(1, 5, 6), read(2, 8, 9),
+    ],
+    "or never": [write(1, 0, 1), write(2, 2), read(1, 5, 6)],
+    "an answer that does not tell ends nothing": [
+        write(1, 0, 1), write(2, 2, 3, UNKNOWN), read(1, 5, 6), read(2, 8, 9),
+    ],
+    "what was not done is not there": [write(1, 0, 1), write(2, 2, 3, NOT_DONE), read(1, 5, 6)],
+    "deleted, and without an answer": [
+        write(1, 0, 1), write(None, 2), read(1, 5, 6), read(None, 7, 8),
+    ],
+    "at the same time is not before": [write(1, 0, 1), read(None, 1, 2)],
+}  # fmt: skip
+BAD = {
+    "a stale read": [write(1, 0, 1), write(2, 2, 3), read(1, 4, 5)],
+    "a lost write": [write(1, 0, 1), read(None, 2, 3)],
+    "back and forth": [write(1, 0, 9), read(1, 1, 2), read(None, 3, 4)],
+    "what was not done is there": [write(1, 0, 1, NOT_DONE), read(1, 2, 3)],
+    "read before it was written": [read(1, 0, 1), write(1, 2, 3)],
+    "what nobody wrote": [write(1, 0, 1), read(7, 2, 3)],
+    "done twice": [write(1, 0), write(2, 1, 2), read(1, 3, 4), read(2, 5, 6)],
+    "two readers see two orders": [
+        write(1, 0, 9), write(2, 0, 9),
+        read(1, 1, 2, "a"), read(2, 3, 4, "a"), read(1, 5, 6, "b"),
+    ],
+}  # fmt: skip
+
+
+@pytest.mark.parametrize("history", GOOD.values(), ids=GOOD)
+def test_what_one_register_can_show_is_linearizable(history: list[KeyAccess]) -> None:
+    assert judge_registers(history).verdict is Verdict.LINEARIZABLE
+
+
+@pytest.mark.parametrize("history", BAD.values(), ids=BAD)
+def test_what_no_register_can_show_is_not(history: list[KeyAccess]) -> None:
+    found = judge_registers(history)
+    assert found.verdict is Verdict.NOT_LINEARIZABLE
+    assert len(found.counterexamples) == 1
+
+
+def test_a_counterexample_is_small_and_names_the_read_that_fits_nowhere() -> None:
+    noise = [
+        access
+        for start in range(0, 1000, 10)
+        for access in (write(start, start, start + 5), read(start, start + 6, start + 7))
+    ]
+    stale = read(980, 996, 997, "late")
+    later = [write(1000, 1000, 1001), read(1000, 1002, 1003)]
+    (found,) = judge_registers([*noise, stale, *later]).counterexamples
+    assert found.misfit is stale
+    assert [access.value for access in found.prefix] == [
+        *(access.value for access in noise),
+        980,
+    ]
+    assert str(found) == (
+        "key 'k': no order of these explains what was read\n"
+        "  980.000 … 985.000  w: write 980\n"
+        "  990.000 … 995.000  w: write 990\n"
+        "  996.000 … 997.000  late: read 980  ← fits nowhere"
+    )
+
+
+def test_writes_that_were_still_under_way_are_of_unknown_fate_in_the_counterexample() -> None:
+    slow = write(2, 0, 9)
+    (found,) = judge_registers(
+        [write(1, 0, 1), slow, read(2, 2, 3), read(1, 4, 5), read(2, 2, 9)]
+    ).counterexamples
+    assert found.misfit == read(1, 4, 5)
+    assert write(2, 0, None) in found.core
+    assert slow not in found.prefix
+    assert read(2, 2, 9) not in found.prefix
+
+
+def test_keys_are_judged_one_by_one() -> None:
+    good = [KeyAccess("c", "a", Action.WRITE, 1, 0, 1), KeyAccess("c", "a", Action.READ, 1, 2, 3)]
+    bad = [KeyAccess("c", key, Action.READ, 1, 2, 3) for key in ("z", "b")]
+    found = judge_registers([*bad, *good])
+    assert [example.misfit.key for example in found.counterexamples] == ["b", "z"]
+
+
+def test_a_key_may_hold_something_from_the_start() -> None:
+    assert judge_registers([read(5, 0, 1)], initial=5).verdict is Verdict.LINEARIZABLE
+    assert judge_registers([read(None, 0, 1)], initial=5).verdict is Verdict.NOT_LINEARIZABLE
+
+
+def test_a_search_that_grows_too_large_is_given_up_and_says_so() -> None:
+    together = [write(number, 0, 99) for number in range(30)]
+    readers = [read(number, 1, 50 + number) for number in range(30)]
+    found = judge_registers([*together, *readers], states_max=1000)
+    assert (found.verdict, found.undecided) == (Verdict.UNDECIDED, ("k",))
+    other = KeyAccess("c", "other", Action.READ, 1, 0, 1)
+    found = judge_registers([*together, *readers, other], states_max=1000)
+    assert (found.verdict, found.undecided) == (Verdict.NOT_LINEARIZABLE, ("k",))
+
+
+def test_many_writers_at_once_are_no_trouble() -> None:
+    rounds = range(0, 2000, 10)
+    history = [write((start, number), start, start + 5) for start in rounds for number in range(32)]
+    history += [read((start, 7), start + 6, start + 7) for start in rounds]
+    assert judge_registers(history).verdict is Verdict.LINEARIZABLE
+    stale = read((1980, 8), 1996, 1997)
+    assert judge_registers([*history, stale]).verdict is Verdict.NOT_LINEARIZABLE
+
+
+@pytest.mark.parametrize(("returned", "text"), [(None, "has returned"), (0.5, "before it was")])
+def test_what_cannot_have_happened_is_refused(returned: float | None, text: str) -> None:
+    with pytest.raises(UsageError, match=text):
+        KeyAccess("c", "k", Action.READ, None, 1.0, returned)
+
+
+@st.composite
+def histories(draw: st.DrawFn) -> list[KeyAccess]:
+    """Up to six accesses, close together in time, with few values, some of them twice."""
+    accesses = []
+    for _ in range(draw(st.integers(0, 6))):
+        invoked = draw(st.integers(0, 8))
+        returned = invoked + draw(st.integers(0, 6))
+        value = draw(st.sampled_from([None, 1, 2, 3]))
+        if draw(st.booleans()):
+            accesses.append(read(value, invoked, returned))
+        else:
+            outcome = draw(st.sampled_from([DONE, DONE, DONE, UNKNOWN, NOT_DONE]))
+            accesses.append(write(value, invoked, returned, outcome))
+    return accesses
+
+
+def orders(history: Sequence[KeyAccess]) -> Iterator[Sequence[KeyAccess]]:
+    """All orders that time allows, with and without the writes of unknown fate."""
+    sure = [access for access in history if access.outcome is DONE]
+    unsure = [access for access in history if access.outcome is UNKNOWN]
+    for count in range(len(unsure) + 1):
+        for some in itertools.combinations(unsure, count):
+            for order in itertools.permutations([*sure, *some]):
+                if all(
+                    earlier.invoked <= (later.returned or 0) or later.outcome is UNKNOWN
+                    for earlier, later in itertools.combinations(order, 2)
+                ):
+                    yield order
+
+
+def is_register(order: Sequence[KeyAccess]) -> bool:
+    held: object = None
+    for access in order:
+        if access.action is Action.WRITE:
+            held = access.value
+        elif access.value != held:
+            return False
+    return True
+
+
+@settings(max_examples=300, deadline=None)
+@given(histories())
+def test_the_search_finds_what_trying_all_orders_finds(history: list[KeyAccess]) -> None:
+    found = judge_registers(history)
+    expected = any(is_register(order) for order in orders(history))
+    assert found.verdict is (Verdict.LINEARIZABLE if expected else Verdict.NOT_LINEARIZABLE)
+    for example in found.counterexamples:
+        assert not any(is_register(order) for order in orders(example.core))
+
+
+def test_a_census_tells_what_was_lost_doubled_or_should_not_be_there() -> None:
+    history = [
+        write("kept", 0, 1),
+        write("lost", 1, 2),
+        write("twice", 2, 3),
+        write("refused", 3, 4, NOT_DONE),
+        write("refused and there", 4, 5, NOT_DONE),
+        write("unknown and there", 5),
+        write("unknown", 6),
+        read("lost", 7, 8),
+    ]
+    there = ["twice", "kept", "unknown and there", "twice", "refused and there", "foreign"]
+    found = take_census(history, there)
+    assert found.lost == ("lost",)
+    assert found.doubled == ("twice",)
+    assert found.ghosts == ("refused and there", "foreign")

@@ -1,0 +1,114 @@
+"""`run`, `sweep` and `tune` with the model."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from swimnomad.errors import UsageError
+from swimnomad.tools.sweep.grid import parse_setting
+from swimnomad.tools.sweep.runs import RunRequest, run_request
+from swimnomad.tools.sweep.simulator import choose_grid
+from swimnomad.tools.tune.advice import advice_of
+from swimnomad.tools.tune.search import Effort, SettingsSearch
+from swimnomad.tools.tune.timings import timings_of
+from swimnomad.tools.tune.trials import Evidence, Trials, choose_simulator
+from swimnomad.tools.tune.wishes import read_wishes
+from tests.cli.cli_support import CommandLine
+from tests.tools.tune.formula_engine import FormulaEngine
+
+TEXT = """\
+cluster: {nodes: 20000, start: converged}
+steps: [kill: node-1]
+expect: {detected: , within: 600s}
+"""
+SWEEP = ("sweep", "large.yaml", "--seeds", "1..1", "--jobs", "1", "--json", "-", "--set")
+
+
+@pytest.fixture
+def swimnomad(capsys, monkeypatch, tmp_path) -> CommandLine:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.chdir(tmp_path)
+    Path("large.yaml").write_text(TEXT)
+    return CommandLine(capsys, monkeypatch)
+
+
+def test_a_seed_gives_the_same_result_in_another_process(swimnomad) -> None:
+    words = ("run", "kill-one", "--on", "model", "--json", "-")
+    alone = swimnomad(*words, "--seed", "2").json()
+    _, among = swimnomad(*words, "--seeds", "1..2", "--jobs", "2").json()
+    assert alone["backend"] == "model"
+    assert alone | {"wall_seconds": 0} == among | {"wall_seconds": 0}
+
+
+@pytest.mark.parametrize("flag", [("--journal", "file"), ("--report", "folder"), ("--narrate",)])
+def test_flags_that_need_events_are_refused(swimnomad, flag) -> None:
+    done = swimnomad("run", "large.yaml", "--on", "model", *flag)
+    assert done.status == 2
+    assert f"{flag[0]} is not possible on model" in done.err
+
+
+def test_the_exact_simulator_points_to_the_model(swimnomad) -> None:
+    assert "--on model" in swimnomad("run", "large.yaml").err
+
+
+def test_a_large_sweep_uses_the_model_and_says_so(swimnomad) -> None:
+    done = swimnomad(*SWEEP, "cluster.nodes=10,2000", "--report", "pages")
+    assert done.err.startswith("on the model of large clusters")
+    assert done.json()["backend"] == "model"
+    assert [one["passed"]["value"] for one in done.json()["combinations"]] == [1, 1]
+    assert "model of large clusters" in Path("pages/index.html").read_text()
+
+
+def test_kept_results_of_the_two_simulators_do_not_mix(swimnomad) -> None:
+    Path("large.yaml").write_text(TEXT.replace("20000", "5"))
+    runs = [swimnomad(*SWEEP, "cluster.nodes=5", "--on", on) for on in ("model", "auto", "model")]
+    assert [one.json()["backend"] for one in runs] == ["model", "sim", "model"]
+    assert ["cached" in one.err for one in runs] == [False, False, True]
+
+
+def test_a_sweep_stays_exact_if_the_model_lacks_a_word(swimnomad) -> None:
+    file, settings = Path("large.yaml"), [parse_setting("cluster.encrypt=false,true")]
+    with pytest.raises(UsageError, match=r"(?s)sim refuses.*20000 nodes.*model refuses.*encrypt"):
+        choose_grid(file, settings, "auto")
+    file.write_text(TEXT.replace("20000", "1001"))
+    grid, line = choose_grid(file, settings, "auto")
+    assert grid.on == "sim"
+    assert "cluster.encrypt" in line
+
+
+def wishes_for(members, **more):
+    return read_wishes(None, {"members": str(members), "detect-within": "60s", **more})
+
+
+def test_tune_runs_all_members_of_a_large_cluster() -> None:
+    wishes = wishes_for(2000, loss="1%", stalls="{for: 6s, every: 1h, of: one}")
+    plan, evidence = Trials(wishes, timings_of("lan"), "model"), Evidence()
+    stall, loss = plan.causes
+    for purpose in ("crashes", "quiet", stall):
+        result = run_request(RunRequest(plan.scenario(purpose, 1), 1, plan.simulator(purpose)))
+        assert (result.backend, result.nodes) == ("model", 2000)
+        evidence.add(purpose, result)
+    assert 14.2 < evidence.detection < 22
+    assert 500 < evidence.bandwidth < 2000
+    assert 5 < evidence.episodes[stall][0].reserve < 13.2
+    assert plan.simulator(loss) == "sim"
+    unscaled = Trials(wishes, timings_of("lan")).causes[1]
+    assert loss.per_second == pytest.approx(10 * unscaled.per_second)
+
+
+@pytest.mark.parametrize(("members", "backend"), [(1000, "sim"), (1001, "model")])
+def test_tune_says_when_it_used_the_model(members, backend) -> None:
+    effort = Effort(choices=1, finalists=1, rounds=1)
+    search = SettingsSearch(wishes_for(members), FormulaEngine(), effort=effort)
+    search.run()
+    advice = advice_of(search)
+    assert advice.backend == backend
+    assert ("model of large clusters" in " ".join(advice.notes)) == (backend == "model")
+
+
+def test_tune_takes_bursts_but_no_large_cluster_on_sim() -> None:
+    assert choose_simulator(wishes_for(5000, network="three-regions"), "auto") == "model"
+    with pytest.raises(UsageError, match="--on sim: found 5000"):
+        choose_simulator(wishes_for(5000), "sim")

@@ -1,0 +1,146 @@
+"""Scenario files on the model: the same verdicts as on `sim`, or a refusal by name."""
+
+from __future__ import annotations
+
+import random
+import re
+from pathlib import Path
+
+import numpy as np
+import pytest
+
+from swimnomad.base.faults import Latency
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.backends.model.checks import MODEL_CHECKS
+from swimnomad.scenario.backends.model.network import delay_of
+from swimnomad.scenario.files import model_vocabulary as vocabulary
+from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.run import run_scenario
+
+ROOT = Path(__file__).parents[3]
+PARTS = {"cluster": "nodes: 8", "network": "", "steps": "kill: node-1", "expect": "converged"}
+TEXT = """\
+cluster: {{start: converged, {cluster}}}
+network: {{{network}}}
+steps: [{steps}]
+expect: [{expect}]
+"""
+
+
+def on_both(**parts):
+    text = TEXT.format(**PARTS | parts)
+    return [run_scenario(load_text(text, on), on=on, has_journal=False) for on in ("sim", "model")]
+
+
+def test_shipped_scenarios_pass_or_are_refused_by_name() -> None:
+    passed, refusals = {}, []
+    for file in sorted((ROOT / "scenarios").glob("*.yaml")):
+        try:
+            passed[file.stem] = run_scenario(load_scenario(file, "model"), on="model").passed
+        except ConfigError as error:
+            refusals.append(str(error))
+    assert passed == dict.fromkeys(passed, True)
+    assert len(passed) >= 15
+    assert all("on model" in one for one in refusals)
+
+
+def test_every_check_can_hold_and_fail() -> None:
+    checks = [
+        *("{converged: , at: 15s}", "{converged: , always: true, of: crash}"),
+        *("{detected: , within: 15s, of: crash}", "{detected: , within: 2s, of: crash}"),
+        "{status: {of: of crash, as: failed, seen-by: not of crash}, at: 15s}",
+        "{status: {of: node-2, as: alive}, always: true}",
+        "{dissemination: {of: of crash, as: failed, max: 2s}, at: 15s}",
+        "{dissemination: {of: of crash, as: failed, max: 1ms}, at: 15s}",
+        *("{false-positives: 0, at: 15s}", "{false-positives: 0, at: 30s}"),
+        *("{flaps: 0, at: 15s}", "{flaps: 0, at: 30s}"),
+        *("{agree: , at: 15s}", "{agree: , at: 30s}"),
+        *("{health-score: 3, at: 15s}", "{health-score: 2, at: 30s}"),
+    ]
+    steps = "{kill: node-1, id: crash}, {at: 15s, stall: {for: 16s, target: node-2}}"
+    for result in on_both(steps=steps, expect=", ".join(checks)):
+        assert {check.name for check in result.checks} == set(vocabulary.CHECK_WORDS)
+        assert [check.passed for check in result.checks] == [True, False] * 8
+        assert result.detection.count == 7
+    assert set(MODEL_CHECKS) == set(vocabulary.CHECK_WORDS)
+
+
+def test_both_sides_of_a_partition_are_detected_and_excused() -> None:
+    steps, expect = "partition: 'node-[1-3]'", "{detected: , within: 60s}"
+    for result in on_both(steps=steps, expect=expect):
+        assert result.checks[0].measured.startswith("all 8 peers marked ")
+        assert (result.false_positives, result.excused_reports) == (0, 30)
+
+
+@pytest.mark.parametrize(
+    "parts",
+    [
+        {"network": "sites: {a: 1, b: 1}, links: {between: [a, b], latency: 20s}"},
+        {"cluster": "regions: {a: 4, b: 4}", "network": "links: {from: a, to: b, latency: 20s}"},
+        {"network": "sites: {a: 1, b: 1}, stalls: {every: 1s, for: 20s, between: [a, b]}"},
+        {"network": "stalls: {every: 5s, for: 20s, of: one, packets: late}"},
+        {"steps": "latency: {target: node-1, delay: 20s, direction: in}"},
+    ],
+)
+def test_a_bad_network_causes_false_positives(parts) -> None:
+    for result in on_both(**{"steps": "", "expect": "{false-positives: 0, at: 20s}", **parts}):
+        assert result.false_positives >= 4
+
+
+def test_a_seed_hits_the_same_node_and_an_impossible_step_fails() -> None:
+    sim, model = on_both(steps="{kill: random, id: crash}, pause: of crash")
+    assert model.checks[0] == sim.checks[0]
+    assert "is killed; it must be running" in model.checks[0].measured
+
+
+def test_traffic_is_that_of_the_exact_simulator() -> None:
+    sim, model = on_both(cluster="nodes: 30", steps="", expect="{converged: , at: 30s}")
+    assert model.messages == pytest.approx(sim.messages, rel=0.01)
+    assert model.bytes == pytest.approx(sim.bytes, rel=0.05)
+
+
+@pytest.mark.parametrize(
+    ("part", "text", "named"),
+    [
+        ("cluster", "nodes: 999999999", "allowed are 2 to 1000000"),
+        ("cluster", "raft: true", "cluster.raft: not possible on model"),
+        ("cluster", "overrides: {reap_interval: 1s}", "cluster.overrides.reap_interval: not"),
+        ("cluster", "overrides: {gossip_nodes: 500}", "gossip_nodes is 500"),
+        ("network", "loss: 1%, burst: 3", "network.burst: not"),
+        ("network", "latency: {trace: [1ms, 2ms]}", "use shuffled"),
+        ("network", "links: {between: [node-1, '*'], loss: 1%}", "between sites, zones or regions"),
+        ("steps", "repeat: {times: 1, steps: [leave: node-1]}", "repeat.steps[0].leave: not"),
+        ("steps", "loss: {share: 1%, burst: 3}", "steps[0].loss.burst: not"),
+        ("expect", "invariants", "expect[0].invariants: not"),
+    ],
+)
+def test_unknown_words_are_refused(part, text, named) -> None:
+    with pytest.raises(ConfigError, match=re.escape(named)):
+        load_text(TEXT.format(**PARTS | {part: text}), "model")
+
+
+def test_a_scenario_about_joining_is_refused() -> None:
+    with pytest.raises(ConfigError, match="joins are not possible on model"):
+        load_text("expect: {converged: , within: 5s}", "model")
+
+
+def test_the_manual_names_all_that_the_model_knows() -> None:
+    page = (ROOT / "docs" / "scale.md").read_text()
+    words = vocabulary.STEP_WORDS + vocabulary.CHECK_WORDS + vocabulary.SETTINGS
+    assert not [word for word in words if f"`{word}`" not in page]
+
+
+@pytest.mark.parametrize(
+    "latency",
+    [
+        *(Latency(kind, 1.0, 2.0) for kind in ("uniform", "normal", "pareto")),
+        Latency("lognormal", 2.0, 0.5),
+        Latency("trace", values=(1.0, 2.0, 9.0), shuffled=True),
+        Latency("quantiles", values=(1.0, 5.0), shares=(0.3, 0.9)),
+    ],
+)
+def test_delays_have_the_distributions_of_the_exact_simulator(latency) -> None:
+    rng, shares = random.Random(1), (0.2, 0.5, 0.8)
+    wanted = np.quantile([latency.sample(rng) for _ in range(20_000)], shares)
+    found = np.quantile(delay_of(latency)(np.random.default_rng(1), 20_000), shares)
+    assert found == pytest.approx(wanted, rel=0.06)

@@ -1,0 +1,256 @@
+"""Jobs on a Dask cluster: the same answers, whatever becomes of the workers."""
+
+from __future__ import annotations
+
+import asyncio
+import pickle
+import socket
+import sys
+import threading
+import time
+from contextlib import closing
+from functools import partial
+from itertools import repeat
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+
+from swimnomad import __version__
+from swimnomad.errors import ConfigError, OperationError, UsageError
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.batch.many import Job
+from swimnomad.tools.engines import (
+    JobCrashed,
+    WorkerDied,
+    dask_connection,
+    dask_engine,
+    open_engine,
+)
+from swimnomad.tools.engines.dask_connection import check_code, check_versions, scheduler_address
+from swimnomad.tools.engines.dask_worker import do_piece, program_code, stop_run
+from tests.cli.cli_support import CommandLine
+from tests.tools.engines.dask_cluster import HOST, DaskCluster, dask_cluster
+from tests.tools.engines.engine_jobs import (
+    die_or_square,
+    fail,
+    note_and_stay,
+    slow_process_of,
+    square,
+)
+from tests.tools.engines.fatal_run import run_or_die_once
+from tests.tools.engines.test_local_engine import interrupt_once_begun
+
+SCENARIO = "cluster: {nodes: 3}\nduration: 5s\nexpect: [{invariants: , always: true}]\n"
+
+
+def without_times(results: list[Result]) -> list[Result]:
+    """Results as they are wherever they were made."""
+    return [msgspec.structs.replace(one, wall_seconds=0.0) for one in results]
+
+
+@pytest.mark.live
+def test_a_cluster_gives_the_answers_of_this_machine_though_a_worker_dies(
+    tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """One test, since a cluster takes seconds to start."""
+    with dask_cluster(tmp_path, workers=2, deaths_max=3) as cluster:
+        errors_and_interrupts_reach_the_caller(cluster, tmp_path)
+        results_do_not_depend_on_a_death(cluster, tmp_path)
+        journals_and_records_come_back(cluster, tmp_path, CommandLine(capsys, monkeypatch))
+
+
+def errors_and_interrupts_reach_the_caller(cluster: DaskCluster, tmp_path: Path) -> None:
+    begun = tmp_path / "begun"
+    begun.mkdir()
+    with open_engine(cluster=cluster.address) as engine:
+        assert dict(engine.run(square, range(300))) == {n: n * n for n in range(300)}
+        with pytest.raises(ConfigError, match="nodes: found 0"):
+            list(engine.run(fail, ["", "refused"]))
+        with pytest.raises(JobCrashed, match="ZeroDivisionError: a mistake of ours") as caught:
+            list(engine.run(fail, ["", "crashed"]))
+        assert caught.value.number == 1
+        threading.Thread(target=interrupt_once_begun, args=(begun, 1)).start()
+        with pytest.raises(KeyboardInterrupt):
+            next(engine.run(note_and_stay, [begun, begun]))
+        assert list(engine.run(square, [3])) == [(0, 9)], "nothing is under way any more"
+
+
+def results_do_not_depend_on_a_death(cluster: DaskCluster, tmp_path: Path) -> None:
+    scenario = load_text(SCENARIO)
+    jobs = [Job(scenario, seed, has_journal=False) for seed in range(1, 13)]
+    found = []
+    for address in (cluster.address, None):
+        with open_engine(1, address) as engine:
+            work = partial(run_or_die_once, tmp_path / "died")
+            answers = sorted(engine.run(work, jobs), key=lambda answer: answer[0])
+            found.append(without_times([result for _, result in answers]))
+    assert found[0] == found[1]
+    assert len(found[0]) == len(jobs)
+    assert sorted(worker.poll() or 0 for worker in cluster.workers) == [-9, 0]
+
+
+def journals_and_records_come_back(
+    cluster: DaskCluster, tmp_path: Path, swimnomad: CommandLine
+) -> None:
+    (tmp_path / "three.yaml").write_text(SCENARIO)
+    there, here = tmp_path / "there", tmp_path / "here"
+    for folder, where in ((there, ["--cluster", cluster.address]), (here, ["--jobs", "1"])):
+        words = [str(tmp_path / "three.yaml"), "--seeds", "1..2", "--report", str(folder)]
+        assert swimnomad("run", *words, *where).status == 0
+        assert swimnomad("run", words[0], "--journal", str(folder / "one"), *where[:2]).status == 0
+    for name in ("one", "seed-1/journal", "seed-2/journal"):
+        assert (there / name).read_bytes() == (here / name).read_bytes()
+    pages = {str(path.relative_to(here)) for path in here.rglob("*")}
+    assert {str(path.relative_to(there)) for path in there.rglob("*")} == pages
+
+
+@pytest.mark.live
+def test_a_job_that_ends_its_workers_is_named_and_so_is_a_cluster_without_any(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(dask_engine, "CHECK_INTERVAL", 0.05)
+    told: list[str] = []
+    with dask_cluster(tmp_path, workers=2, deaths_max=0) as cluster:
+        with open_engine(cluster=cluster.address, tell=told.append) as engine:
+            with pytest.raises(WorkerDied, match="1 in a row") as caught:
+                list(engine.run(die_or_square, range(20)))
+            assert caught.value.number == 7
+            # Only now: the second worker may still be starting when the first one dies.
+            monkeypatch.setattr(dask_engine, "WORKERS_TIMEOUT", 0.1)
+            monkeypatch.setattr(dask_connection, "WORKERS_TIMEOUT", 0.1)
+            with pytest.raises(OperationError, match="has had no workers"):
+                list(engine.run(square, range(2)))
+        assert "lost all workers" in told[-1]
+        with (
+            pytest.raises(OperationError, match="has had no workers"),
+            open_engine(cluster=cluster.address, tell=told.append),
+        ):
+            pass
+        assert "has no workers yet" in told[-1]
+
+
+@pytest.mark.live
+@pytest.mark.needs("time")
+@pytest.mark.parametrize("seconds", [0.05, 3.0], ids=["short jobs", "long jobs"])
+def test_an_adaptive_cluster_grows_from_zero(tmp_path, seconds):
+    """Act as `distributed.Adaptive` does: start the workers that the scheduler asks for."""
+    from distributed import Client
+
+    finished = threading.Event()
+
+    def adapt():
+        with Client(cluster.address, set_as_default=False) as client:
+            while not finished.wait(0.2):
+                target = min(client.sync(client.scheduler.adaptive_target), 3)
+                while len(cluster.workers) < target:
+                    cluster.add_worker()
+
+    processes, deadline = set(), time.monotonic() + 120
+    with dask_cluster(tmp_path, workers=0, deaths_max=3) as cluster:
+        adapter = threading.Thread(target=adapt)
+        adapter.start()
+        try:
+            with (
+                open_engine(cluster=cluster.address) as engine,
+                closing(engine.run(slow_process_of, repeat(seconds))) as answers,
+            ):
+                while len(processes) < 3 and time.monotonic() < deadline:
+                    processes.add(next(answers)[1])
+        finally:
+            finished.set()
+            adapter.join()
+    assert len(processes) == 3
+
+
+def test_what_is_no_scheduler_is_said_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(dask_connection, "CONNECT_TIMEOUT", 0.2)
+    with socket.create_server((HOST, 0)) as mute:
+        address = f"{HOST}:{mute.getsockname()[1]}"
+        with (
+            pytest.raises(OperationError, match="does not answer as a Dask scheduler"),
+            open_engine(cluster=address),
+        ):
+            pass
+    with (
+        pytest.raises(OperationError, match=f"reached at tcp://{address}: connection refused"),
+        open_engine(cluster=address),
+    ):
+        pass
+
+
+@pytest.mark.parametrize("text", ["", "scheduler", "http://one:8786", "tcp://one:0", "a b:1"])
+def test_what_is_no_address_is_refused(text: str) -> None:
+    with pytest.raises(UsageError, match="allowed is tcp://HOST:PORT"):
+        scheduler_address(text)
+
+
+@pytest.mark.parametrize(
+    ("words", "named"),
+    [
+        (["--cluster", "scheduler"], ["--cluster", "'scheduler'", "tcp://HOST:PORT"]),
+        (["--cluster", "one:8786", "--jobs", "3"], ["--jobs and --cluster"]),
+        (["--cluster", "one:8786", "--on", "live"], ["--cluster works with runs on sim"]),
+    ],
+)
+def test_options_that_do_not_fit_are_refused(
+    words: list[str],
+    named: list[str],
+    capsys: pytest.CaptureFixture[str],
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    swimnomad = CommandLine(capsys, monkeypatch)
+    swimnomad("run", "kill-one", "--seeds", "1..3", *words).assert_usage_error(*named)
+
+
+def test_without_dask_the_extra_is_named(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setitem(sys.modules, "distributed", None)
+    with (
+        pytest.raises(UsageError, match=r"pip install 'swimnomad\[cluster\]'"),
+        open_engine(cluster=f"{HOST}:8786"),
+    ):
+        pass
+
+
+def test_addresses_may_lack_the_scheme() -> None:
+    assert scheduler_address("one:8786") == "tcp://one:8786"
+    assert scheduler_address("tls://[::1]:8786") == "tls://[::1]:8786"
+
+
+@pytest.mark.parametrize(
+    ("changed", "text"),
+    [
+        ({"swimnomad": None}, "worker tcp://one:1 of the Dask cluster has no swimnomad"),
+        ({"swimnomad": "0.0.9"}, f"has swimnomad 0.0.9, this machine {__version__}"),
+        ({"python": "3.12.1.final.0"}, "has python 3.12, this machine 3.11: both"),
+    ],
+)
+def test_other_versions_are_named(changed: dict[str, Any], text: str) -> None:
+    ours = {"python": "3.11.7.final.0", "swimnomad": __version__, "distributed": "1"}
+    same, other = {"packages": ours}, {"packages": ours | changed}
+    check_versions({"client": same, "scheduler": same, "workers": {"tcp://one:1": same}})
+    with pytest.raises(UsageError, match=text):
+        check_versions({"client": same, "scheduler": same, "workers": {"tcp://one:1": other}})
+
+
+def test_a_piece_that_arrives_after_its_run_was_stopped_is_not_done() -> None:
+    asyncio.run(stop_run("late"))
+    assert do_piece("late", program_code(), b"not read") == b""
+
+
+def test_other_code_of_one_version_is_named() -> None:
+    check_code({"tcp://one:1": program_code()})
+    with pytest.raises(UsageError, match="on worker tcp://one:1 of the Dask cluster is code 0;"):
+        check_code({"tcp://one:1": "code 0"})
+    with pytest.raises(UsageError, match="lacks a part: No module"):
+        check_code(
+            {"tcp://one:1": ModuleNotFoundError("No module named 'swimnomad.tools.engines'")}
+        )
+
+
+def test_a_worker_with_other_code_reads_no_jobs() -> None:
+    done = pickle.loads(do_piece("run", f"{__version__} (code 0)", b"not read"))
+    assert done.program.startswith(f"{__version__} (code ")
+    assert done.answers == ()

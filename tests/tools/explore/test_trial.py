@@ -1,0 +1,28 @@
+"""What a run of a search makes of servers and their clients."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.runtime.linearizability import Action, KeyAccess
+from swimnomad.tools.engines.local import SerialEngine
+from swimnomad.tools.explore.search import search
+from swimnomad.tools.explore.trial import LINEARIZABLE, unexplained
+
+BASE = Path(__file__).resolve().parents[3] / "scenarios" / "explore-servers.yaml"
+
+
+def test_a_read_of_what_was_never_written_is_a_failure() -> None:
+    written = KeyAccess("a", "key", Action.WRITE, "one", 0.0, 1.0)
+    assert unexplained([written, KeyAccess("b", "key", Action.READ, "one", 2.0, 3.0)]) is None
+    failure = unexplained([written, KeyAccess("b", "key", Action.READ, "two", 2.0, 3.0)])
+    assert failure is not None
+    assert failure.invariant == LINEARIZABLE
+
+
+def test_servers_under_random_trouble_keep_their_promises() -> None:
+    report = search(load_scenario(BASE), runs=12, seed=1, engine=SerialEngine())
+    assert report.runs == 12
+    assert not report.found
+    assert report.cut_short < 6

@@ -1,0 +1,196 @@
+"""The lab's page in Chromium, and helpers to operate it."""
+
+from __future__ import annotations
+
+import base64
+import json
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Any
+
+import trio
+
+from swimnomad.base.names import Address
+from swimnomad.tools.lab.run import run_lab
+from swimnomad.tools.lab.settings import plain_scenario
+from tests.interop.browser import Tab, open_tab
+
+BOX = """(() => {
+  const { x, y, width, height } = %s.getBoundingClientRect();
+  return [x, y, width, height];
+})()"""
+MIDDLE = """(() => {
+  const { x, y, width, height } = %s.getBoundingClientRect();
+  return [x + width / 2, y + height / 2];
+})()"""
+LINES = """(async () => {
+  const { listen } = await import("/page/server.js");
+  const found = [];
+  for await (const event of listen("/api/events")) {
+    if (event.type === "lines") found.push(...event.lines);
+    if (event.type === "pace") return found;
+  }
+})()"""
+SERVER_TIME = """(async () => {
+  const { listen } = await import("/page/server.js");
+  for await (const event of listen("/api/events")) if (event.type === "pace") return event.now;
+})()"""
+CLOCK_SECONDS = """[...document.getElementById("clock").textContent
+  .matchAll(/([0-9.]+) (h|min|s)/g)]
+  .reduce((sum, [, count, unit]) => sum + count * { h: 3600, min: 60, s: 1 }[unit], 0)"""
+IS_VISIBLE = """((element) => {
+  const { left, top, right, bottom, width, height } = element.getBoundingClientRect();
+  if (!width || !height || left < 0 || top < 0 || right > innerWidth || bottom > innerHeight) {
+    return false;
+  }
+  // Neither clipped by a scrolling panel nor covered by another one.
+  const panel = element.closest("section");
+  const points = [[left + width / 2, top + 2], [left + width / 2, bottom - 2]];
+  return points.every((point) => document.elementFromPoint(...point).closest("section") === panel);
+})"""
+OVERFLOWING = """["html", "#side", "#timeline .frame", "#legend", "#sentences"].filter((name) => {
+  const element = document.querySelector(name);
+  return element.scrollHeight > element.clientHeight || element.scrollWidth > element.clientWidth;
+})"""
+SCREEN = (1400, 900)
+SHIFT = 8
+
+
+class LabTab:
+    """A tab that shows the lab."""
+
+    def __init__(self, tab: Tab) -> None:
+        self.tab = tab
+
+    async def resize(self, width: int, height: int) -> None:
+        """Set the size of the viewport."""
+        metrics = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 700}
+        await self.tab.call("Emulation.setDeviceMetricsOverride", **metrics)
+        await self.tab.evaluate(
+            "new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)))"
+        )
+
+    async def is_visible(self, selector: str) -> bool:
+        """Return whether the element is entirely in the viewport, without scrolling."""
+        return bool(await self.tab.evaluate(f"{IS_VISIBLE}({select(selector)})"))
+
+    async def overflowing(self) -> list[str]:
+        """Return the parts of the page that need scrolling, except for lists."""
+        return await self.tab.evaluate(OVERFLOWING)
+
+    async def reads(self, selector: str, words: str) -> None:
+        """Wait until the element's text contains these words."""
+        await self.tab.until(f"{select(selector)}?.textContent.includes({json.dumps(words)})")
+
+    async def shows_node(self, name: str, words: str) -> None:
+        """Wait until the description of a node in the ring contains these words."""
+        await self.tab.until(f"{node(name)}?.ariaLabel.includes({json.dumps(words)})")
+
+    async def advance(self, seconds: float) -> None:
+        """Stop the clock, advance simulated time, and wait until the page has caught up."""
+        await self.post("/api/pause", {"paused": True})
+        await self.post("/api/step", {"seconds": seconds})
+        await self.tab.until(f"{CLOCK_SECONDS} > {await self.tab.evaluate(SERVER_TIME)} - 0.06")
+
+    async def screenshot(self) -> bytes:
+        """Return the viewport as PNG."""
+        found = await self.tab.call("Page.captureScreenshot", format="png")
+        return base64.b64decode(found["data"])
+
+    async def point(self, kind: str, x: float, y: float, *, shift: bool = False) -> None:
+        """`mousePressed`, `mouseMoved` or `mouseReleased` at a place."""
+        buttons = 0 if kind == "mouseReleased" else 1
+        more = {"button": "left", "buttons": buttons, "clickCount": 1}
+        modifiers = SHIFT if shift else 0
+        await self.tab.call(
+            "Input.dispatchMouseEvent", type=kind, x=x, y=y, modifiers=modifiers, **more
+        )
+
+    async def click(self, element: str, *, shift: bool = False) -> None:
+        """Click in the middle of what a JavaScript expression finds."""
+        await self.tab.evaluate(f"{element}.scrollIntoView({{ block: 'nearest' }})")
+        x, y = await self.tab.evaluate(MIDDLE % element)
+        await self.point("mousePressed", x, y, shift=shift)
+        await self.point("mouseReleased", x, y, shift=shift)
+
+    async def drag(
+        self, element: str, start: tuple[float, float], end: tuple[float, float]
+    ) -> None:
+        """Draw a frame; both places are shares of the element's width and height."""
+        await self.tab.evaluate(f"{element}.scrollIntoView({{ block: 'center' }})")
+        x, y, width, height = await self.tab.evaluate(BOX % element)
+        for kind, (across, down) in (
+            ("mousePressed", start),
+            ("mouseMoved", end),
+            ("mouseReleased", end),
+        ):
+            await self.point(kind, x + across * width, y + down * height)
+
+    async def click_node(self, name: str, *, shift: bool = False) -> None:
+        """Choose a node of the ring."""
+        await self.click(circle(name), shift=shift)
+
+    async def click_button(self, words: str) -> None:
+        """Wait until the button with this label is enabled, and click it."""
+        await self.tab.until(f"{button(words)} && !{button(words)}.disabled")
+        await self.click(button(words))
+
+    async def set_pace(self, pace: float) -> None:
+        """As the slider does."""
+        await self.post("/api/pace", {"pace": pace})
+
+    async def post(self, path: str, value: object) -> None:
+        """Ask the server for something as the page does."""
+        module = 'import("/page/server.js")'
+        await self.tab.evaluate(
+            f"{module}.then(({{ tell }}) => tell({json.dumps(path)}, {json.dumps(value)}))"
+        )
+
+    async def lines(self) -> list[list[Any]]:
+        """All that has happened in the world so far."""
+        found: list[list[Any]] = await self.tab.evaluate(LINES)
+        return found
+
+
+def select(selector: str) -> str:
+    """Return an expression for the first element that matches a CSS selector."""
+    return f"document.querySelector({json.dumps(selector)})"
+
+
+def node(name: str) -> str:
+    """The node of the ring, as an expression."""
+    return f"document.querySelector('[data-node][aria-label^=\"{name}:\"]')"
+
+
+def circle(name: str) -> str:
+    """Return an expression for the circle of a node, without its label."""
+    return f"{node(name)}.querySelector('.halo')"
+
+
+def button(words: str) -> str:
+    """Return an expression for the visible button with this label."""
+    listed = "[...document.querySelectorAll('button')].filter((one) => one.checkVisibility())"
+    return f"{listed}.find((one) => one.textContent === {json.dumps(words)})"
+
+
+def views(lines: list[list[Any]], until: float) -> list[list[Any]]:
+    """Who saw whom as what, up to a moment."""
+    return [line for line in lines if line[1] == "sees" and line[0] <= until]
+
+
+@asynccontextmanager
+async def open_lab(nodes: int, folder: Path, *flags: str) -> AsyncIterator[LabTab]:
+    """A lab of simulated nodes and a tab that shows it, for the length of the block."""
+    send, receive = trio.open_memory_channel[str](1)
+    async with trio.open_nursery() as nursery:
+        scenario = plain_scenario(nodes, None, "sim")
+        place = Address("127.0.0.1", 0)
+        nursery.start_soon(run_lab, scenario, "sim", 1, place, send.send)
+        async with open_tab(await receive.receive(), folder, *flags) as tab:
+            await tab.until(f"document.querySelectorAll('[data-node]').length === {nodes}")
+            lab = LabTab(tab)
+            await lab.resize(*SCREEN)
+            yield lab
+            assert not tab.complaints
+        nursery.cancel_scope.cancel()

@@ -1,0 +1,48 @@
+"""Follows a lesson of the lab in Chromium."""
+
+from __future__ import annotations
+
+import json
+
+from swimnomad.tools.lab.lessons import Lesson, LessonStep
+from tests.tools.lab.page_support import LabTab, select
+
+MENU = select("[aria-label=Lessons]")
+FAST = 1000
+
+
+async def select_lesson(lab: LabTab, name: str) -> None:
+    """Select an entry of the lesson menu; the empty name is free play."""
+    await lab.tab.evaluate(
+        f"{MENU}.value = {json.dumps(name)}; {MENU}.dispatchEvent(new Event('change'))"
+    )
+
+
+async def reach(lab: LabTab, lesson: Lesson, number: int) -> None:
+    """Get to a step from the one before it, using only what the lesson points at."""
+    if number == 0:
+        await select_lesson(lab, lesson.name)
+    else:
+        await _follow(lab, lesson.steps[number - 1])
+        await lab.set_pace(FAST)
+    await lab.reads("#lesson-text", lesson.steps[number].text)
+    await lab.reads("#play", "Play")
+
+
+async def fill_in_settings(lab: LabTab, settings: dict[str, object]) -> None:
+    """Enter values in the settings panel."""
+    for name, value in settings.items():
+        field = select(f"[data-part='setting {name}'] input")
+        attribute = "checked" if isinstance(value, bool) else "value"
+        await lab.tab.evaluate(f"{field}.{attribute} = {json.dumps(value)}")
+
+
+async def _follow(lab: LabTab, step: LessonStep) -> None:
+    if step.request is None:
+        await lab.click_button("Continue")
+    else:
+        await fill_in_settings(lab, step.settings or {})
+        await lab.click(select("button.highlighted"))
+    # The click's request is under way, and a change of speed must not overtake it.
+    text = f"{select('#lesson-text')}.textContent"
+    await lab.tab.until(f"{text} !== {json.dumps(step.text)} || {select('#lesson.is-running')}")

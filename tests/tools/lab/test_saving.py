@@ -1,0 +1,92 @@
+"""A story that was played, saved as a scenario file, and run."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.files.shipped import find_scenario
+from swimnomad.scenario.run import run_scenario
+from swimnomad.tools.lab.saving import save
+from swimnomad.tools.lab.sim_stage import SimStage
+from swimnomad.tools.report.record import RecordLine
+from swimnomad.tools.report.recorder import LineMaker
+from tests.tools.lab.test_sim_stage import do, new_stage, news, played
+
+
+async def test_a_saved_story_has_the_same_outcome() -> None:
+    stage = played()
+    text = await save(stage, "my story")
+    scenario = load_text(text)
+    lines: list[RecordLine] = []
+    result = run_scenario(scenario, stage.seed, watched_by=LineMaker(lines.append))
+    assert result.passed, result.checks
+    assert result.scenario == "my story"
+    assert {"false-positives", "detected"} <= {check.name for check in result.checks}
+    assert news(lines, stage.now) == news(stage.lines, stage.now)
+    assert "background: true" in text  # the partition begins while a node leaves
+
+
+async def assert_run_agrees(stage: SimStage, *, is_converged: bool = True) -> None:
+    """Assert that the saved scenario gives the summary that the lab shows."""
+    result = run_scenario(load_text(await save(stage)), stage.seed)
+    assert result.passed, result.checks
+    assert result.cluster_seconds == pytest.approx(stage.now, abs=0.002)
+    assert result.flap_episodes == stage.facts.flaps.episodes
+    assert result.close_calls == stage.facts.close_calls.count
+    shown = stage.runner.summary()
+    if is_converged:
+        assert result.summary == shown
+    else:  # the tenses differ
+        assert re.findall(r"[\d.]*\d", str(result.summary)) == re.findall(r"[\d.]*\d", str(shown))
+
+
+async def test_the_summary_of_free_play_is_that_of_the_saved_scenario() -> None:
+    stage = new_stage(6)
+    do(stage, 1.0, pause={"target": "node-2", "for": "12s", "every": "30s"})
+    do(stage, 20.0, kill="node-3")
+    do(stage, 21.0, loss={"target": "node-4", "rate": "20%", "transport": "both", "for": "5s"})
+    assert stage.advance(59.0)
+    assert stage.facts.flaps.count == 2
+    assert "flaps: 2" in await save(stage)
+    await assert_run_agrees(stage)
+
+
+async def test_a_check_that_is_still_undecided_does_not_prolong_the_saved_run() -> None:
+    stage = SimStage(load_scenario(find_scenario("kill-one")), 1)
+    assert stage.advance(3.0)
+    await assert_run_agrees(stage, is_converged=False)
+
+
+@pytest.mark.parametrize(
+    ("steps", "end"),
+    [
+        ("{at: 1s, pause: {target: a-1, for: 12s, every: 30s}}", 58.0),
+        ("{at: 1s, kill: {target: a-1, for: 9s}}", 40.0),
+        ("{at: 1s, partition: {side: b, for: 20s}}", 70.0),
+        ("{rolling: {batch: 2, wait: 5s, steps: [{kill: {target: each, for: 8s}}]}}", 70.0),
+    ],
+)
+async def test_the_summary_of_a_played_file_is_that_of_the_saved_scenario(
+    steps: str, end: float
+) -> None:
+    cluster = "{zones: {a: 3, b: 2}, start: converged}"
+    stage = SimStage(load_text(f"cluster: {cluster}\nduration: 10m\nsteps: [{steps}]"), 1)
+    assert stage.advance(end)
+    assert stage.failures == []
+    await assert_run_agrees(stage)
+
+
+async def test_a_saved_story_says_how_to_repeat_it() -> None:
+    text = await save(played())
+    assert text.startswith("# Saved from `swimnomad lab`. To replay: swimnomad run FILE --seed 3\n")
+
+
+@pytest.mark.parametrize("nodes", [1, 3])
+async def test_a_session_in_which_every_node_was_killed_can_be_saved(nodes: int) -> None:
+    stage = new_stage(nodes)
+    do(stage, 1.0, kill="*")
+    stage.advance(5.0)
+    await assert_run_agrees(stage, is_converged=False)

@@ -1,0 +1,157 @@
+"""A simulated cluster that is played with: its time, what is done to it, and how it repeats."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Sequence
+
+import pytest
+
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.files.shipped import find_scenario
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.tools.lab.settings import plain_scenario
+from swimnomad.tools.lab.sim_stage import SimStage
+from swimnomad.tools.lab.stage import Deed
+from swimnomad.tools.report.record import LifeLine, RecordLine, RefutesLine, SeesLine, SuspicionLine
+from swimnomad.tools.report.recorder import LineMaker
+
+NEWS = (LifeLine, SeesLine, SuspicionLine, RefutesLine)
+"""What the outcome of a story is made of."""
+
+
+def new_stage(nodes: int = 8, seed: int = 3) -> SimStage:
+    return SimStage(plain_scenario(nodes, None, "sim"), seed, has_journal=True)
+
+
+def do(stage: SimStage, at: float, **step: object) -> Deed:
+    """Do something at a time."""
+    assert stage.advance(at)
+    number = len(stage.deeds) + 1
+    deed = Deed(at, stage.read(json.dumps(step), number), f"deed-{number}")
+    stage.do(deed)
+    return deed
+
+
+def news(lines: Sequence[RecordLine], until: float) -> list[RecordLine]:
+    return [line for line in lines if isinstance(line, NEWS) and line.time <= until]
+
+
+def played() -> SimStage:
+    """A story with a deed that takes time, one that ends by itself, and one that draws."""
+    stage = new_stage()
+    do(stage, 1.25, kill={"target": ["node-3"]})
+    do(stage, 4.001, leave="node-5")
+    do(stage, 4.5, partition={"side": ["node-1", "node-2"], "for": "9s"})
+    do(stage, 20.0, restart="node-3")
+    do(stage, 21.0, pause="random")
+    assert stage.advance(40.0)
+    return stage
+
+
+def test_the_same_deeds_at_the_same_times_give_the_same_world() -> None:
+    first, second = played(), new_stage()
+    second.coming = [deed.again() for deed in first.deeds]
+    # In other portions: what is shown in between changes nothing.
+    for moment in range(1, 401):
+        assert second.advance(moment / 10)
+    assert second.lines == first.lines
+    assert second.sim.journal_sha256() == first.sim.journal_sha256()
+    assert [deed.text for deed in second.deeds] == [deed.text for deed in first.deeds]
+    assert "" not in [deed.text for deed in second.deeds]
+
+
+def test_time_goes_on_while_a_node_leaves() -> None:
+    stage = new_stage()
+    deed = do(stage, 2.0, leave="node-5")
+    assert stage.now == 2.0
+    assert not deed.text
+    stage.advance(30.0)
+    assert "node-5" in deed.text
+    assert 2.5 < deed.ended < 10
+
+
+def test_what_makes_no_sense_is_refused_and_changes_nothing() -> None:
+    stage, calm = new_stage(), new_stage()
+    do(stage, 1.0, kill="node-3")
+    do(calm, 1.0, kill="node-3")
+    deed = do(stage, 2.0, kill="node-3")
+    assert deed.problem == "node-3 is killed; it must be running or paused"
+    for step, words in (
+        ({"kill": "node-99"}, "kill.target: found 'node-99'; allowed are names of nodes"),
+        ({"kil": "node-3"}, "kil"),
+        ({"kill": "node-1", "at": "5s"}, "it is done now"),
+        ({"disk": {"target": "node-1", "full": True}}, "raft"),
+        ([], "mapping"),
+    ):
+        with pytest.raises(ConfigError, match=words):
+            stage.read(json.dumps(step), 9)
+    assert [step.word for step in stage.story().steps] == ["kill"]
+    assert stage.advance(20.0)
+    assert calm.advance(20.0)
+    assert stage.lines == calm.lines
+
+
+def test_a_plan_goes_on_although_somebody_interferes() -> None:
+    scenario = load_text(
+        """
+        cluster: {nodes: 5, start: converged}
+        steps:
+          - {at: 3s, kill: node-2, id: crash}
+          - {at: 5s, pause: node-2}
+          - {after: 2s, kill: node-4}
+        expect: [converged]
+        """
+    )
+    stage = SimStage(scenario, 1)
+    assert [one["at"] for one in stage.planned] == [3.0, 5.0, None]
+    do(stage, 1.0, pause="node-5")
+    assert stage.advance(10.0)
+    assert stage.facts.lives == {
+        "node-1": "running",
+        "node-2": "killed",
+        "node-3": "running",
+        "node-4": "killed",
+        "node-5": "paused",
+    }
+    assert stage.planned == []
+    assert stage.failures == ["step 2 of the scenario failed"]
+    told = [(step.word, step.at) for step in stage.story().steps]
+    assert told == [("pause", 1.0), ("kill", 3.0), ("kill", 7.0)]
+
+
+def test_the_plan_stays_as_written_until_somebody_interferes() -> None:
+    text = """
+        cluster: {nodes: 5, start: converged}
+        steps:
+          - {kill: node-2, at: 3s}
+          - {after: {status: {of: node-2, as: failed}}, restart: node-2}
+        expect: [converged]
+        """
+    scenario: Scenario = load_text(text)
+    stage = SimStage(scenario, 1)
+    assert stage.advance(60.0)
+    assert stage.story().steps == scenario.steps
+
+
+@pytest.mark.parametrize("name", ["cascading-pause", "leader-frozen", "rolling-restart", "churn"])
+def test_a_scenario_plays_as_it_runs(name: str) -> None:
+    path = find_scenario(name)
+    assert path is not None
+    scenario, lines = load_scenario(path), list[RecordLine]()
+    result = run_scenario(scenario, 1, watched_by=LineMaker(lines.append))
+    end = result.cluster_seconds - 0.2  # at the end, a run waits only for its checks
+    stage = SimStage(scenario, 1)
+    assert stage.advance(end)
+    assert news(stage.lines, end) == news(lines, end)
+
+
+def test_the_runner_lists_active_partitions() -> None:
+    stage = new_stage(3)
+    do(stage, 1.0, partition={"side": "node-2", "for": "5s"})
+    do(stage, 2.0, block="node-3")
+    assert stage.runner.partitions() == [(("node-2",), ("node-1", "node-3"))]
+    assert stage.advance(7.0)
+    assert stage.runner.partitions() == []

@@ -1,0 +1,199 @@
+"""Descriptions from the coordinates that agents keep."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import Any
+
+import httpx
+import pytest
+import trio
+import trio.testing
+
+from swimnomad.base.faults import Latency
+from swimnomad.base.names import Address
+from swimnomad.errors import UsageError
+from swimnomad.live.ipc.codec import pack
+from swimnomad.protocol.serf.coordinates import estimates
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec
+from swimnomad.tools.measure import agents
+from swimnomad.tools.measure.agents import (
+    AgentEstimates,
+    Estimates,
+    SerfEstimates,
+    describe_estimates,
+)
+from swimnomad.tools.measure.finding import Finding, combine
+from swimnomad.tools.measure.sites import group_nodes
+from swimnomad.tools.report.following import NotThere
+from tests.live.http.http_support import server, several
+
+NETWORK = """
+cluster: {nodes: 12, profile: lan, start: converged, overrides: {coordinates: true}}
+network:
+  latency: 0.4ms
+  sites: {a: 2, b: 1}
+  links: [{between: [a, b], latency: 30ms}]
+duration: 5m
+expect: [{false-positives: 0}]
+"""
+
+
+def test_the_network_of_a_simulation_is_found_again_in_its_coordinates() -> None:
+    facts = Facts(1.0)
+    backend = SimBackend(facts, 1, has_journal=False)
+    run_to_end(Runner(load_text(NETWORK), backend, facts, 1).run())
+    core = backend.cluster.core("node-1")
+    assert core is not None
+    known = core.serf.coordinates
+    assert known is not None
+    trips = {
+        (one, other): trip
+        for one in known
+        for other, trip in estimates(known, one).items()
+        if one < other
+    }
+    network = describe_estimates([("node-1", Estimates(trips, {}))]).network
+    assert network.sites == {"site-1": 8, "site-2": 4}
+    assert network.latency is not None
+    assert network.latency.quantile(0.5) == pytest.approx(0.0004, rel=0.7)
+    [link] = network.links
+    assert link.between == ("site-1", "site-2")
+    assert link.latency is not None
+    assert link.latency.a == pytest.approx(0.03, rel=0.1)
+
+
+def table(places: Mapping[str, float]) -> dict[tuple[str, str], float]:
+    """Round trips between nodes on a line."""
+    return {(a, b): abs(places[a] - places[b]) for a in places for b in places if a < b}
+
+
+@pytest.mark.parametrize(
+    ("places", "groups"),
+    [
+        ({"a": 0.0, "b": 0.001, "c": 0.0015}, [["a", "b", "c"]]),
+        ({"a": 0.0, "b": 0.001, "c": 0.080, "d": 0.0012}, [["a", "b", "d"], ["c"]]),
+        ({"a": 0.0, "b": 0.02, "c": 0.045, "d": 0.06}, [["a", "b", "c", "d"]]),
+        (
+            {"a": 0.0, "b": 0.0001, "c": 0.08, "d": 0.0801, "e": 0.2},
+            [["a", "b"], ["c", "d"], ["e"]],
+        ),
+        ({"a": 0.0}, [["a"]]),
+    ],
+    ids=["one site", "two", "scattered", "three", "one node"],
+)
+def test_nodes_form_sites_only_where_they_clearly_do(
+    places: dict[str, float], groups: Sequence[Sequence[str]]
+) -> None:
+    assert [sorted(one) for one in group_nodes(list(places), table(places))] == groups
+
+
+def test_a_site_is_called_after_the_region_that_it_is() -> None:
+    trips = table({"a": 0.0, "b": 0.0001, "c": 0.08})
+    regions = {"a": "eu", "b": "eu", "c": "us"}
+    assert list(describe_estimates([("x", Estimates(trips, regions))]).network.sites) == [
+        "eu",
+        "us",
+    ]
+    regions = {"a": "eu", "b": "eu", "c": "u\ns"}
+    found = describe_estimates([("x", Estimates(trips, regions))])
+    assert list(found.network.sites) == ["eu", "site-2"]
+
+
+def test_without_coordinates_there_is_nothing_to_describe() -> None:
+    with pytest.raises(UsageError, match="agent-1: knows no two nodes with coordinates"):
+        describe_estimates([("agent-1", Estimates({}, {}))])
+
+
+async def test_an_agent_of_ours_is_asked_for_every_node(monkeypatch: pytest.MonkeyPatch) -> None:
+    _, (first, _) = await several(server(1), server(2))
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(first.app)) as http:
+        found = await AgentEstimates(http, "http://127.0.61.1:4646").estimate()
+        assert list(found.trips) == [("s1.global", "s2.global")]
+        assert found.regions == {"s1.global": "global", "s2.global": "global"}
+        monkeypatch.setattr(agents, "NODES_MAX", 1)
+        assert not (await AgentEstimates(http, "http://127.0.61.1:4646").estimate()).trips
+
+
+class FakeSerf:
+    """Answers the requests of Serf's RPC in their order."""
+
+    def __init__(self, answers: Sequence[object]) -> None:
+        self._answers = list(answers)
+
+    async def ask(self, command: str, **_: object) -> Any:
+        answer = self._answers.pop(0)
+        if isinstance(answer, Exception):
+            raise answer
+        return answer
+
+
+def place(x: float, error: float = 0.1) -> dict[bytes, object]:
+    vec = [x, *[0.0] * 7]
+    coordinate = {b"Vec": vec, b"Error": error, b"Adjustment": 0.0, b"Height": 0.0001}
+    return {b"Ok": True, b"Coord": coordinate}
+
+
+def member(name: bytes, status: bytes = b"alive") -> dict[bytes, object]:
+    return {b"Name": name, b"Status": status, b"Tags": {b"region": b"eu"}}
+
+
+class AskedSerf(SerfEstimates):
+    """A Serf agent without a connection."""
+
+    def __init__(self, answers: Sequence[object]) -> None:
+        super().__init__(Address("127.0.0.1", 7373))
+        self._answers = answers
+
+    def _connected(self) -> Any:
+        from contextlib import nullcontext
+
+        return nullcontext(FakeSerf(self._answers))
+
+
+async def test_a_real_serf_agent_is_asked_for_the_coordinate_of_each_living_member() -> None:
+    members = {b"Members": [member(b"a"), member(b"b"), member(b"c", b"failed"), member(b"d")]}
+    answers = [members, place(0.0), place(0.02), place(0.5, error=1.5)]
+    found = await AskedSerf(answers).estimate()
+    assert found.trips == {("a", "b"): pytest.approx(0.0202)}
+    with pytest.raises(NotThere, match="no Serf agent"):
+        await AskedSerf([{b"Members": [{}]}]).estimate()
+
+
+@pytest.mark.parametrize(
+    ("responses", "message"),
+    [
+        (0, r"handshake request in 10 s; is this Serf's RPC port \(7373 by default\)\?"),
+        (1, "auth request in 10 s$"),
+        (2, "members request in 10 s$"),
+    ],
+)
+async def test_a_server_that_stops_responding_times_out(
+    responses, message, monkeypatch, autojump_clock
+):
+    ours, theirs = trio.testing.memory_stream_pair()
+    await theirs.send_all(pack({"Seq": 0, "Error": ""}) * responses)
+
+    async def connect(host, port):
+        return ours
+
+    monkeypatch.setattr(trio, "open_tcp_stream", connect)
+    with trio.fail_after(11), pytest.raises(NotThere, match=message):
+        await SerfEstimates(Address("127.0.0.1", 8500), "key").estimate()
+
+
+def test_of_several_sources_each_says_what_it_knows_best() -> None:
+    near, far = Latency("constant", 0.001), Latency("constant", 0.05)
+    links = (LinkSpec(between=("a", "b"), latency=far),)
+    coordinates = NetworkSpec(latency=near, links=links, sites={"a": 1, "b": 1})
+    pings = NetworkSpec(latency=far, loss=0.1, burst=3.0)
+    found = combine([Finding(coordinates, ("one",)), Finding(pings, ("two",))])
+    assert found.network == NetworkSpec(
+        latency=near, loss=0.1, burst=3.0, links=links, sites={"a": 1, "b": 1}
+    )
+    assert found.notes == ("one", "two")

@@ -1,0 +1,49 @@
+"""Descriptions from the TCP segments that tshark lists."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from swimnomad.base.faults import Latency
+from swimnomad.errors import UsageError
+from swimnomad.tools.measure.capture import study_capture
+
+HEAD = "tcp.stream\ttcp.len\ttcp.analysis.initial_rtt\ttcp.analysis.retransmission\n"
+SEGMENTS = f"""\
+{HEAD}0\t0\t\t
+0\t0\t0.040000000\t
+0\t200\t0.040000000\t
+0\t200\t0.040000000\t1
+1\t0\t0.020000000\t
+1\t1400\t0.020000000\t
+1\t1400\t0.020000000\t
+2\t10\t\t
+"""
+
+
+@pytest.mark.parametrize("separator", ["\t", ",", ";"])
+def test_handshakes_tell_round_trips_and_repeated_segments_losses(separator: str) -> None:
+    found = study_capture(SEGMENTS.replace("\t", separator), "capture.txt")
+    assert found.network.latency == Latency(
+        "quantiles", values=(0.01, 0.01, 0.02), shares=(0.0, 0.5, 1.0)
+    )
+    assert found.network.loss == 0.2
+    assert "Handshakes of 2 TCP connections" in found.notes[0]
+
+
+@pytest.mark.parametrize(
+    ("text", "complaint"),
+    [
+        ("", ": found no column tcp.stream; allowed is what `tshark -r FILE"),
+        ("UDP Conversations\nFilter:<No Filter>\n", ": found no column tcp.stream"),
+        (HEAD, ": found no TCP connection that began in it"),
+        (f"{HEAD}0\t10\t\t\n", ": found no TCP connection that began in it"),
+        (f"{HEAD}0\tmany\t0.1\t\n", ":2: found '0\\tmany"),
+        (f"{HEAD}0\t10\t0.1\t\n0\n", ":3: found '0'; allowed are 4 columns"),
+    ],
+)
+def test_what_is_no_list_of_segments_is_refused(text: str, complaint: str) -> None:
+    with pytest.raises(UsageError, match=re.escape("capture.txt" + complaint)):
+        study_capture(text, "capture.txt")

@@ -1,0 +1,50 @@
+"""What the logs of real Serf agents and Nomad servers tell."""
+
+from __future__ import annotations
+
+import pytest
+
+from swimnomad.scenario.backends.agents.events import AgentEvent
+from swimnomad.tools.report.log_events import longest_suspicion, read_line
+
+NOW = "2026/12/22 10:00:00"
+
+
+@pytest.mark.parametrize(
+    ("line", "event"),
+    [
+        (
+            "[INFO] serf: EventMemberJoin: b 10.0.0.2",
+            AgentEvent("member-joined", node="b"),
+        ),
+        (
+            "[INFO] serf: EventMemberLeave (forced): b 10.0.0.2",
+            AgentEvent("member-left", node="b", forced=True),
+        ),
+        (
+            "[INFO] serf: EventMemberFailed: b 10.0.0.2",
+            AgentEvent("member-failed", node="b"),
+        ),
+        (
+            "[INFO] memberlist: Suspect b has failed, no acks received",
+            AgentEvent("node-suspected", node="b", accuser="a"),
+        ),
+        (
+            "[INFO] memberlist: Marking b as failed, suspect timeout reached "
+            "(2 peer confirmations)",
+            AgentEvent("suspicion-ended", node="b", confirmations=2, outcome="failed"),
+        ),
+        (
+            "[WARN] memberlist: Refuting a suspect message (from: b)",
+            AgentEvent("self-refuted", node="a", claim="suspect", accuser="b"),
+        ),
+        ("[INFO] agent: Serf agent starting", None),
+    ],
+)
+def test_lines_of_the_log_are_events(line: str, event: AgentEvent | None) -> None:
+    assert read_line(f"{NOW} {line}", "a") == event
+
+
+@pytest.mark.parametrize(("members", "seconds"), [(3, 180), (10, 180), (100, 360)])
+def test_longest_suspicion_is_that_of_the_wan_profile(members, seconds):
+    assert longest_suspicion(members) == seconds

@@ -1,0 +1,135 @@
+"""The page of a run as a file, and the command that makes it."""
+
+from __future__ import annotations
+
+import base64
+import gzip
+import json
+import re
+from pathlib import Path
+
+import pytest
+
+from swimnomad.tools.report.page import make_page, write_page
+from swimnomad.tools.report.reader import read_record
+from tests.cli.cli_support import CommandLine
+from tests.tools.report.records import write_frozen_leader
+
+EVIL = '</script></title><img src="x" onerror="alert(1)">{{script}}'
+
+
+@pytest.fixture
+def swimnomad(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> CommandLine:
+    return CommandLine(capsys, monkeypatch)
+
+
+@pytest.fixture
+def record(tmp_path: Path) -> Path:
+    path = tmp_path / "record.jsonl"
+    write_frozen_leader(path)
+    return path
+
+
+def packed_in(page):
+    return re.search(r'id="record"[^>]*>([^<]*)</script>', page)[1]
+
+
+def lines_in(page):
+    return json.loads(gzip.decompress(base64.b64decode(packed_in(page))))
+
+
+def test_a_page_holds_its_record_and_loads_nothing(record: Path) -> None:
+    page = make_page(read_record(record))
+    lines = lines_in(page)
+    kept = record.with_name("kept.jsonl")
+    kept.write_text("\n".join(map(json.dumps, lines)))
+    assert read_record(kept) == read_record(record)
+    assert not re.search(r'(?:src|href)="(?!data:,)', page)
+    assert "{{" not in page
+
+
+def test_names_of_a_record_are_text(tmp_path: Path) -> None:
+    """They may come from the network, and so may what stands in a template's own signs."""
+    path = tmp_path / "record.jsonl"
+    write_frozen_leader(path, EVIL)
+    page = make_page(read_record(path))
+    assert "<img" not in page
+    assert page.count("</script>") == 2
+    assert "&lt;/script&gt;" in page
+
+
+def test_the_page_is_written_beside_its_record(swimnomad: CommandLine, record: Path) -> None:
+    outcome = swimnomad("report", str(record.parent))
+    page = record.with_name("report.html")
+    assert (outcome.status, outcome.out, outcome.err) == (0, f"written: {page}\n", "")
+    other = record.with_name("other.html")
+    assert swimnomad("report", str(record), "-o", str(other)).status == 0
+    assert other.read_bytes() == page.read_bytes()
+
+
+@pytest.mark.parametrize("scenario", ["short-freeze", "junk-flood", "two-regions"])
+def test_a_run_writes_the_page_that_its_record_gives_later(swimnomad, tmp_path, scenario):
+    assert swimnomad("run", scenario, "--report", str(tmp_path)).status == 0
+    later = tmp_path / "later.html"
+    assert swimnomad("report", str(tmp_path), "-o", str(later)).status == 0
+    assert later.read_bytes() == (tmp_path / "report.html").read_bytes()
+
+
+@pytest.mark.parametrize("is_trusted", [False, True])
+def test_a_large_record_is_packed_tighter_and_then_loses_its_packets(
+    swimnomad, tmp_path, monkeypatch, is_trusted
+):
+    assert swimnomad("run", "cascading-pause", "--report", str(tmp_path)).status == 0
+    path = tmp_path / "report.html"
+
+    def smaller_than(page):
+        limit = len(packed_in(page)) - 1
+        monkeypatch.setattr("swimnomad.tools.report.page.PACKED_MAX", limit)
+        write_page(tmp_path / "record.jsonl", path, is_trusted=is_trusted)
+        smaller = path.read_text(encoding="utf-8")
+        assert len(packed_in(smaller)) <= limit
+        return smaller
+
+    usual = path.read_text(encoding="utf-8")
+    tighter = smaller_than(usual)
+    assert lines_in(tighter) == lines_in(usual)
+    assert 'data-left-out=""' in tighter
+
+    shortened = smaller_than(tighter)
+    assert lines_in(shortened) == [line for line in lines_in(usual) if "message" not in line]
+    assert 'data-left-out="messages"' in shortened
+
+
+def test_what_is_no_record_is_refused(swimnomad: CommandLine, record: Path) -> None:
+    before = record.read_bytes()
+    outcome = swimnomad("report", str(record), "-o", str(record))
+    assert outcome.status == 2
+    assert "name another file" in outcome.err
+    assert record.read_bytes() == before
+
+    record.write_text('{"swimnomad-record": 99}\n')
+    outcome = swimnomad("report", str(record))
+    assert outcome.status == 2
+    assert "version 99" in outcome.err
+    assert not record.with_name("report.html").exists()
+
+    outcome = swimnomad("report", str(record.parent / "none"))
+    assert outcome.status == 2
+
+
+def test_a_run_shows_its_page_if_asked(
+    swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    opened: list[str] = []
+    monkeypatch.setattr("webbrowser.open", lambda url: opened.append(url) or True)
+    folder = tmp_path / "deep"
+    assert swimnomad("run", "kill-one", "--report", str(folder), "--open").status == 0
+    assert (
+        swimnomad("run", "kill-one", "--seeds", "1..2", "--report", str(folder), "--open").status
+        == 0
+    )
+    assert opened == [(folder / name).as_uri() for name in ("report.html", "index.html")]
+
+    outcome = swimnomad("run", "kill-one", "--open")
+    assert outcome.status == 2
+    assert "add --report DIR" in outcome.err

@@ -1,0 +1,216 @@
+"""The record of a run: lines there and back, records that are cut short, and what is none."""
+
+from __future__ import annotations
+
+import codecs
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from swimnomad.errors import UsageError
+from swimnomad.tools.report.reader import read_record
+from swimnomad.tools.report.record import (
+    KINDS,
+    CheckLine,
+    CutLine,
+    Ending,
+    ErrorLine,
+    Header,
+    HealthLine,
+    LeadsLine,
+    LifeLine,
+    MeetsLine,
+    MessageLine,
+    NodeLine,
+    OperationLine,
+    OverLine,
+    RefutesLine,
+    SeesLine,
+    SentLine,
+    StepLine,
+    SuspicionLine,
+    decode_line,
+    encode_line,
+)
+from swimnomad.tools.report.recorder import TEXT_MAX, Recorder
+from swimnomad.tools.report.writer import RecordWriter
+
+HEADER = Header(1, "0.1.0", "leader-frozen", "What it is.", "sim", 1, "local", 2)
+LINES = (
+    NodeLine(0.0, 0, "node-1", "global"),
+    NodeLine(0.0, 1, "node-2", "global"),
+    LifeLine(0.0, 0, "running"),
+    MeetsLine(0.01, 0, (1,)),
+    SeesLine(8.8, 0, 1, "suspect", 2, "somebody"),
+    CutLine(9.0, 1, True),
+    StepLine(9.0, "cut", "partition", "cut off node-2", (1,), 12.0),
+    OverLine(9.1, "cut"),
+    CheckLine(9.1, "leader", False, "one leader, within 5 s", "nobody leads"),
+    LeadsLine(9.2, None, 3, "global"),
+    ErrorLine(9.3, None, "nobody answers"),
+    SuspicionLine(9.5, 0, 1, 2, 1.25, "refuted"),
+    RefutesLine(9.4, 1, "suspect", 0, 3),
+    HealthLine(9.6, 1, 2),
+    OperationLine(4.0, 1, "write", "indeterminate", 8.0),
+    SentLine(10.0, {"ping": (12, 400)}),
+    MessageLine(9.4, 1, 0, "udp", None, ("ping node-1 #17",)),
+)
+
+
+@pytest.fixture
+def path(tmp_path):
+    return tmp_path / "record.jsonl"
+
+
+def write(path, ending=None):
+    writer = RecordWriter(path, HEADER)
+    for line in LINES:
+        writer.write(line)
+    writer.close(ending)
+
+
+@pytest.fixture
+def clock(monkeypatch):
+    """Real time as the writer sees it; it stands until a test moves it."""
+    clock = SimpleNamespace(now=1000.0)
+    monkeypatch.setattr("swimnomad.tools.report.writer.monotonic", lambda: clock.now)
+    return clock
+
+
+def test_a_record_reads_back_as_it_was_written(path):
+    write(path, Ending(12.0, {"passed": True}))
+    record = read_record(path)
+    assert record.header == HEADER
+    assert record.lines == LINES
+    assert record.ending == Ending(12.0, {"passed": True})
+    assert record.names == {0: "node-1", 1: "node-2"}
+
+
+def test_the_bytes_are_those_of_the_format():
+    assert encode_line(HEADER).startswith(b'{"swimnomad-record":1,"program":"0.1.0","scenario"')
+    assert encode_line(LINES[4]) == b'[8.8,"sees",0,1,"suspect",2,"somebody"]'
+    assert encode_line(LINES[-1]) == b'[9.4,"message",1,0,"udp",null,["ping node-1 #17"]]'
+
+
+def test_a_killed_run_leaves_all_but_its_torn_line(path):
+    write(path)
+    whole = path.read_bytes()
+    path.write_bytes(whole[:-9])
+    record = read_record(path)
+    assert record.lines == LINES[:-1]
+    assert record.ending is None
+    path.write_bytes(whole + b'[10.1,"error",0,"\xe2\x82' + bytes(500))
+    assert read_record(path).lines == LINES
+
+
+def test_later_versions_may_add_kinds_and_fields(path):
+    write(path)
+    with path.open("ab") as file:
+        file.write(b'[10.1,"weather",{"rain":true}]\n[10.2,"health",1,0,"why"]\n')
+    assert read_record(path).lines == (*LINES, HealthLine(10.2, 1, 0))
+
+
+@pytest.mark.parametrize("change", ["mark", "crlf", "utf-16", "empty rows"])
+def test_records_that_an_editor_saved_are_read(path, change):
+    write(path)
+    data = path.read_bytes()
+    saved = {
+        "mark": codecs.BOM_UTF8 + data,
+        "crlf": data.replace(b"\n", b"\r\n"),
+        "utf-16": data.decode().encode("utf-16"),
+        "empty rows": data.replace(b"\n", b"\n\n"),
+    }
+    path.write_bytes(saved[change])
+    assert read_record(path).lines == LINES
+
+
+@pytest.mark.parametrize(
+    ("data", "said"),
+    [
+        (b"", "found an empty file"),
+        (b"{}\n", "not the record of a run"),
+        (b'{"version":1,"seed":1}\n', "not the record of a run"),
+        (b"\x89PNG\r\n\x1a\n", "not the record of a run"),
+        (b'{"swimnomad-record":2}\n', "has version 2 of the format; readable are 1 to 1"),
+        (b'{"swimnomad-record":1}\n[0,"health",0]\n[1,"health",0,1]\n', ":2: "),
+        (b'{"swimnomad-record":1}\n[0]\n[1,"health",0,1]\n', ":2: found no array"),
+    ],
+)
+def test_what_is_no_record_is_refused_in_a_sentence(path, data, said):
+    path.write_bytes(data)
+    with pytest.raises(UsageError) as refusal:
+        read_record(path)
+    assert str(refusal.value).startswith(str(path))
+    assert said in str(refusal.value)
+
+
+def test_a_missing_record_is_refused(path):
+    with pytest.raises(UsageError, match="allowed is a file that can be read"):
+        read_record(path)
+
+
+def test_each_kind_of_line_reads_back():
+    assert {type(line) for line in LINES} == set(KINDS.values())
+    assert [decode_line(encode_line(line)) for line in LINES] == list(LINES)
+
+
+def test_a_recorder_numbers_nodes_and_gathers_whom_one_meets(path):
+    recorder = Recorder(path)
+    recorder.start(HEADER)
+    recorder.life(0.0, "a", "eu", "running")
+    for subject in ("b", "c"):
+        recorder.saw(0.5, "a", subject, "alive")
+    recorder.saw(0.50049, "a", "b", "suspect", 1, "c")
+    recorder.saw(1.0, "b", "a", "failed", 1, "stranger")
+    recorder.stop(2.0)
+    assert [encode_line(line) for line in read_record(path).lines] == [
+        b'[0.0,"node",0,"a","eu"]',
+        b'[0.0,"life",0,"running"]',
+        b'[0.5,"node",1,"b",""]',
+        b'[0.5,"node",2,"c",""]',
+        b'[0.5,"meets",0,[1,2]]',
+        b'[0.5,"sees",0,1,"suspect",1,2]',
+        b'[1.0,"sees",1,0,"failed",1,"stranger"]',
+    ]
+
+
+def test_texts_from_the_network_are_short_and_only_text(path):
+    recorder = Recorder(path)
+    recorder.start(HEADER)
+    recorder.error(0.0, None, "\x1b[31m" + "x" * 10_000)
+    recorder.saw(0.0, "a", "b", "suspect", 1, "caf\udce9\n")
+    recorder.stop(2.0)
+    error, *_, sees = read_record(path).lines
+    assert error.text.startswith("\\x1b[31mx")
+    assert len(error.text) <= TEXT_MAX + 3
+    assert sees.accuser == "caf\\udce9\\n"
+
+
+def test_a_full_disk_ends_the_record_and_not_the_run():
+    recorder = Recorder(Path("/dev/full"))
+    recorder.start(HEADER)
+    for second in range(10):
+        recorder.health(second * 2.0, "a", 1)
+    recorder.stop(20.0)
+    assert recorder.problem is not None
+
+
+def test_the_manual_describes_every_kind_of_line():
+    manual = (Path(__file__).parents[3] / "docs" / "records.md").read_text()
+    rows = [row.split("`")[1] for row in manual.splitlines() if row.startswith("| `")]
+    assert rows == list(KINDS)
+
+
+@pytest.mark.parametrize("backend", ["sim", "live"])
+def test_lines_are_written_after_a_real_second_even_if_nothing_is_sent(path, clock, backend):
+    recorder = Recorder(path)
+    recorder.start(Header(1, backend=backend))
+    recorder.health(3.0, "node-1", 1)
+    clock.now += 0.9
+    recorder.sent(500.0, {})
+    assert read_record(path).lines == ()
+    clock.now += 0.2
+    recorder.sent(501.0, {})
+    assert read_record(path).lines[-1] == HealthLine(3.0, 0, 1)
+    recorder.close()

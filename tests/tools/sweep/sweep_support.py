@@ -1,0 +1,34 @@
+"""An engine that runs jobs in this process and counts them."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Generator, Iterable
+from typing import Any
+
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.tools.sweep.runs import RunRequest
+
+
+class CountingEngine:
+    """Does one job after the other; `seeds` are those that were really run."""
+
+    workers = 1
+
+    def __init__(self) -> None:
+        self.seeds: list[int] = []
+
+    def run(self, work: Callable[[Any], Any], jobs: Iterable[Any]) -> Generator[tuple[int, Any]]:
+        for number, job in enumerate(jobs):
+            if isinstance(job, RunRequest):
+                self.seeds.append(job.seed)
+            yield number, work(job)
+
+
+def kill_one(name: str = "crash", **settings: object) -> Scenario:
+    """A crash in a cluster of three."""
+    overrides = "".join(f"{key}: {value}, " for key, value in settings.items())
+    return load_text(
+        f"name: {name}\ncluster: {{nodes: 3, start: converged, overrides: {{{overrides}}}}}\n"
+        "steps: [kill: node-1]\nexpect: [{detected: , within: 60s}]\n"
+    )

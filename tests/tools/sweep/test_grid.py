@@ -1,0 +1,146 @@
+"""Combinations of settings: where they go in a file, and what is refused."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from swimnomad.errors import UsageError
+from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.tools.sweep.grid import Grid, parse_setting
+
+TEXT = """\
+cluster: {nodes: 3, start: converged}
+network: {latency: 1ms}
+steps:
+  - {at: 1s, kill: node-1, id: crash}
+  - {at: 20s, loss: {target: node-2, share: 10%}}
+  - heal
+expect: {detected: , within: 60s, of: crash}
+"""
+
+
+@pytest.fixture
+def file(tmp_path: Path) -> Path:
+    path = tmp_path / "lab.yaml"
+    path.write_text(TEXT)
+    return path
+
+
+def grid(file: Path, *settings: str) -> Grid:
+    return Grid(file, list(map(parse_setting, settings)))
+
+
+def test_every_combination_is_the_file_with_other_values(file: Path) -> None:
+    found = grid(file, "cluster.nodes=3,[a, b]", "network.latency=5ms,{uniform: [1ms, 9ms]},2ms")
+    assert len(found) == 6
+    assert list(found)[4] == ("[a, b]", "{uniform: [1ms, 9ms]}")
+    # The file names node-1, so the second number of nodes is no use here.
+    scenario = found.scenario(("3", "{uniform: [1ms, 9ms]}"))
+    written = TEXT.replace("latency: 1ms", "latency: {uniform: [1ms, 9ms]}")
+    assert scenario == load_text(written, source="lab")
+    assert found.scenario(("3", "1ms")) == load_scenario(file)
+
+
+@pytest.mark.parametrize(
+    ("setting", "old", "new"),
+    [
+        ("cluster.overrides.probe_interval=2s", "3,", "3, overrides: {probe_interval: 2s},"),
+        ("steps[0].at=3s", "at: 1s", "at: 3s"),
+        ("steps[0].kill.target=node-*", "kill: node-1", "kill: 'node-*'"),
+        ("steps[0].after=2s", "at: 1s, ", "at: 1s, after: 2s, "),
+        ("steps[2].heal.step=[]", "- heal", "- heal: {step: []}"),
+        ("expect[0].within=50s", "within: 60s", "within: 50s"),
+        ("expect[0].detected.of=node-1", "detected: ", "detected: {of: node-1}"),
+        ("network={loss: 1%}", "{latency: 1ms}", "{loss: 1%}"),
+        ("duration=90s", "steps:", "duration: 90s\nsteps:"),
+    ],
+)  # fmt: skip
+def test_a_key_leads_to_its_place(file: Path, setting: str, old: str, new: str) -> None:
+    found = grid(file, setting)
+    assert old in TEXT
+    try:
+        wanted = load_text(TEXT.replace(old, new), source="lab")
+    except UsageError as error:  # both are refused, for the same reason
+        with pytest.raises(UsageError, match=re.escape(str(error).partition(": ")[2])):
+            found.scenario(next(iter(found)))
+    else:
+        assert found.scenario(next(iter(found))) == wanted
+
+
+def test_an_anchor_that_others_use_stays_as_it_is(tmp_path: Path) -> None:
+    file = tmp_path / "lab.yaml"
+    file.write_text(
+        "cluster: {nodes: 4}\nsteps:\n"
+        "  - {at: 1s, loss: &bad {target: node-1, share: 5%}}\n  - {at: 9s, loss: *bad}\n"
+        "expect: converged\n"
+    )
+    steps = grid(file, "steps[0].loss.share=50%").scenario(("50%",)).steps
+    assert [msgspec.to_builtins(step.args)["share"] for step in steps] == [0.5, 0.05]
+
+
+@pytest.mark.parametrize(
+    ("settings", "words"),
+    [
+        (["cluster.nodes"], "found 'cluster.nodes'; allowed is KEY=VALUE,VALUE"),
+        (["cluster..nodes=3"], "found 'cluster..nodes=3'; allowed is KEY=VALUE"),
+        (["cluster.nodes="], "cluster.nodes: found an empty value in ''"),
+        (["cluster.nodes=3,,4"], "cluster.nodes: found an empty value"),
+        (["cluster.nodes=3,4,3"], "cluster.nodes: found '3' twice"),
+        (["cluster.nodes=[a, b"], "cluster.nodes: a bracket or quote is not closed"),
+        (["cluster.nodes=3", "cluster.nodes=4"], "--set cluster.nodes: found twice"),
+        (["cluster.nodse=3"], "--set cluster.nodse: unknown key; .*did you mean 'nodes'"),
+        (["clutser.nodes=3"], "--set clutser.nodes: unknown key; .*did you mean 'cluster'"),
+        (["probe_interval=3s"], "did you mean 'cluster.overrides.probe_interval'"),
+        (["loss=3%"], "did you mean 'network.loss'"),
+        (["cluster.overrides.probe_intervall=3s"], "did you mean 'probe_interval'"),
+        (["network.loss=5%,x"], "--set network.loss: found 'x'; allowed is a percentage"),
+        (["network.latency={normal: 5ms}"], "--set network.latency.normal: found '5ms'"),
+        (["steps[7].at=3s"], r"--set steps\[7\]: the file has 3 there"),
+        (["steps[0].at.x=3s"], r"steps\[0\].at.x: the file has '1s' at steps\[0\].at; set that"),
+        (["cluster.nodes=1"], r"with cluster.nodes=1: .*lab.yaml:5: steps\[1\].loss.target"),
+        ([f"network.{one}={','.join(map(str, range(999)))}" for one in ("loss", "burst", "mtu")],
+         "found 997,002,999 combinations; allowed are 10,000"),
+    ],
+)  # fmt: skip
+def test_what_cannot_run_is_refused_in_one_sentence(
+    file: Path, settings: list[str], words: str
+) -> None:
+    def load_all() -> None:
+        found = grid(file, *settings)
+        for values in found:
+            found.scenario(values)
+
+    with pytest.raises(UsageError, match=words) as refusal:
+        load_all()
+    assert "\n" not in str(refusal.value)
+
+
+def test_loss_can_begin_at_0_where_the_file_has_bursts(file: Path) -> None:
+    file.write_text(TEXT.replace("latency: 1ms", "loss: 5%, burst: 3"))
+    found = grid(file, "network.loss=0,1%")
+    networks = [found.scenario(values).network for values in found]
+    assert [(one.loss, one.burst) for one in networks] == [(0.0, 0.0), (0.01, 3.0)]
+
+
+def test_a_network_of_its_own_file_can_be_varied(file: Path) -> None:
+    """Also if its traces stand in yet another folder."""
+    (file.parent / "networks").mkdir()
+    (file.parent / "networks" / "office.yaml").write_text("latency: {trace: line.txt}\nloss: 2%\n")
+    (file.parent / "networks" / "line.txt").write_text("0.001\n0.003\n")
+    file.write_text(TEXT.replace("{latency: 1ms}", "networks/office.yaml"))
+    found = grid(file, "network.loss=3%")
+    network = found.scenario(("3%",)).network
+    assert network == msgspec.structs.replace(load_scenario(file).network, loss=0.03)
+    found = grid(file, "network=networks/office.yaml,three-regions", "network.mtu=900")
+    networks = [found.scenario(values).network for values in found]
+    assert [one.mtu for one in networks] == [900, 900]
+    assert [bool(one.links) for one in networks] == [False, True]
+
+
+def test_headings_are_short_but_not_the_same(file: Path) -> None:
+    found = grid(file, "steps[0].at=1s", "expect[0].at=3s", "cluster.nodes=3")
+    assert found.headings == ("steps[0].at", "expect[0].at", "nodes")

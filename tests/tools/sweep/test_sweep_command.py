@@ -1,0 +1,177 @@
+"""`swimnomad sweep`: the table, the files, and what is done again."""
+
+from __future__ import annotations
+
+import csv
+import io
+import json
+import sqlite3
+from pathlib import Path
+
+import pytest
+
+from swimnomad.cli.common import output
+from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.sweep import sweep as sweep_module
+from tests.cli.cli_support import CommandLine
+
+TEXT = """\
+cluster: {nodes: 3, start: converged}
+steps: [kill: node-1]
+expect: {detected: , within: 60s}
+"""
+PROBES = "cluster.overrides.probe_interval=1s,2s"
+
+
+@pytest.fixture
+def swimnomad(
+    capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> CommandLine:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "cache"))
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "lab.yaml").write_text(TEXT)
+    return CommandLine(capsys, monkeypatch)
+
+
+def test_the_table_is_the_same_with_any_number_of_processes(swimnomad: CommandLine) -> None:
+    words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..7", "--json", "-")
+    one = swimnomad(*words, "--jobs", "1", "--keep", "one")
+    two = swimnomad(*words, "--jobs", "2", "--keep", "two")
+    assert one.status == two.status == 0
+    assert one.out == two.out
+    first, second = one.json()["combinations"]
+    assert first["settings"] == {"cluster.overrides.probe_interval": "1s"}
+    assert first["runs"] == 7
+    assert first["passed"]["value"] == 1
+    assert second["changes"] == {
+        "detection_p50_s": 1,
+        "detection_p99_s": 1,
+        "messages_per_node_second": -1,
+        "bytes_per_node_second": -1,
+    }
+    assert (
+        first["measures"]["detection_p50_s"]["low"] < first["measures"]["detection_p50_s"]["high"]
+    )
+
+
+def test_a_sweep_with_more_seeds_and_values_does_what_is_missing(swimnomad: CommandLine) -> None:
+    first = swimnomad("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..3", "--jobs", "1")
+    assert "2 combinations × 3 seeds = 6 runs\ncache: " in first.err
+    wider = ("sweep", "lab.yaml", "--set", f"{PROBES},3s", "--seeds", "2..4", "--jobs", "1")
+    assert "3 combinations × 3 seeds = 9 runs, 4 of them cached" in swimnomad(*wider).err
+    assert "= 9 runs, 9 of them cached" in swimnomad(*wider).err
+
+
+def test_an_interrupted_sweep_shows_what_it_has_and_goes_on_later(
+    swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..3", "--jobs", "1")
+    whole = swimnomad(*words, "--json", "-", "--keep", "other").out
+    run_all, done = sweep_module.run_all, 0
+
+    def interrupted(*args: object) -> object:
+        nonlocal done
+        for found in run_all(*args):  # type: ignore[arg-type]
+            done += 1
+            if done == 4:
+                raise KeyboardInterrupt
+            yield found
+
+    with monkeypatch.context() as patch:
+        patch.setattr(sweep_module, "run_all", interrupted)
+        cut = swimnomad(*words)
+    assert cut.status == 1
+    assert "interrupted with 3 runs to do" in cut.err
+    assert "2 of 2" in cut.out
+    assert "1 of 1" in cut.out
+    again = swimnomad(*words, "--json", "-")
+    assert "4 of them cached" in again.err  # the fourth was kept, though nobody saw it
+    assert again.out == whole
+
+
+def test_rows_for_other_programs(swimnomad: CommandLine, tmp_path: Path) -> None:
+    words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "5..6", "--jobs", "1", "--csv", "-")
+    table = list(csv.DictReader(io.StringIO(swimnomad(*words).out)))
+    assert [row["cluster.overrides.probe_interval"] for row in table] == ["1s", "2s"]
+    assert table[0]["runs"] == "2"
+    assert table[0]["detection_p50_s_high"] == ""  # not known from two runs
+    found = swimnomad(*words, "--each-run", "--parquet", "runs.parquet")
+    runs = list(csv.DictReader(io.StringIO(found.out)))
+    assert [(row["seed"], row["false_positives"]) for row in runs] == [("5", "0"), ("6", "0")] * 2
+    parquet = pytest.importorskip("pyarrow.parquet")
+    rows = parquet.read_table(tmp_path / "runs.parquet").to_pylist()
+    assert [str(row["detection_p50_s"]) for row in rows] == [row["detection_p50_s"] for row in runs]
+
+
+def test_a_narrow_terminal_gets_several_tables(
+    swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    words = ("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..1", "--jobs", "1")
+    monkeypatch.setattr(output, "TEXT_WIDTH", 200)
+    wide = swimnomad(*words).out
+    monkeypatch.setattr(output, "TEXT_WIDTH", 60)
+    narrow = swimnomad(*words).out
+    assert wide.count("\nprobe_interval ") == 1
+    assert narrow.count("\nprobe_interval ") > 1
+    assert max(map(len, narrow.splitlines())) <= 60
+    assert sorted(set(wide.split())) == sorted(set(narrow.split()))
+
+
+def test_numbers_are_those_of_the_runs(swimnomad: CommandLine) -> None:
+    """As `run` gives them for the same file with the value written into it."""
+    Path("slow.yaml").write_text(TEXT.replace("3,", "3, overrides: {probe_interval: 2s},"))
+    swimnomad("run", "slow.yaml", "--seed", "3", "--json", "run.json")
+    run = json.loads(Path("run.json").read_text())
+    found = swimnomad(
+        "sweep", "lab.yaml", "--set", PROBES, "--seeds", "3..3", "--jobs", "1", "--json", "-"
+    ).json()["combinations"][1]
+    assert found["slowest_seed"] == 3
+    assert found["measures"]["detection_p99_s"]["value"] == run["detection"]["p99_s"]
+    seconds = run["nodes"] * run["cluster_seconds"]
+    assert found["measures"]["bytes_per_node_second"]["value"] == run["bytes"] / seconds
+
+
+def test_what_cannot_be_done_is_said_before_anything_runs(
+    swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    def run(*_: object) -> Result:
+        raise AssertionError
+
+    monkeypatch.setattr(sweep_module, "run_all", run)
+    lab = ("sweep", "lab.yaml")
+    swimnomad(*lab).assert_usage_error("--set")
+    swimnomad(*lab, "--set", "cluster.nodes=3,x").assert_usage_error("cluster.nodes: found 'x'")
+    swimnomad(*lab, "--set", "cluster.nodes").assert_usage_error("KEY=VALUE")
+    swimnomad(*lab, "--set", PROBES, "--seeds", "1..900000").assert_usage_error(
+        "2 combinations with 900,000 seeds are 1,800,000 runs; allowed are 1,000,000"
+    )
+    swimnomad(*lab, "--set", PROBES, "--csv", "-", "--json", "-").assert_usage_error("--csv")
+    swimnomad(*lab, "--set", PROBES, "--parquet", "-").assert_usage_error("--parquet")
+    swimnomad(*lab, "--set", PROBES, "--keep", "lab.yaml/x").assert_usage_error("cannot keep")
+
+
+def test_a_cache_that_cannot_be_written_is_no_reason_to_stop(
+    swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "lab.yaml"))
+    found = swimnomad("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..1", "--jobs", "1")
+    assert found.status == 0
+    assert "--keep DIR names another folder" in found.err
+
+
+@pytest.mark.parametrize("pages", [1, 2], ids=["full at the start", "fills up"])
+def test_a_full_cache_disk_causes_one_warning(swimnomad, monkeypatch, pages):
+    connect = sqlite3.connect
+
+    def connect_with_quota(*args, **options):
+        database = connect(*args, **options)
+        database.execute(f"pragma max_page_count = {pages}")
+        return database
+
+    monkeypatch.setattr(sqlite3, "connect", connect_with_quota)
+    words = ("--set", PROBES, "--seeds", "1..8", "--jobs", "1", "--keep", "full")
+    found = swimnomad("sweep", "lab.yaml", *words, "--each-run", "--csv", "-")
+    assert found.status == 0
+    assert len(list(csv.DictReader(io.StringIO(found.out)))) == 16
+    (warning,) = [line for line in found.err.splitlines() if "warning" in line]
+    assert "disk is full; continuing without" in warning

@@ -31,6 +31,8 @@ _DRAFT_SUFFIX: Final = ".draft"
 _MAGIC: Final = b"SnRsnap1"
 _TAIL: Final = struct.Struct(">8sIQ32s")
 _PIECE: Final = 1024 * 1024
+_SYNC_BYTES: Final = 4 * 1024 * 1024
+"""Bytes written between two syncs; one large sync would delay those of the Raft log."""
 _DESCRIPTION_BYTES_MAX: Final = 1024 * 1024
 
 
@@ -53,7 +55,7 @@ class SnapshotDraft:
         self._path = path
         self._file: BinaryIO | None = path.open("xb")
         self._digest = hashlib.sha256()
-        self.size = 0
+        self.size = self._synced = 0
 
     @property
     def is_open(self) -> bool:
@@ -66,10 +68,16 @@ class SnapshotDraft:
         Raises:
             OSError: They cannot be written.
         """
-        if self._file is not None:
-            self._file.write(data)
-            self._digest.update(data)
-            self.size += len(data)
+        for start in range(0, len(data), _SYNC_BYTES):
+            if (file := self._file) is None:
+                return
+            piece = memoryview(data)[start : start + _SYNC_BYTES]
+            file.write(piece)
+            self._digest.update(piece)
+            self.size += len(piece)
+            if self.size - self._synced >= _SYNC_BYTES:
+                os.fsync(file.fileno())
+                self._synced = self.size
 
     def finish(self, path: Path, snapshot: Snapshot) -> None:
         """Describe the contents and make the file durable under its own name.

@@ -25,7 +25,7 @@ import sqlite3
 import struct
 import zlib
 from collections.abc import Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final, NamedTuple, NoReturn
 
@@ -50,6 +50,9 @@ FORMAT: Final = 1
 FORMAT_WITH_RESTORES: Final = 2
 """Since a restored state went through the log, whose entries earlier versions cannot read."""
 CHECKPOINT_BYTES: Final = 4 * 1024 * 1024
+COMPACTION_BYTES: Final = 1024 * 1024
+"""Bytes of compacted entries that one write deletes, in addition to as many as it adds. Heartbeats
+wait for writes, and deleting a restored state at once takes seconds."""
 _MAGIC: Final = b"SQLite format 3\0"
 _BOLT_MAGIC: Final = bytes.fromhex("edda0ced")
 _MARK: Final = struct.Struct(">4sQI")
@@ -120,6 +123,7 @@ class RaftDatabase:
         self._is_broken = False
         self._format = FORMAT
         self._written = 0  # bytes since the last checkpoint, roughly
+        self._compact_until = 0
         self._connection: sqlite3.Connection | None = None
         self.head = Head()
         try:
@@ -192,8 +196,11 @@ class RaftDatabase:
         connection, head = self._connected, self.head
         try:
             connection.execute("BEGIN IMMEDIATE")
+            before = self._written
             for change in changes:
                 head = self._apply(connection, head, change)
+            if self._compact_until >= head.first:
+                head = self._compact(connection, head, COMPACTION_BYTES + self._written - before)
             head = head._replace(sequence=head.sequence + 1)
             self._write_head(connection, head)
             connection.execute("COMMIT")
@@ -348,10 +355,11 @@ class RaftDatabase:
                 connection.execute("DELETE FROM log WHERE number >= ?", (first,))
                 return head._replace(last=max(min(head.last, first - 1), head.first - 1))
             case PersistCompaction(last):
-                if last < head.first:
+                if last <= head.last:  # No gap arises, so later writes may finish this.
+                    self._compact_until = max(self._compact_until, last)
                     return head
                 connection.execute("DELETE FROM log WHERE number <= ?", (last,))
-                return head._replace(first=last + 1, last=max(head.last, last))
+                return head._replace(first=last + 1, last=last)
             case PersistEntries(entries):
                 if not entries:
                     return head
@@ -363,6 +371,17 @@ class RaftDatabase:
                     "INSERT INTO log VALUES (?, ?, ?, ?, ?)", map(self._row, entries)
                 )
                 return head._replace(last=entries[-1].index)
+
+    def _compact(self, connection: sqlite3.Connection, head: Head, budget: int) -> Head:
+        """Delete about `budget` bytes of the oldest compacted entries; return the new head."""
+        query = "SELECT number, length(data) + 64 FROM log WHERE number <= ? ORDER BY number"
+        last, size = head.first - 1, 0
+        with closing(connection.execute(query, (self._compact_until,))) as rows:
+            while size < budget and (row := rows.fetchone()):
+                last, size = row[0], size + row[1]
+        connection.execute("DELETE FROM log WHERE number <= ?", (last,))
+        self._written += size  # SQLite may overwrite what it deletes.
+        return head._replace(first=last + 1)
 
     def _row(self, entry: LogEntry) -> tuple[int, int, int, bytes, int]:
         data = entry_data(entry)

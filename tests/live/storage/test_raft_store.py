@@ -17,7 +17,7 @@ from swimnomad.errors import UsageError
 from swimnomad.live.storage import snapshots as raft_snapshots
 from swimnomad.live.storage.raft_directory import DiskStore, MemoryStore, RaftStore, open_store
 from swimnomad.live.storage.snapshots import DIRECTORY
-from swimnomad.live.storage.sqlite_log import FILE, MARK, RaftDatabase
+from swimnomad.live.storage.sqlite_log import COMPACTION_BYTES, FILE, MARK, RaftDatabase
 from swimnomad.protocol.raft.effects import (
     PersistCompaction,
     PersistEntries,
@@ -136,6 +136,30 @@ def test_a_log_that_was_compacted_beyond_its_end_goes_on_behind(tmp_path: Path) 
         store.write([entries(21, 22, term=5)])
     with opened(tmp_path) as (_, stored):
         assert (stored.log.first_index, stored.log.last_index) == (21, 22)
+
+
+def test_a_large_compaction_is_spread_over_the_following_writes(tmp_path: Path) -> None:
+    size = COMPACTION_BYTES // 2
+    with opened(tmp_path) as (store, _):
+        store.write([PersistTerm(1, None), entries(1, 6, size=size)])
+        keep(store, Snapshot(6, 1, SERVERS, 1, 3), b"abc")
+        store.write([PersistCompaction(6)])
+    with opened(tmp_path) as (store, stored):
+        assert (stored.log.first_index, stored.log.last_index) == (3, 6)
+        store.write([PersistCompaction(6)])
+        store.write([entries(7, 7)])
+        store.write([entries(8, 8)])
+    with opened(tmp_path) as (_, stored):
+        assert (stored.log.first_index, stored.log.last_index) == (7, 8)
+
+
+def test_a_snapshot_that_is_synced_in_pieces_is_whole(tmp_path: Path) -> None:
+    contents = bytes(range(251)) * 40_000
+    with opened(tmp_path) as (store, _):
+        store.write([PersistTerm(1, None), entries(1, 1)])
+        keep(store, Snapshot(1, 1, SERVERS, 1, len(contents)), contents)
+    with opened(tmp_path) as (store, stored), store.open_contents(stored.snapshot) as file:
+        assert file.read(stored.snapshot.size) == contents
 
 
 def test_truncation_takes_nothing_that_is_not_there(tmp_path: Path) -> None:

@@ -31,19 +31,23 @@ from tests.nomad.state.state_support import uuid
 SETTINGS = 'fake_jobs = true\n  failover_heartbeat_ttl = "1h"'
 """The nodes of the backup send no heartbeats."""
 REQUEST_SECONDS = 600.0
-LONG_FILTER = quote(" or ".join(f"Name == n{number}" for number in range(200)))
+LONG_FILTER = quote(" or ".join(f"Type == t{number}" for number in range(200)))
 LISTS = (
     "jobs",
     "evaluations",
     "deployments",
     "scaling/policies",
     "nodes",
+    "node/pools",
+    "node/pool/default/jobs",
+    "node/pool/all/nodes",
     "namespaces",
     "acl/tokens",
     "acl/policies",
     "allocations",
     "allocations?per_page=10&pretty",
-    f"allocations?filter={LONG_FILTER}",
+    "allocations?filter=JobID==job-1",
+    f"evaluations?filter={LONG_FILTER}",
     f"node/{uuid(1)}/allocations",
     "job/job-1/allocations",
     "job/job-1/evaluations",

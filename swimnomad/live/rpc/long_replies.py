@@ -17,6 +17,7 @@ from swimnomad.live.rpc.limits import REPLY_BYTES_MAX
 from swimnomad.live.runtime.timeslices import SMALL_INPUT_BYTES, offload, run_sliced
 from swimnomad.nomad.api.fields import ApiRecord, Codec, codec_of, first_field, shown_type
 from swimnomad.nomad.api.operations import Answered, Operation
+from swimnomad.nomad.state.work import Deduplicator
 from swimnomad.protocol.wire.dialect import pack
 from swimnomad.protocol.wire.go_dialect import Record, pack_list_head, pack_map_head
 from swimnomad.protocol.wire.long_lists import extract_lists_untrusted
@@ -98,7 +99,8 @@ async def decode_rpc_reply_untrusted(operation: Operation, body: bytes) -> Any: 
     """
     rows, found = _rows_of(operation.reply_type), None
     if rows is not None and not rows.is_map and len(body) > SMALL_INPUT_BYTES:
-        work = extract_lists_untrusted(body, {(rows.key,): rows.codec.decode_untrusted})
+        decode, share = rows.codec.decode_untrusted, Deduplicator().share
+        work = extract_lists_untrusted(body, {(rows.key,): lambda row: share(decode(row))})
         body, lists = await run_sliced(work)
         found = lists.get((rows.key,))
     reply = await offload(partial(operation.reply.decode_untrusted, body), body)

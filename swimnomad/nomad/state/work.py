@@ -13,11 +13,12 @@ from msgspec.structs import astuple, force_setattr, replace
 
 from swimnomad.base.incremental import Incremental, run_now, sort
 from swimnomad.base.names import Value
-from swimnomad.nomad.api.job_records import Allocation, Deployment, Evaluation, NomadJob
+from swimnomad.nomad.api.job_records import Allocation, AllocStub, Deployment, Evaluation, NomadJob
 from swimnomad.nomad.state.tables import Table
 
 Work = NomadJob | Evaluation | Allocation | Deployment
 W = TypeVar("W", bound=Work)
+T = TypeVar("T")
 
 THIS_ENTRY: Final = 2**63 - 1
 """In a field of a proposed record: the index of its log entry, which is not known before."""
@@ -69,15 +70,15 @@ class Deduplicator:
     """Makes the allocations of a task group share the field values that are equal.
 
     Decoding gives each allocation its own resources and task states. At the limit of jobs those are
-    two million containers, which Python's garbage collector would traverse in a single pause.
+    two million containers, and traversing or freeing them would be a single long pause.
     """
 
     def __init__(self) -> None:
-        self._previous: dict[tuple[str, str], Allocation] = {}
+        self._previous: dict[tuple[str, str], AllocStub] = {}
 
-    def share(self, record: W) -> W:
+    def share(self, record: T) -> T:
         """Deduplicate a record in place; nothing else may refer to it yet."""
-        if isinstance(record, Allocation):
+        if isinstance(record, AllocStub):
             group = record.job_id, record.task_group
             previous = self._previous.get(group, record)
             values = zip(record.__struct_fields__, astuple(previous), astuple(record), strict=True)

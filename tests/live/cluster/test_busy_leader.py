@@ -10,8 +10,8 @@ from tests.live import busy_leader
 @pytest.mark.needs("time")
 async def test_reading_every_list_of_1000_jobs_during_writes_keeps_the_leader(tmp_path):
     # The lease is 1 s with this multiplier, because other tests compete for the CPU and the disk.
-    # Without time slices, the filtered list alone would block the leader for several seconds.
-    outcome = await busy_leader.run(JOBS_MAX, 10, tmp_path, multiplier=2)
+    # Without time slices, the lists of allocations would block the leader for several seconds.
+    outcome = await busy_leader.run(JOBS_MAX, 20, tmp_path, multiplier=2)
     assert outcome.problems == []
     assert len(outcome.write_seconds) > 1
     assert all(size for label, _, size in outcome.responses if "GET" in label)

@@ -232,7 +232,8 @@ class RpcConfig(Value, frozen=True):
     """The `rpc` block, our own: bounds of the RPC port that Nomad has no names for.
 
     Connections of all clients together, those of them that have not said what they are yet, live
-    streams that a peer may have on one session, bytes of one request, reply or piece of a stream.
+    streams that a peer may have on one session, bytes of one request or piece of a stream.
+    A reply may have 16 times as many bytes.
     """
 
     connections_max: int = 4096

@@ -77,7 +77,10 @@ def test_a_recurring_fault_skips_a_round_in_which_its_target_is_down():
 def test_rolling_visits_every_node_once_in_order(on):
     rolling = "{target: [c, a], batch: 3, wait: 2s, steps: [{pause: {target: each, for: 1s}}]}"
     log = run(ZONES + f"steps: [{{rolling: {rolling}}}]\nduration: 1s", on)
-    assert "paused a-1, c-1, c-2 and a-2 for 1 s in turn" in " ".join(log.result.summary)
+    assert "paused a-1, a-2, c-1 and c-2 for 1 s in turn" in " ".join(log.result.summary)
+    if on == "sim":
+        paused = [(time, node) for time, node, life in log.lives if life == "paused"]
+        assert paused == [(3, "a-2")]  # The first batch was paused at 0 s.
     assert log.result.cluster_seconds == 4
 
 

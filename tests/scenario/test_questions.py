@@ -66,7 +66,7 @@ def test_an_outdated_address_is_named():
 def test_graceful_leaves_that_a_peer_saw_as_failures_are_reported():
     result = run(text_of("rolling"))
     assert result.summary[0].startswith(
-        "node-17, node-12 and node-22 were marked failed once each despite a graceful leave"
+        "node-12, node-17 and node-22 were marked failed once each despite a graceful leave"
     )
     assert [flap.fault for flap in result.flap_episodes] == ["leave"] * 3
 

@@ -96,3 +96,14 @@ def test_the_journal_hash_and_traffic_need_verbose():
 )
 def test_durations_have_three_significant_digits(seconds, text):
     assert show_seconds(seconds) == text
+
+
+def test_a_node_that_is_still_paused_is_not_counted_as_converged():
+    result = run("""
+steps:
+  - {after: converged, pause: {target: node-3, for: 1s}}
+  - {after: 5s, pause: node-3}
+duration: 30s
+""")
+    assert re.search(r"paused node-3 for up to 2\d", result.summary[1])
+    assert result.summary[-1] == "Apart from node-3 (still paused), membership is converged."

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import NamedTuple
@@ -67,7 +68,12 @@ def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> st
         (place, count), *others = Counter(map(places.get, nodes)).items()
         if not others and count == sum(one == place for one in places.values()):
             return f"{'zone' if cluster.zones else 'region'} {place}"
-    return some_names(list(nodes))
+    return some_names(sorted(nodes, key=_natural_order))
+
+
+def _natural_order(name: str) -> list[tuple[int, str]]:
+    """Return a sort key that puts `node-2` before `node-10`."""
+    return [(len(part) if part.isdigit() else 0, part) for part in re.split(r"(\d+)", name)]
 
 
 def _phrases(
@@ -100,6 +106,8 @@ def _duration(group: Sequence[ExecutedStep], now: float) -> str:
     lengths = [fault.end - fault.start for fault in faults if fault.start < fault.end <= now]
     if not lengths or (group[0].word == "skew" and not args.length):
         return ""
+    if any(fault.end > now for fault in faults):
+        lengths.append(max(now - fault.start for fault in faults if fault.end > now))
     shortest, longest = show_seconds(min(lengths)), show_seconds(max(lengths))
     return f" for {longest}" if shortest == longest else f" for up to {longest}"
 
@@ -108,7 +116,8 @@ def _count(group: Sequence[ExecutedStep], nodes: int) -> str:
     if len(group) == 1:
         return ""
     if sum(len(step.nodes) for step in group) > nodes:
-        return f" ({times(len(group))})"
+        is_same = all(len(step.nodes) == nodes for step in group)
+        return f" ({times(len(group))})" if is_same else f" (in {len(group):,} steps)"
     are_batches = all(len(step.nodes) <= len(group[0].nodes) for step in group)
     return " in turn" if are_batches else ""
 

@@ -169,7 +169,10 @@ class Summary:
 
     def _clients(self) -> Iterator[str]:
         history = self.facts.history
-        counts = Counter(access.outcome for access in (*history.registers, *history.kept))
+        accesses = (*history.registers, *history.kept)
+        counts = Counter(
+            one.outcome for one in accesses if self.is_over or one.returned is not None
+        )
         if counts:
             ok, failed, unknown = (counts[outcome] for outcome in AccessOutcome)
             yield f"client requests: {ok:,} ok, {failed:,} failed, {unknown:,} indeterminate"
@@ -222,6 +225,9 @@ class Summary:
             text = "did not converge" if self.is_over else "has not converged yet"
             views = wrong_views(facts.converged, facts)
             return f"membership {text}: {views}" if views else f"membership {text}"
+        # A paused node has no correct status, so it does not count against convergence.
+        if paused := [name for name, life in facts.lives.items() if life == "paused"]:
+            return f"apart from {some_names(paused)} (still paused), membership is converged"
         if self._ends_too_soon(since):
             return "the run ended before the last fault could take effect; set a longer `duration`"
         changes = sorted(change for change in self._changes() if change[0] <= since + EPSILON)

@@ -82,7 +82,7 @@ format: $(DEV)
 bench: $(DEV)
 	$(BIN)/python -m bench
 
-reproduce: $(DEV)  ## published numbers run again; writes docs/reproduction.md
+reproduce: $(DEV)  ## published numbers run again; writes docs/explanation/reproduction.md
 	$(BIN)/python -m reproduce
 
 lock:  ## renew the locks; needs uv on PATH

@@ -10,7 +10,7 @@
 # `docker-compose ps` shows `Up (healthy)` for each.
 #
 # Take it down with the profile that it was started with. Which one is meant without --profile
-# stands in .env. docs/containers.md shows how to look at it, break and repair it.
+# stands in .env. docs/how-to/containers.md shows how to look at it, break and repair it.
 
 x-agent: &agent
   image: ${SWIMNOMAD_IMAGE:-swimnomad}

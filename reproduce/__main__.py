@@ -1,6 +1,6 @@
 """The command: all experiments, or those named.
 
-A full run of all writes docs/reproduction.md, and keeps what was measured in
+A full run of all writes docs/explanation/reproduction.md, and keeps what was measured in
 reproduce/results.json. With --keep a full run of some does the same for those and leaves the others
 as they were.
 """
@@ -22,7 +22,7 @@ from reproduce.experiments import EXPERIMENTS
 from reproduce.report import Run, Session, misses, page, terminal_lines
 from swimnomad.errors import UsageError
 
-PAGE = Path(__file__).resolve().parent.parent / "docs" / "reproduction.md"
+PAGE = Path(__file__).resolve().parent.parent / "docs" / "explanation" / "reproduction.md"
 RESULTS = Path(__file__).resolve().parent / "results.json"
 
 

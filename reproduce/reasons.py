@@ -21,11 +21,12 @@ too few to compare: healthy members report hardly any false positive in these ru
 either. In the paper they did. memberlist before 0.2.3 had a fault that makes them: if a suspicion
 runs out while the refutation is being read, the verdict carries the refutation's own incarnation,
 and everybody believes it. Real Serf agents that are short of processor time show this with
-memberlist 0.2.2, and did not with 0.5.2 (`docs/starved-members.md`); simulated members follow the
+memberlist 0.2.2, and did not with 0.5.2 (`docs/explanation/starved-members.md`);
+simulated members follow the
 newer rule. How much of the paper's figure comes from this fault is not known
 """,
     "lifeguard-messages": """
-the simulated members follow this program's safe rules (`docs/safe-rules.md`), which
+the simulated members follow this program's safe rules (`docs/explanation/safe-rules.md`), which
 memberlist has not: they answer stale claims with reminders, and Lifeguard's members, who hold each
 other suspect for long, give most occasion. Beyond that, short slowness and long pull in opposite
 directions: up to D = 2.048 s Lifeguard's slow members probe less often and save messages; from

@@ -1,4 +1,4 @@
-"""Runs put into words: the page docs/reproduction.md, and lines for the terminal."""
+"""Runs put into words: the page docs/explanation/reproduction.md, and lines for the terminal."""
 
 from __future__ import annotations
 

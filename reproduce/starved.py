@@ -1,7 +1,7 @@
 """Members with little processor time, real and simulated: `python -m reproduce.starved`.
 
 Simulates every case that real Serf agents went through, and writes both into
-docs/starved-members.md. With `--real NAME` the agents go through them anew: Linux, as root, with
+docs/explanation/starved-members.md. `--real NAME` reruns them on real agents: Linux, as root, with
 the program serf, on a machine that has little else to do.
 """
 
@@ -33,7 +33,7 @@ from swimnomad.sim.world import World
 
 RESULTS = Path(__file__).resolve().parent / "starved.json"
 """What real agents did; kept, since it takes a machine for itself."""
-PAGE = Path(__file__).resolve().parent.parent / "docs" / "starved-members.md"
+PAGE = Path(__file__).resolve().parent.parent / "docs" / "explanation" / "starved-members.md"
 BEGIN, END = "<!-- table -->\n", "<!-- end -->\n"
 CASES = (
     *(Case(count, 0.001) for count in (32, 8, 16, 4, 1)),

@@ -1,4 +1,4 @@
-"""What tuned settings are worth: `python -m reproduce.tuned` writes the figures of docs/tuning.md.
+"""Evaluate tuned settings and write the results to docs/how-to/tuning.md.
 
 For three networks it asks `tune` for settings, then runs these and those of the profile with seeds
 that the search has not seen. Stalls come as the network has them: neither the long ones more often
@@ -35,7 +35,7 @@ from swimnomad.tools.tune.showing import settings_text
 from swimnomad.tools.tune.trials import Evidence, Purpose, Trials, nearest_rank
 from swimnomad.tools.tune.wishes import Wishes, read_wishes
 
-PAGE = Path(__file__).resolve().parent.parent / "docs" / "tuning.md"
+PAGE = Path(__file__).resolve().parent.parent / "docs" / "how-to" / "tuning.md"
 BEGIN, END = "<!-- tuned -->", "<!-- end -->"
 SEEDS_FROM = 10_000_000_000
 """Far from those of any search with a small seed."""

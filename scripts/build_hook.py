@@ -1,4 +1,4 @@
-"""Adds compiled modules to a wheel, as the variable SWIMNOMAD_COMPILE says; see docs/speed.md."""
+"""Add compiled modules to a wheel according to SWIMNOMAD_COMPILE; see docs/explanation/speed.md."""
 
 from __future__ import annotations
 

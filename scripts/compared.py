@@ -1,4 +1,4 @@
-"""Writes docs/compared.md: five scenarios on every backend that this machine has.
+"""Writes docs/explanation/compared.md: five scenarios on every backend that this machine has.
 
     python scripts/compared.py --on sim,live,hosts,compose
     python scripts/compared.py --on sim,live,hosts,compose kill-one    # this one again
@@ -37,7 +37,7 @@ from swimnomad.tools.batch.compare import (
 )
 
 ROOT = Path(__file__).resolve().parent.parent
-PAGE = ROOT / "docs" / "compared.md"
+PAGE = ROOT / "docs" / "explanation" / "compared.md"
 SCENARIOS = (
     "lossy-network",
     "partition-heal",

@@ -1,4 +1,4 @@
-"""Compiles the parts of the program in which simulations spend their time; see docs/speed.md.
+"""Compile the hot paths of the simulator; see docs/explanation/speed.md.
 
     python scripts/compile_core.py           the modules in C, in this checkout; `make` does that
     python scripts/compile_core.py FOLDER    also the protocol core, into a copy of the package

@@ -1,4 +1,4 @@
-"""Write the images of docs/lab.md: screenshots of the lab in Chromium.
+"""Write the images of docs/how-to/lab.md: screenshots of the lab in Chromium.
 
     python scripts/lab_pictures.py
 

@@ -1,4 +1,4 @@
-"""Writes the images of docs/reports.md and docs/sweeps.md.
+"""Writes the images of docs/reference/reports.md and docs/how-to/sweeps.md.
 
 They are parts of real reports, drawn by Chromium without a window.
 

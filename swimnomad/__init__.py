@@ -1,6 +1,6 @@
 """A gossip-cluster simulator that runs the real protocol, on sockets or in virtual time.
 
-docs/architecture.md describes the packages. The protocol is in `protocol`, and `scenario/run.py`
+See docs/explanation/architecture.md. The protocol is in `protocol`, and `scenario/run.py`
 runs a scenario file.
 """
 

@@ -1,4 +1,4 @@
-"""docs/metrics.md as a table, and what metrics it does not tell of."""
+"""docs/reference/metrics.md as a table, and what metrics it does not tell of."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from swimnomad.nomad.telemetry.metrics import Gathered
 
-PAGE = Path(__file__).resolve().parents[1] / "docs" / "metrics.md"
+PAGE = Path(__file__).resolve().parents[1] / "docs" / "reference" / "metrics.md"
 NODE_LABELS = {
     "node_id",
     "datacenter",

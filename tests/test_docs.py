@@ -38,7 +38,7 @@ def dead_links(page: Path) -> Iterator[str]:
 
 def missing_files(path: Path) -> Iterator[str]:
     for name in sorted(set(NAMED.findall(path.read_text()))):
-        # docs/conformance.md names tests by their place below tests/.
+        # docs/reference/conformance.md names tests by their place below tests/.
         if not (ROOT / name).exists() and not (ROOT / "tests" / name).exists():
             yield f"{path.relative_to(ROOT)}: no file {name}"
 
@@ -55,7 +55,7 @@ def test_files_named_in_docs_and_sources_exist() -> None:
 
 
 def test_a_dead_link_and_a_missing_file_are_found(tmp_path: Path) -> None:
-    page = ROOT / "docs" / "recovery.md"
+    page = ROOT / "docs" / "how-to" / "recovery.md"
     assert "a-damaged-log" in anchors(page)
     assert LINK.findall("[a](b.md#c) [d](#e) [f](https://g.h)") == [("b.md", "c"), ("", "e")]
     assert NAMED.findall("`docs/gone.md`, not/docs/this.md") == ["docs/gone.md"]

@@ -1,4 +1,4 @@
-"""Compares the model with the exact simulator and writes the tables of docs/scale.md.
+"""Compares the model with the exact simulator and writes the tables of docs/explanation/scale.md.
 
 Exact runs that are stored are not repeated, so the command can be interrupted and started again.
 """
@@ -18,7 +18,7 @@ from reproduce.scale.modelled import run_modelled
 from reproduce.scale.stored import FILE, read_stored, write_stored
 from reproduce.scale.trials import CASES, Case, trial_of
 
-PAGE = Path(__file__).resolve().parents[2] / "docs" / "scale.md"
+PAGE = Path(__file__).resolve().parents[2] / "docs" / "explanation" / "scale.md"
 
 
 def complete(cases: Sequence[Case], path: Path = FILE) -> None:

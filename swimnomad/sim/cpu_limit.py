@@ -8,7 +8,7 @@ What waits does so in three places, which get turns, as goroutines do: timers th
 and the one socket for datagrams. So a process that is a minute behind with its datagrams still has
 its timers in time: it declares members dead whose answers it has not read yet.
 
-The costs are those of a real Serf agent among 100: see `docs/starved-members.md`.
+The costs are those of a real Serf agent among 100: see `docs/explanation/starved-members.md`.
 """
 
 from __future__ import annotations

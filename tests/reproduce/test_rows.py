@@ -89,7 +89,10 @@ def test_only_a_full_run_of_everything_writes_the_page_unasked() -> None:
 
 
 def test_the_page_is_made_of_the_results_that_are_kept() -> None:
-    assert page(load(RESULTS)) == (RESULTS.parent.parent / "docs/reproduction.md").read_text()
+    assert (
+        page(load(RESULTS))
+        == (RESULTS.parent.parent / "docs/explanation/reproduction.md").read_text()
+    )
 
 
 @pytest.mark.parametrize("arguments", [["nothing-of-the-kind"], ["--jobs", "0"]])

@@ -1,4 +1,4 @@
-"""The examples of docs/testing.md, as a user would run them."""
+"""The examples of docs/how-to/testing.md, as a user would run them."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-PAGE = Path(__file__).parents[2] / "docs" / "testing.md"
+PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "testing.md"
 
 
 @pytest.mark.live

@@ -1,1 +1,1 @@
-"""Fake jobs: Nomad's records and events for jobs that no process runs; see docs/jobs.md."""
+"""Fake jobs: Nomad's job records and events without any workload; see docs/reference/jobs.md."""

@@ -8,7 +8,7 @@ Every method returns its consequences as a value; only the node acts.
 
 Serf lets the first of two intents with equal times win. Members that hear a join and a leave in
 different order then differ for good, and a prune can erase a member that is alive. With `compat =
-"safe"` such ties are decided the same way everywhere; `docs/safe-rules.md` has the rules.
+"safe"` all nodes break such ties the same way; see `docs/explanation/safe-rules.md`.
 
 Source: serf v0.9.5, serf/serf.go, handleNodeJoin, handleNodeLeave, handleNodeUpdate, eraseNode.
 """

@@ -94,7 +94,7 @@ class SwimConfig(Value, frozen=True):
     suspicion_min_fixed: float | None = None
     """Seconds that replace the computed minimum suspicion timeout; for reproducing papers."""
     compat: Literal["safe", "upstream"] = "safe"
-    """`upstream` reproduces known memberlist bugs (docs/safe-rules.md), `safe` does not."""
+    """`upstream` reproduces known memberlist bugs; see docs/explanation/safe-rules.md."""
 
     inflight_push_pulls_max: int = 127
     """Inbound push/pulls served at one time; the next is dropped. Each may hold a whole state in

@@ -15,7 +15,7 @@ The deadline of a suspicion can race with a refutation that is on its way. It ca
 incarnation that it was armed for, and does nothing once a higher one is known.
 
 With `compat = "safe"` a claim that is not newer never revives a member. memberlist lets an alive
-message from a new address do so if the name may be reclaimed. See `docs/safe-rules.md`.
+message from a new address do so if the name may be reclaimed. See `docs/explanation/safe-rules.md`.
 
 Source: memberlist v0.5.1, state.go, aliveNode, suspectNode, deadNode.
 """

@@ -5,7 +5,7 @@ The type annotations of the model drive the reading:
 - a struct is a mapping with the struct's fields; its class may name a `SHORT` field that a bare
   scalar or list stands for, so that `kill: node-3` is `kill: {target: node-3}`;
 - a tuple is a list, or one bare element;
-- a latency may be one of the `LATENCIES`, `TRACES` or `quantiles`, see `docs/scenarios.md`;
+- a latency may be one of the `LATENCIES`, `TRACES` or `quantiles` (`docs/reference/scenarios.md`);
 - `Duration` and `Share` are floats written as `units.py` says.
 
 What YAML calls a boolean or a date means nothing here: text stays text until a type asks for more.

@@ -40,6 +40,6 @@ def _table(what: str, file: str | None) -> str:
 
 
 if __name__ == "__main__":
-    page = DOCS / "scenarios.md"
+    page = DOCS / "reference" / "scenarios.md"
     page.write_text(with_tables(page.read_text()))
     (DOCS / "scenario.schema.json").write_text(schema_text())

@@ -71,7 +71,7 @@ def scenario_schema() -> Json:
     return {
         "$schema": DIALECT,
         "title": "A scenario of swimnomad",
-        "description": "What happens to a cluster and what must hold; see docs/scenarios.md.",
+        "description": "A cluster, faults to inject and checks; see docs/reference/scenarios.md.",
         **_mapping(
             {
                 "name": _kind(str),

@@ -38,7 +38,7 @@ class StepKind(Value, frozen=True, rename=_key):
     """What a step does: its arguments, what is checked of them at load, and what happens then.
 
     Each step is a subclass in `steps/`, with its word as `tag`. Its docstring is its entry in
-    docs/scenarios.md and names every argument; the first line is also in the JSON Schema.
+    docs/reference/scenarios.md and names every argument; the first line is also in the JSON Schema.
     """
 
     SHORT: ClassVar[str] = ""
@@ -133,7 +133,7 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """What must be true: its arguments, what is checked of them at load, and how it is judged.
 
     Each check is a subclass in `expect/`, with its word as `tag`. Its docstring is its entry in
-    docs/scenarios.md, as that of a `StepKind`. What stands in a scenario never changes; a copy
+    docs/reference/scenarios.md, as for a `StepKind`. The scenario's instance never changes; a copy
     goes to work for each run, and keeps what it sees beside its arguments.
     """
 

@@ -5,7 +5,7 @@ same rules to all events of a tick at once, in arrays. Events keep their own tim
 so ticks can be long: a quarter of the shortest interval, or all of it while nothing happens.
 Timeouts and limits come from the formulas of `swim`. Nothing is fitted to measurements.
 
-`docs/scale.md` lists what is left out, and compares the results with the exact simulator's.
+`docs/explanation/scale.md` lists what is not modelled and compares it with the exact simulator.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """The record of a run: one class for each kind of line, and how lines are written and read.
 
 A record is a JSON Lines file: an object that says what was run, then one array for each thing that
-happened, `[time, kind, …]`, then an object with the result. `docs/records.md` describes it.
+happened, `[time, kind, …]`, then an object with the result. See `docs/reference/records.md`.
 """
 
 from __future__ import annotations

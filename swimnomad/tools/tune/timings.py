@@ -21,7 +21,7 @@ Base = Literal["lan", "wan"]
 
 
 class Timings(Value, frozen=True):
-    """One choice of settings, named as in docs/settings.md. Durations are seconds."""
+    """One choice of settings, named as in docs/reference/settings.md. Durations are seconds."""
 
     gossip_interval: float
     gossip_nodes: int

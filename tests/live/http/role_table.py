@@ -1,6 +1,6 @@
 """Who may ask what, found out by asking: every endpoint, with every kind of token.
 
-`python -m tests.live.http.role_table` writes docs/access.md anew.
+`python -m tests.live.http.role_table` writes docs/reference/access.md anew.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from tests.live.http.http_support import dev
 from tests.nomad.consensus_fakes import LoneRaft, apply, replicated
 from tests.nomad.state.state_support import uuid
 
-DOCUMENT = Path(__file__).parents[3] / "docs" / "access.md"
+DOCUMENT = Path(__file__).parents[3] / "docs" / "reference" / "access.md"
 BEGIN, END = "<!-- roles -->\n", "<!-- end of roles -->\n"
 
 ALL_READ = "\n".join(

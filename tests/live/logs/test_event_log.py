@@ -105,7 +105,7 @@ def test_an_agent_in_the_open_says_so() -> None:
 
 
 def test_the_page_on_warnings_has_a_row_for_each_line_and_no_other() -> None:
-    page = Path(__file__).resolve().parents[3] / "docs" / "warnings.md"
+    page = Path(__file__).resolve().parents[3] / "docs" / "reference" / "warnings.md"
     rows = re.findall(r"^\| `((?:memberlist|serf): [^`]+)`", page.read_text(), re.MULTILINE)
     patterns = [re.sub(r"\b(?:N|[A-Z]{4,})\b", ".+", re.escape(row)) for row in rows]
     lines = [line.partition("nomad: ")[2] for _, line in (*TROUBLE, EXPOSED)]

@@ -1,4 +1,4 @@
-"""`docs/addresses.md` says what templates give, and has every function, criterion and attribute."""
+"""docs/reference/addresses.md has correct examples and covers the whole template language."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from swimnomad.nomad.config.sockaddr.functions import functions_of
 from swimnomad.nomad.config.sockaddr.order import KEYS
 from tests.nomad.config.sockaddr.hosts import SERVER
 
-PAGE = (Path(__file__).parents[3] / "docs" / "addresses.md").read_text()
+PAGE = (Path(__file__).parents[3] / "docs" / "reference" / "addresses.md").read_text()
 
 
 def test_every_example_gives_what_the_page_says() -> None:

@@ -1,4 +1,4 @@
-"""docs/settings.md has every setting that Nomad does not have, with its default."""
+"""docs/reference/settings.md has every setting that Nomad does not have, with its default."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from swimnomad.nomad.config.gossip_settings import AGENT_SETTINGS, SHARES, SWIM_
 from swimnomad.nomad.config.settings import KEYS
 from swimnomad.protocol.swim.config import PROFILES
 
-DOCS = Path(__file__).resolve().parents[3] / "docs" / "settings.md"
+DOCS = Path(__file__).resolve().parents[3] / "docs" / "reference" / "settings.md"
 ROWS = {
     cells[0].strip("`"): cells[1:]
     for line in DOCS.read_text().splitlines()

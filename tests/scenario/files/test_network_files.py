@@ -20,7 +20,7 @@ from swimnomad.scenario.files.shipped import find_network, network_names, scenar
 from swimnomad.scenario.runtime.links import link_rules, standing_rules
 from swimnomad.scenario.spec.wiring import sites_in_turn
 
-MANUAL = Path(__file__).resolve().parents[3] / "docs" / "networks.md"
+MANUAL = Path(__file__).resolve().parents[3] / "docs" / "reference" / "networks.md"
 EXAMPLES = re.findall(r"```yaml\n(.*?)```", MANUAL.read_text(), re.DOTALL)
 EXPECT = "expect: [{converged: }]\n"
 MEASURED = Latency("quantiles", values=(0.001, 0.002, 0.01), shares=(0.5, 0.9, 1.0))

@@ -1,4 +1,4 @@
-"""docs/scenarios.md names the whole language, and its examples are in it."""
+"""docs/reference/scenarios.md names the whole language, and its examples are in it."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from swimnomad.scenario.spec.problem import fields_of
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.links import LinkStep, PartitionStep
 
-DOCS = Path(__file__).resolve().parents[3] / "docs" / "scenarios.md"
+DOCS = Path(__file__).resolve().parents[3] / "docs" / "reference" / "scenarios.md"
 TEXT = DOCS.read_text()
 BLOCKS = re.findall(r"```yaml\n(.*?)```", TEXT, re.DOTALL)
 WORDS = {**STEPS, **CHECKS}

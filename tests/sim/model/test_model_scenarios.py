@@ -125,7 +125,7 @@ def test_a_scenario_about_joining_is_refused() -> None:
 
 
 def test_the_manual_names_all_that_the_model_knows() -> None:
-    page = (ROOT / "docs" / "scale.md").read_text()
+    page = (ROOT / "docs" / "explanation" / "scale.md").read_text()
     words = vocabulary.STEP_WORDS + vocabulary.CHECK_WORDS + vocabulary.SETTINGS
     assert not [word for word in words if f"`{word}`" not in page]
 

@@ -197,7 +197,7 @@ def test_a_full_disk_ends_the_record_and_not_the_run():
 
 
 def test_the_manual_describes_every_kind_of_line():
-    manual = (Path(__file__).parents[3] / "docs" / "records.md").read_text()
+    manual = (Path(__file__).parents[3] / "docs" / "reference" / "records.md").read_text()
     rows = [row.split("`")[1] for row in manual.splitlines() if row.startswith("| `")]
     assert rows == list(KINDS)
 

@@ -1,4 +1,4 @@
-"""Guided lessons. Each is a YAML file in this directory; docs/lab.md describes the format."""
+"""Guided lessons, one YAML file each; docs/how-to/lab.md describes the format."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""docs/metrics.md tells of every metric that agents give, and of no other."""
+"""docs/reference/metrics.md tells of every metric that agents give, and of no other."""
 
 from __future__ import annotations
 

@@ -32,7 +32,7 @@ from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import find_scenario, shipped_scenarios
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import NOBODY
+from swimnomad.scenario.runtime.observer import ignore
 from swimnomad.tools.report.recorder import Recorder
 
 WANTED = 1.05
@@ -68,7 +68,7 @@ def use_one_core() -> None:
 
 def cpu_seconds(scenario: Scenario, record: Path | None) -> float:
     """CPU time of one run."""
-    observer = NOBODY if record is None else Recorder(record)
+    observer = ignore if record is None else Recorder(record)
     gc.collect()
     start = time.process_time()
     run_scenario(scenario, watched_by=observer)

@@ -13,6 +13,7 @@ from swimnomad.scenario.runtime.check_context import Scene
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_STALL, Fault
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Scenario, TimedStep
+from swimnomad.scenario.runtime.observer import CheckDecided
 from swimnomad.scenario.runtime.pending import Pending
 from swimnomad.scenario.runtime.result import CheckResult
 from swimnomad.scenario.spec.units import show_seconds
@@ -190,7 +191,9 @@ class Checker:
         self, pending: Pending, passed: bool, when: str, after: float | None = None, hint: str = ""
     ) -> None:
         """Record a result, as `Pending.decide` does, and notify the observer."""
-        self._observer.check(self._backend.now, pending.decide(passed, when, after, hint=hint))
+        self._observer(
+            CheckDecided(self._backend.now, pending.decide(passed, when, after, hint=hint))
+        )
 
     async def _begin(self, pending: Pending, scene: Scene) -> None:
         """Set the check to work; its time counts from the start of the scene."""
@@ -245,7 +248,7 @@ class Checker:
             if pending.check is None:
                 word, found = pending.expectation.word, "the run ended before its step"
                 pending.result = CheckResult(word, False, "the check runs", found)
-                self._observer.check(self._backend.now, pending.result)
+                self._observer(CheckDecided(self._backend.now, pending.result))
                 continue
             judgement = await pending.judge()
             if pending.expectation.always:

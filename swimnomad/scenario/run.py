@@ -17,7 +17,14 @@ from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import NOBODY, OnProgress, RunObserver, say_nothing
+from swimnomad.scenario.runtime.observer import (
+    OnProgress,
+    RunClosed,
+    RunEnded,
+    RunObserver,
+    RunStarted,
+    ignore,
+)
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.sim.collector import collected_rarely
@@ -55,7 +62,7 @@ def run_scenario(
     has_journal: bool = True,
     observe: Observe | None = None,
     on_progress: OnProgress | None = None,
-    watched_by: RunObserver = NOBODY,
+    watched_by: RunObserver = ignore,
     base: str | None = None,
     on_unwritten: Callable[[str], None] | None = None,
 ) -> Result:
@@ -82,8 +89,8 @@ def run_scenario(
     start = perf_counter()
     facts = Facts(excuse_grace(scenario))
     facts.observer = watched_by
-    facts.on_progress = on_progress or say_nothing
-    watched_by.begin(scenario, on, seed)
+    facts.on_progress = on_progress or ignore
+    watched_by(RunStarted(scenario, on, seed))
     try:
         if on == "sim":
             with collected_rarely():
@@ -95,9 +102,9 @@ def run_scenario(
         else:
             result = _runner_on(on, base)(scenario, facts, seed, keep_in)
         result = msgspec.structs.replace(result, wall_seconds=round(perf_counter() - start, 3))
-        watched_by.end(scenario.settle + result.cluster_seconds, result)
+        watched_by(RunEnded(scenario.settle + result.cluster_seconds, result))
     finally:
-        watched_by.close()
+        watched_by(RunClosed())
     return result
 
 

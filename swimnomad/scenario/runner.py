@@ -25,7 +25,14 @@ from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import NETWORK_LOSS, Fault
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
-from swimnomad.scenario.runtime.observer import NOBODY
+from swimnomad.scenario.runtime.observer import (
+    CheckDecided,
+    FaultEnded,
+    IsolationChanged,
+    StepDone,
+    StepStarted,
+    ignore,
+)
 from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
 from swimnomad.scenario.runtime.stalls import StallSource
 from swimnomad.scenario.runtime.step_context import StepContext
@@ -156,7 +163,7 @@ class Runner:
         """Do a step that is due, and begin what is expected of it; see `do`."""
         title = f"{label} ({step.word})"
         self._tell(title)
-        self._observer.step_begins(self._backend.now, step.word)
+        self._observer(StepStarted(self._backend.now, step.word))
         checks = await self._checker.before_step(step, place)
         start = self._backend.now
         hit: tuple[str, ...] = ()
@@ -187,7 +194,7 @@ class Runner:
             OperationError: If it failed.
         """
         start = self._backend.now
-        self._observer.step_begins(start, step.word)
+        self._observer(StepStarted(start, step.word))
         hit = await self._inject(step, place)
         self._calm_since = self._backend.now
         self._tell_step(step, place, start, hit)
@@ -268,14 +275,14 @@ class Runner:
 
     def _tell_step(self, step: TimedStep, place: str, start: float, hit: tuple[str, ...]) -> None:
         """Tell who watches the run what was done, and what it has ended."""
-        if self._observer is NOBODY:
+        if self._observer is ignore:
             return
         length = step.args.length
         end = start + length if length else None
         name = step.id or f"step-{place}"
         if step.args.ENDED_BY == "heal" and name not in self._context.lasting.steps_in_force():
             end = start  # It left nothing to heal, as a clock jump does.
-        self._observer.step(start, name, step.word, step.text(hit), hit, end)
+        self._observer(StepDone(start, name, step.word, step.text(hit), hit, end))
         self._tell_faults()
 
     def _tell_faults(self) -> None:
@@ -284,9 +291,9 @@ class Runner:
         in_force = lasting.steps_in_force()
         for step in self._in_force:
             if step not in in_force:
-                self._observer.over(now, step)
+                self._observer(FaultEnded(now, step))
         self._in_force = in_force
-        self._observer.cut(now, lasting.isolated())
+        self._observer(IsolationChanged(now, lasting.isolated()))
 
     async def _repeat(
         self, repeat: TimedStep, args: RepeatStep, label: str, place: str
@@ -378,7 +385,7 @@ class Runner:
                     raise StepFailed from None
             if entry.disturbs:
                 self._calm_since = self._backend.now
-                if self._observer is not NOBODY:
+                if self._observer is not ignore:
                     self._tell_faults()
 
     def _node_count(self) -> int:
@@ -411,7 +418,7 @@ class Runner:
     def _note_failure(self, label: str, expected: str, measured: str) -> None:
         failure = CheckResult(label, False, expected, measured)
         self._failures.append(failure)
-        self._observer.check(self._backend.now, failure)
+        self._observer(CheckDecided(self._backend.now, failure))
 
     async def _result(self) -> Result:
         """Return the result without its summary, including what the backend must be asked for."""

@@ -320,7 +320,7 @@ def test_the_demo_happens_and_leaves_nothing(machine: Machine) -> None:
         assert f"{observer} sees s3: failed -> left" in demo.stdout
     for observer in ("s1", "s2", "s4"):
         assert f"{observer} sees s3: left -> alive" in demo.stdout
-    assert " leads\n" in demo.stdout
+    assert " is the leader\n" in demo.stdout
     assert "done: kill s3\n" in demo.stdout
     assert "PASS  membership converged" in demo.stdout
     assert demo.stdout.endswith("Nothing is left running.\n")

@@ -11,10 +11,22 @@ import msgspec
 import pytest
 from rich.console import Console
 
-from swimnomad.cli.simulate.narrator import Teller
+from swimnomad.cli.simulate.narrator import Narrator
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.files.shipped import library_folder
 from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.runtime.observer import (
+    ApiListening,
+    CheckDecided,
+    ErrorOccurred,
+    LeaderChanged,
+    LifeChanged,
+    RunClosed,
+    RunStarted,
+    StepDone,
+    StepStarted,
+    ViewChanged,
+)
 from swimnomad.scenario.runtime.result import CheckResult
 from tests.cli.cli_support import CommandLine
 
@@ -51,7 +63,7 @@ def test_the_demo_is_told_in_virtual_time_with_every_view(swimnomad: CommandLine
         "s1 sees s3: suspect -> failed",
         "PASS  all 4 peers marked s3 failed",
         "done: force s3 to leave",
-        "leave: An agent that leaves announces it",
+        "leave: The agent announces that it is leaving",
         "done: stop s5 gracefully",
         "restart: The agent starts again",
         "s1 sees s3: left -> alive",
@@ -74,7 +86,7 @@ def test_a_large_cluster_is_told_by_the_first_and_the_last_to_see_a_change(
         "expect: [{detected: , within: 30s, of: crash}]\n"
     )
     lines = told(swimnomad, str(file), "--report", str(tmp_path / "report"))
-    assert "all 12 see each other: alive" in lines
+    assert "all 12 nodes see each other as alive" in lines
     assert "all 11 others see node-3: failed" in lines
     assert sum("sees node-3 first: alive -> suspect" in line for line in lines) == 1
     assert "node-1 cannot reach most of the others" in lines
@@ -84,10 +96,10 @@ def test_a_large_cluster_is_told_by_the_first_and_the_last_to_see_a_change(
 
 def test_a_step_that_fails_is_not_told_as_done() -> None:
     console, drawn = screen()
-    teller = Teller(console)
-    teller.step_begins(1.0, "leave")
-    teller.check(6.0, CheckResult("step 3 (leave)", False, "is done", "s5 did not stop"))
-    teller.step(1.0, "step-3", "leave", "let nobody leave", (), None)
+    teller = Narrator(console)
+    teller(StepStarted(1.0, "leave"))
+    teller(CheckDecided(6.0, CheckResult("step 3 (leave)", False, "is done", "s5 did not stop")))
+    teller(StepDone(1.0, "step-3", "leave", "let nobody leave", (), None))
     assert "FAIL  step 3 (leave): s5 did not stop" in drawn.getvalue()
     assert "done: " not in drawn.getvalue()
 
@@ -100,15 +112,15 @@ def test_only_one_run_is_told_and_not_among_json(swimnomad: CommandLine, words: 
 @pytest.mark.parametrize("width", [60, 80])
 def test_on_a_terminal_a_table_shows_who_sees_whom_as_what(width: int) -> None:
     console, drawn = screen(width)
-    teller = Teller(console)
-    teller.begin(DEMO, "live", 1)
+    teller = Narrator(console)
+    teller(RunStarted(DEMO, "live", 1))
     for number in (1, 2):
-        teller.life(0.0, f"s{number}", "global", "running")
-        teller.reachable(f"s{number}", f"http://127.0.0.{number}:4646")
-    teller.saw(1.0, "s1", "s2", "suspect")
-    teller.leader(1.0, "s1", 2, "global")
-    teller.saw(2.0, "s1", "s2", "failed")
-    teller.close()
+        teller(LifeChanged(0.0, f"s{number}", "global", "running"))
+        teller(ApiListening(f"s{number}", f"http://127.0.0.{number}:4646"))
+    teller(ViewChanged(1.0, "s1", "s2", "suspect"))
+    teller(LeaderChanged(1.0, "s1", 2, "global"))
+    teller(ViewChanged(2.0, "s1", "s2", "failed"))
+    teller(RunClosed())
     lines = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", drawn.getvalue()).splitlines()
     rows = [line.split() for line in lines if line.startswith("s1 ")]
     address = ["http://127.0.0.1:4646"] if width == 80 else []
@@ -118,11 +130,11 @@ def test_on_a_terminal_a_table_shows_who_sees_whom_as_what(width: int) -> None:
 
 def test_what_members_are_called_cannot_steer_the_terminal() -> None:
     console, drawn = screen()
-    teller = Teller(console)
-    teller.begin(DEMO, "sim", 1)
-    teller.saw(1.0, "s1", "\x1b]0;gotcha\x07[red]", "alive")
-    teller.error(1.0, "s1", "\x1b[2J")
-    teller.check(1.0, CheckResult("status", False, "this", "that"))
+    teller = Narrator(console)
+    teller(RunStarted(DEMO, "sim", 1))
+    teller(ViewChanged(1.0, "s1", "\x1b]0;gotcha\x07[red]", "alive"))
+    teller(ErrorOccurred(1.0, "s1", "\x1b[2J"))
+    teller(CheckDecided(1.0, CheckResult("status", False, "this", "that")))
     assert "\x1b" not in drawn.getvalue()
     assert "[red]" in drawn.getvalue()
     assert "FAIL  status: that" in drawn.getvalue()

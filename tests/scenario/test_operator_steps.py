@@ -8,22 +8,21 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.observer import LifeChanged, StepDone
 
 FOUR = "cluster: {nodes: 4, start: converged}\n"
 ZONES = "cluster: {zones: {a: 2, b: 2, c: 2}, start: converged}\n"
 
 
-class Log(RunObserver):
+class Log:
     def __init__(self):
         self.lives, self.steps = [], []
 
-    def life(self, now, node, region, life):
-        if now:
-            self.lives.append((round(now, 3), node, life))
-
-    def step(self, now, step, word, text, nodes, until):
-        self.steps.append((round(now, 3), word, tuple(nodes)))
+    def __call__(self, event):
+        if isinstance(event, LifeChanged) and event.time:
+            self.lives.append((round(event.time, 3), event.node, event.life))
+        elif isinstance(event, StepDone):
+            self.steps.append((round(event.time, 3), event.word, tuple(event.nodes)))
 
 
 def run(text, on="sim"):

@@ -9,7 +9,7 @@ from swimnomad.scenario.backends.sim.virtual_tasks import TimePasses, VirtualTas
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.observer import LifeChanged, RunEvent
 from swimnomad.sim.schedule import Schedule
 
 STORY = """
@@ -22,15 +22,15 @@ expect:
 """
 
 
-class Lives(RunObserver):
+class Lives:
     """Notes when nodes are killed."""
 
     def __init__(self) -> None:
         self.killed: list[float] = []
 
-    def life(self, now: float, node: str, region: str, life: str) -> None:
-        if life == "killed":
-            self.killed.append(now)
+    def __call__(self, event: RunEvent) -> None:
+        if isinstance(event, LifeChanged) and event.life == "killed":
+            self.killed.append(event.time)
 
 
 @pytest.mark.parametrize("background", [True, False])

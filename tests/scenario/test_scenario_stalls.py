@@ -13,25 +13,26 @@ from swimnomad.errors import ConfigError
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.observer import NetworkStalled, RunEvent, ViewChanged
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.report.record import StepLine
+from swimnomad.tools.report.recorder import LineMaker
 
 HEAD = "cluster: {nodes: 5, profile: lan, start: converged}\nexpect: [{false-positives: 0}]\n"
 
 
-class Stalls(RunObserver):
+class Stalls:
     """Notes the stalls of the network, and who declares which node failed."""
 
     def __init__(self) -> None:
         self.seen: list[tuple[float, float, Sequence[str]]] = []
         self.failed: set[tuple[str, str]] = set()
 
-    def saw(self, now: float, observer: str, subject: str, seen: str, *_: object) -> None:
-        if seen == "failed":
-            self.failed.add((observer, subject))
-
-    def stall(self, now: float, name: str, text: str, nodes: Sequence[str], until: float) -> None:
-        self.seen.append((now, until, tuple(nodes)))
+    def __call__(self, event: RunEvent) -> None:
+        if isinstance(event, ViewChanged) and event.seen == "failed":
+            self.failed.add((event.observer, event.subject))
+        elif isinstance(event, NetworkStalled):
+            self.seen.append((event.time, event.until, tuple(event.nodes)))
 
 
 def run(text: str, seed: int = 1, path: Path | None = None) -> tuple[Result, Stalls]:
@@ -82,45 +83,24 @@ def test_stalls_that_overlap_are_one_and_do_not_add_up(tmp_path: Path) -> None:
 
 
 def test_a_record_has_them_as_what_they_are() -> None:
-    class Steps(RunObserver):
-        def __init__(self) -> None:
-            self.texts: list[str] = []
-
-        def step(
-            self,
-            now: float,
-            step: str,
-            word: str,
-            text: str,
-            nodes: Sequence[str],
-            until: float | None,
-        ) -> None:
-            self.texts.append(text)
-
-    steps = Steps()
+    lines = []
     text = "duration: 20s\nnetwork: {stalls: {every: 1s, for: 100ms}}\n"
-    run_scenario(load_text(HEAD + text), watched_by=steps)
-    assert set(steps.texts) == {"network stall: drop all packets to and from all nodes"}
+    run_scenario(load_text(HEAD + text), watched_by=LineMaker(lines.append))
+    texts = [line.text for line in lines if isinstance(line, StepLine)]
+    assert set(texts) == {"network stall: drop all packets to and from all nodes"}
 
 
 @pytest.mark.live
 def test_agents_on_loopback_stall_too_until_the_run_ends() -> None:
-    class Views(RunObserver):
-        def __init__(self) -> None:
-            self.seen: set[str] = set()
-
-        def saw(self, now: float, observer: str, subject: str, seen: str, *_: object) -> None:
-            self.seen.add(seen)
-
     text = """
 cluster: {nodes: 3, profile: local}
 network: {latency: 2ms, stalls: {every: 100ms, for: 9s, packets: late}}
 duration: 3s
 expect: [{false-positives: 0}]
 """
-    views = Views()
-    run_scenario(load_text(text, "live"), on="live", watched_by=views)
-    assert "suspect" in views.seen
+    events = []
+    run_scenario(load_text(text, "live"), on="live", watched_by=events.append)
+    assert "suspect" in {event.seen for event in events if isinstance(event, ViewChanged)}
 
 
 def lost_between(path: Path, start: float, end: float) -> list[dict[str, Any]]:

@@ -371,14 +371,14 @@ class Runs:
         on_progress: OnProgress | None = None,
     ) -> Result:
         from swimnomad.scenario.run import run_scenario
-        from swimnomad.scenario.runtime.relaying import watched_by_all
+        from swimnomad.scenario.runtime.observer import fan_out
 
         observers: list[RunObserver] = []
         if self.is_told:
             from swimnomad.cli.common.output import console
-            from swimnomad.cli.simulate.narrator import Teller
+            from swimnomad.cli.simulate.narrator import Narrator
 
-            observers.append(Teller(console()))
+            observers.append(Narrator(console()))
         recording: AbstractContextManager[RunObserver | None] = nullcontext()
         if folder is not None:
             recording = recorded(folder, self._unwritten)
@@ -398,7 +398,7 @@ class Runs:
                     journal_path=self._journal_in(folder),
                     keep_in=folder and folder / AGENTS,
                     on_progress=on_progress,
-                    watched_by=watched_by_all(observers),
+                    watched_by=fan_out(observers),
                     base=self.base,
                     on_unwritten=self._unwritten.add,
                 )

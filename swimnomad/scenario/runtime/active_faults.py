@@ -24,6 +24,7 @@ from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.links import LinkRule, lossy_links, standing_rules
+from swimnomad.scenario.runtime.observer import NetworkLossSet
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 
 NodeFault = Literal["starve", "disk", "skew"]
@@ -78,7 +79,7 @@ class LastingFaults:
         names, has_links = self.cluster.node_places, self.backend.name == "sim"
         self._standing = standing_rules(network, names, has_links=has_links)
         for number, (text, nodes) in enumerate(lossy_links(network, names), 1):
-            self.facts.observer.network_loss(self.backend.now, f"network-{number}", text, nodes)
+            self.facts.observer(NetworkLossSet(self.backend.now, f"network-{number}", text, nodes))
         await self.install()
 
     async def set_standing(self, name: str, rule: LinkRule | None) -> None:

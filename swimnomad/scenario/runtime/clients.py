@@ -18,6 +18,7 @@ import msgspec
 from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.linearizability import AccessOutcome, Action, KeyAccess
+from swimnomad.scenario.runtime.observer import OperationEnded
 from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 
 REGISTERS = 4
@@ -113,5 +114,5 @@ class Clients:
         """Report a completed operation to the observer, and free its client."""
         now = self._backend.now
         ended = msgspec.structs.replace(access, returned=now, outcome=outcome)
-        self._facts.observer.operation(now, server, ended)
+        self._facts.observer(OperationEnded(now, server, ended))
         self._idle.append(access.client)

@@ -36,7 +36,15 @@ from swimnomad.scenario.runtime.close_calls import CloseCall, CloseCalls
 from swimnomad.scenario.runtime.fault_log import Fault, FaultLog
 from swimnomad.scenario.runtime.flaps import FlapLog, FlapTracker
 from swimnomad.scenario.runtime.leadership import Leadership
-from swimnomad.scenario.runtime.observer import NOBODY, Life, OnProgress, say_nothing
+from swimnomad.scenario.runtime.observer import (
+    ErrorOccurred,
+    Life,
+    LifeChanged,
+    OnProgress,
+    RunObserver,
+    SuspicionResolved,
+    ignore,
+)
 from swimnomad.scenario.runtime.outages import Cause, Outage, Outages
 from swimnomad.scenario.runtime.pair_watch import Allowed, KindOf, PairWatch
 from swimnomad.scenario.runtime.tokens import History
@@ -99,10 +107,10 @@ class Facts:
         self.warnings = AgentWarnings()
         self.wrong_addresses: dict[str, set[str]] = {}
         """Nodes whose name has had several addresses, each with the peers that have a wrong one."""
-        self.observer = NOBODY
+        self.observer: RunObserver = ignore
         """The observer of the run. Notified here of lives, errors and ends of suspicions.
         Backends, which know more about that, report to it what nodes see of each other."""
-        self.on_progress: OnProgress = say_nothing
+        self.on_progress: OnProgress = ignore
         self.asked: dict[tuple[str, str], float] = {}
         """Step (`event`, `query`) and its name to when it was begun last."""
         self.deliveries: dict[str, dict[str, list[float]]] = {}
@@ -202,7 +210,7 @@ class Facts:
                 self.ended.add(name)
             self._note_life(now, name, life)
             self.lives[name] = life
-            self.observer.life(now, name, self.regions.get(name, ""), life)
+            self.observer(LifeChanged(now, name, self.regions.get(name, ""), life))
         for watch, before_it in zip(self.watches, counted, strict=True):
             watch.add_pairs(now, watch.count_pairs_of(lives), before_it)
 
@@ -294,13 +302,13 @@ class Facts:
             listener(report)
 
     def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
-        """An observer no longer suspects a member; see `RunObserver.suspicion_ended`."""
+        """An observer no longer suspects a member; see `SuspicionResolved`."""
         is_close_call = False
         if ended.outcome == "refuted" and not self.is_apart(observer, ended.node):
             left = round(max(ended.left, 0.0), 6)
             call = CloseCall(round(now, 6), observer, ended.node, left, ended.confirmations)
             is_close_call = self.close_calls.refuted(call, round(ended.reserve, 6))
-        self.observer.suspicion_ended(now, observer, ended, is_close_call)
+        self.observer(SuspicionResolved(now, observer, ended, is_close_call))
 
     def saw_user_event(self, now: float, observer: str, name: str) -> None:
         """A user event arrived at a node."""
@@ -313,7 +321,7 @@ class Facts:
     def saw_error(self, now: float, observer: str, text: str) -> None:
         """A node complained about something; the first are kept, all are counted."""
         self.error_count += 1
-        self.observer.error(now, observer, text)
+        self.observer(ErrorOccurred(now, observer, text))
         if len(self.errors) < ERRORS_KEPT_MAX:
             self.errors.append((now, observer, text))
 

@@ -1,8 +1,8 @@
-"""Observers of a run, to report on it afterwards: they are notified of everything, asked nothing.
+"""The stream of events that a run publishes to its observer.
 
-A run is carried out the same whether somebody watches or not. What the runner does and what nodes
-report comes here from all backends, with the short names of nodes and in seconds since the cluster
-stood.
+An observer is a callable that takes one `RunEvent` and ignores the types it does not need. It must
+not call back into the run, so a run behaves the same with or without one. Events use the node names
+of the scenario, and `time` is in seconds since the cluster was ready.
 """
 
 from __future__ import annotations
@@ -11,6 +11,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from typing import TYPE_CHECKING, Literal
 
 from swimnomad.base.faults import Transport
+from swimnomad.base.names import Value
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 
 if TYPE_CHECKING:
@@ -19,116 +20,228 @@ if TYPE_CHECKING:
     from swimnomad.scenario.spec.cluster import Setup
 
 Life = Literal["absent", "running", "paused", "killed", "left"]
-"""What a node's process is: not there yet, running, stopped by a signal, dead, gone after leave."""
+"""State of a node's process; `absent` means that it has not started yet."""
 ShownPacket = tuple[float, str, str, Transport, float | None, tuple[str, ...]]
-"""When a packet was sent, from and to which node, how, when it arrived (None if it was lost), and
-what it says."""
+"""Send time, source, target, transport, arrival time (None if lost) and contents of a packet."""
 
 
-class RunObserver:
-    """Watches one run. This one takes no notice; others override what they want to know.
+class RunEvent(Value, frozen=True, gc=False):
+    """Base class of the events that an observer receives."""
 
-    None of the methods may call back. Only `begin` may raise, which ends the run before it began.
+
+class RunStarted(RunEvent, frozen=True):
+    """The first event, and the only one for which an observer may raise to abort the run."""
+
+    scenario: Setup
+    backend: str
+    seed: int
+
+
+class RunEnded(RunEvent, frozen=True):
+    """The run finished with a result."""
+
+    time: float
+    result: Result
+
+
+class RunClosed(RunEvent, frozen=True):
+    """The last event, sent whether the run finished or was aborted."""
+
+
+# --- actions of the runner ------------------------------------------------------------------------
+
+
+class LifeChanged(RunEvent, frozen=True):
+    """A node's process changed state. The first such event introduces the node."""
+
+    time: float
+    node: str
+    region: str
+    life: Life
+
+
+class IsolationChanged(RunEvent, frozen=True):
+    """The complete set of nodes that currently cannot reach a majority of the others."""
+
+    time: float
+    nodes: Collection[str]
+
+
+class ApiListening(RunEvent, frozen=True):
+    """A real agent serves its HTTP API at `url`."""
+
+    node: str
+    url: str
+
+
+class StepStarted(RunEvent, frozen=True):
+    """A step is about to run. `StepDone` follows with the details."""
+
+    time: float
+    word: str
+
+
+class StepDone(RunEvent, frozen=True):
+    """A step was executed.
+
+    Attributes:
+        time: Start time of the step.
+        step: ID of the step, or its position in the file.
+        word: Keyword of the step in scenario files.
+        text: Short human-readable description.
+        nodes: The nodes that the step acted on.
+        until: Time at which its effect ends, or None if it lasts indefinitely.
     """
 
-    def begin(self, scenario: Setup, backend: str, seed: int) -> None:
-        """The run begins; nothing has happened yet."""
-
-    def life(self, now: float, node: str, region: str, life: Life) -> None:
-        """A node's process is something else from now on; the first time, the node is new."""
-
-    def cut(self, now: float, nodes: Collection[str]) -> None:
-        """These are all nodes that cannot reach most of the others at present."""
-
-    def reachable(self, node: str, url: str) -> None:
-        """The HTTP API of a node that is a real agent can be asked at this address."""
-
-    def step_begins(self, now: float, word: str) -> None:
-        """The scenario is about to do something; `step` tells what it was, once it is done."""
-
-    def step(
-        self, now: float, step: str, word: str, text: str, nodes: Sequence[str], until: float | None
-    ) -> None:
-        """The scenario did something.
-
-        Args:
-            now: When it began.
-            step: Its id, or its place in the file.
-            word: The word for it in scenario files.
-            text: What it was, in a few words for people.
-            nodes: The nodes that it acted on.
-            until: When it ends by itself; None if it does not.
-        """
-
-    def stall(self, now: float, name: str, text: str, nodes: Sequence[str], until: float) -> None:
-        """The network itself stalls; arguments as of `step`."""
-        self.step(now, name, "stall", f"network stall: {text}", nodes, until)
-
-    def network_loss(self, now: float, name: str, text: str, nodes: Sequence[str]) -> None:
-        """The `network` section makes links of these nodes lose packets for the whole run."""
-
-    def over(self, now: float, step: str) -> None:
-        """What a step did to links, processes or disks has ended."""
-
-    def check(self, now: float, result: CheckResult) -> None:
-        """An expectation was decided."""
-
-    def saw(
-        self,
-        now: float,
-        observer: str,
-        subject: str,
-        seen: str,
-        incarnation: int | None = None,
-        accuser: str | None = None,
-    ) -> None:
-        """A node sees a member as something else: `alive` `suspect` `failed` `left` `none`."""
-
-    def all_see_all(self, now: float, nodes: Sequence[str]) -> None:
-        """Each of these nodes sees each other one as alive: a cluster that begins converged."""
-
-    def suspicion_ended(
-        self, now: float, observer: str, ended: SuspicionEnded, is_close_call: bool | None = None
-    ) -> None:
-        """A node no longer suspects a member, `ended.node`.
-
-        `is_close_call` is whether the result counts it as one; None if there is no result.
-        """
-
-    def refuted(self, now: float, node: str, claim: str, accuser: str, incarnation: int) -> None:
-        """A node answered a wrong claim about itself: `suspect`, `dead`, or another's `alive`."""
-
-    def health(self, now: float, node: str, score: int) -> None:
-        """A node's own local health has changed; 0 is healthy."""
-
-    def leader(self, now: float, node: str | None, term: int, region: str) -> None:
-        """Somebody else leads a region, or nobody."""
-
-    def operation(self, now: float, server: str, access: KeyAccess) -> None:
-        """A client's read or write at `server` has ended, with `access.outcome`."""
-
-    def sent(self, now: float, kinds: Mapping[str, tuple[int, int]]) -> None:
-        """What all nodes sent since the last call: kind of message to messages and bytes."""
-
-    def messages(self, packets: Sequence[ShownPacket]) -> None:
-        """Packets that explain a suspicion or a refutation; called some time after they left."""
-
-    def error(self, now: float, node: str | None, text: str) -> None:
-        """Something went wrong, at a node or in the run."""
-
-    def end(self, now: float, result: Result) -> None:
-        """The run is over."""
-
-    def close(self) -> None:
-        """Nothing more will come, whether the run ended or broke off."""
+    time: float
+    step: str
+    word: str
+    text: str
+    nodes: Sequence[str]
+    until: float | None
 
 
-NOBODY = RunObserver()
-"""The observer of a run that nobody watches."""
+class NetworkStalled(RunEvent, frozen=True):
+    """A stall configured in the `network` section started. The fields match `StepDone`."""
 
+    time: float
+    name: str
+    text: str
+    nodes: Sequence[str]
+    until: float
+
+
+class NetworkLossSet(RunEvent, frozen=True):
+    """The `network` section causes packet loss on these nodes' links for the whole run."""
+
+    time: float
+    name: str
+    text: str
+    nodes: Sequence[str]
+
+
+class FaultEnded(RunEvent, frozen=True):
+    """The link, process or disk fault that a step injected has ended."""
+
+    time: float
+    step: str
+
+
+class CheckDecided(RunEvent, frozen=True):
+    """A check passed or failed."""
+
+    time: float
+    result: CheckResult
+
+
+class OperationEnded(RunEvent, frozen=True):
+    """A client read or write on `server` ended with `access.outcome`."""
+
+    time: float
+    server: str
+    access: KeyAccess
+
+
+class ErrorOccurred(RunEvent, frozen=True):
+    """An error on a node, or in the run itself if `node` is None."""
+
+    time: float
+    node: str | None
+    text: str
+
+
+# --- reports from nodes ---------------------------------------------------------------------------
+
+
+class ViewChanged(RunEvent, frozen=True):
+    """A node now lists a member as `alive`, `suspect`, `failed`, `left` or `none` (removed)."""
+
+    time: float
+    observer: str
+    subject: str
+    seen: str
+    incarnation: int | None = None
+    accuser: str | None = None
+
+
+class StartedConverged(RunEvent, frozen=True):
+    """The cluster starts with each of these nodes listing all the others as alive."""
+
+    time: float
+    nodes: Sequence[str]
+
+
+class SuspicionResolved(RunEvent, frozen=True):
+    """A node stopped suspecting the member `ended.node`.
+
+    `is_close_call` is whether the result counts a close call, or None if there is no result.
+    """
+
+    time: float
+    observer: str
+    ended: SuspicionEnded
+    is_close_call: bool | None = None
+
+
+class ClaimRefuted(RunEvent, frozen=True):
+    """A node refuted a `suspect`, `dead` or outdated `alive` message about itself."""
+
+    time: float
+    node: str
+    claim: str
+    accuser: str
+    incarnation: int
+
+
+class HealthScoreChanged(RunEvent, frozen=True):
+    """A node's local health score changed; 0 is healthy."""
+
+    time: float
+    node: str
+    score: int
+
+
+class LeaderChanged(RunEvent, frozen=True):
+    """A region elected a new leader, or lost its leader if `node` is None."""
+
+    time: float
+    node: str | None
+    term: int
+    region: str
+
+
+class TrafficSampled(RunEvent, frozen=True):
+    """Messages and bytes that all nodes sent since the previous sample, by message type."""
+
+    time: float
+    kinds: Mapping[str, tuple[int, int]]
+
+
+class PacketsCaptured(RunEvent, frozen=True):
+    """Packets that explain a suspicion or refutation, reported some time after they were sent."""
+
+    packets: Sequence[ShownPacket]
+
+
+RunObserver = Callable[[RunEvent], None]
 OnProgress = Callable[[str], None]
-"""Called with what a run is at, whenever that changes."""
+"""Callback that receives a status line whenever the run enters a new phase."""
 
 
-def say_nothing(_: str) -> None:
-    """An `OnProgress` for runs that nobody watches."""
+def ignore(_: object) -> None:
+    """Discard an event or a status line.
+
+    This is the default observer. Backends skip collecting events when they find it.
+    """
+
+
+def fan_out(observers: Sequence[RunObserver]) -> RunObserver:
+    """Return an observer that passes each event to all of `observers`."""
+
+    def publish(event: RunEvent) -> None:
+        for observer in observers:
+            observer(event)
+
+    if not observers:
+        return ignore
+    return publish if len(observers) > 1 else observers[0]

@@ -13,6 +13,7 @@ from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.active_faults import LastingFaults
 from swimnomad.scenario.runtime.fault_log import NETWORK_STALL, Fault
 from swimnomad.scenario.runtime.links import LinkRule, stall_rule, stall_text
+from swimnomad.scenario.runtime.observer import ErrorOccurred, NetworkStalled
 from swimnomad.scenario.spec.cluster import NetworkSpec
 from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
@@ -59,7 +60,9 @@ class StallSource:
             end = backend.now + length
             nodes = None if rule.faulty is None else frozenset(rule.faulty)
             self._lasting.facts.faults.add(Fault(NETWORK_STALL, backend.now, nodes, end=end))
-            observer.stall(backend.now, f"{self._name}.{self._turn}", text, rule.targets, end)
+            observer(
+                NetworkStalled(backend.now, f"{self._name}.{self._turn}", text, rule.targets, end)
+            )
             name = self._name if self._spec.of == "all" else f"{self._name}.{rule.targets[0]}"
             self._ends[name] = max(end, self._ends.get(name, 0.0))
             backend.do_at(end, partial(self._end, name))
@@ -88,4 +91,4 @@ class StallSource:
         try:
             await self._lasting.set_standing(name, rule)
         except OperationError as error:
-            self._lasting.facts.observer.error(self._lasting.backend.now, None, str(error))
+            self._lasting.facts.observer(ErrorOccurred(self._lasting.backend.now, None, str(error)))

@@ -16,7 +16,7 @@ from swimnomad.base.names import Value
 from swimnomad.errors import DISK_FULL, OperationError, error_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import NOBODY, RunObserver
+from swimnomad.scenario.runtime.observer import RunObserver, ignore
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.engines.engine import Engine
 
@@ -86,7 +86,7 @@ class Answer(Value, frozen=True):
 
 def run_job(job: Job) -> Answer:
     """Run one job in this process."""
-    watched_by = NOBODY
+    watched_by: RunObserver = ignore
     if job.recorder is not None and job.record_path is not None:
         watched_by = job.recorder(job.record_path)
     unwritten: list[str] = []

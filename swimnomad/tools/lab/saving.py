@@ -21,7 +21,7 @@ from swimnomad.scenario.run import excuse_grace, expects_invariants
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario
-from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.observer import CheckDecided, RunEvent, RunObserver
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.tools.lab.sim_stage import MOMENT, SLICE
 from swimnomad.tools.lab.stage import Stage, describe_step
@@ -83,17 +83,16 @@ async def _holding(
     ]
 
 
-class _LateChecks(RunObserver):
+class _LateChecks:
     """Collects the results of the checks that are decided after a given time."""
 
     def __init__(self, end: float) -> None:
         self._end = end
         self.results: list[CheckResult] = []
 
-    def check(self, now: float, result: CheckResult) -> None:
-        """Keep the result if it is late."""
-        if now > self._end + MOMENT:
-            self.results.append(result)
+    def __call__(self, event: RunEvent) -> None:
+        if isinstance(event, CheckDecided) and event.time > self._end + MOMENT:
+            self.results.append(event.result)
 
 
 def _narrowed(one: Expectation, after: float | None) -> Expectation:

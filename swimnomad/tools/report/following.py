@@ -26,7 +26,14 @@ from swimnomad.errors import SwimnomadError
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent, EventTeller
 from swimnomad.scenario.backends.agents.events import SentByKind as Traffic
-from swimnomad.scenario.runtime.observer import Life, RunObserver
+from swimnomad.scenario.runtime.observer import (
+    HealthScoreChanged,
+    Life,
+    LifeChanged,
+    RunObserver,
+    TrafficSampled,
+    ViewChanged,
+)
 from swimnomad.tools.report.log_events import longest_suspicion
 from swimnomad.tools.report.record import VERSION, Header
 
@@ -291,7 +298,7 @@ class Following:
         for member in look.members:
             if member.name not in self._regions and len(self._regions) < MEMBERS_MAX:
                 self._regions[member.name] = member.region
-                self._watcher.life(self.now, member.name, member.region, "absent")
+                self._watcher(LifeChanged(self.now, member.name, member.region, "absent"))
             if member.name not in self._regions:
                 continue  # there are too many
             self._servers.update(dict.fromkeys(member.servers, member.name))
@@ -313,9 +320,9 @@ class Following:
                 agent.suspected.pop(member.name, None)
             if self._sees(name, member.name, seen):
                 incarnation = look.suspects.get(member.name)
-                self._watcher.saw(now, name, member.name, seen, incarnation)
+                self._watcher(ViewChanged(now, name, member.name, seen, incarnation))
         if look.health:
-            self._watcher.health(now, name, look.health)
+            self._watcher(HealthScoreChanged(now, name, look.health))
         self._take_leader(now, look)
 
     def _take_leader(self, now: float, look: Look) -> None:
@@ -380,7 +387,7 @@ class Following:
     def _recover(self, now: float, agent: _Agent, subject: str) -> None:
         del agent.suspected[subject]
         if self._sees(agent.name, subject, "alive"):
-            self._watcher.saw(now, agent.name, subject, "alive")
+            self._watcher(ViewChanged(now, agent.name, subject, "alive"))
 
     def _sees(self, observer: str, subject: str, seen: str) -> bool:
         """Remember a view; tell whether it is news."""
@@ -392,7 +399,7 @@ class Following:
 
     def _set_life(self, agent: _Agent, now: float, life: Life) -> None:
         agent.life = life
-        self._watcher.life(now, agent.name, self._region(agent.name), life)
+        self._watcher(LifeChanged(now, agent.name, self._region(agent.name), life))
         if life != "running":
             self._teller.leaders.gone(now, agent.name)
 
@@ -416,7 +423,7 @@ class Following:
                     for agent in self._agents.values():
                         if agent.is_heard and agent.life == "running":
                             nursery.start_soon(self._count, agent)
-            self._watcher.sent(self.now, self._traffic.take())
+            self._watcher(TrafficSampled(self.now, self._traffic.take()))
 
     async def _count(self, agent: _Agent) -> None:
         with suppress(NotThere):  # which its events will tell, too

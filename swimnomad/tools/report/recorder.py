@@ -1,4 +1,4 @@
-"""Turns what happens in a run, on whatever backend, into the lines of its record."""
+"""Converts the events of a run into record lines, and writes them to a file."""
 
 from __future__ import annotations
 
@@ -14,9 +14,33 @@ import msgspec
 from swimnomad import __version__
 from swimnomad.base.texts import printable
 from swimnomad.errors import OperationError
-from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
-from swimnomad.scenario.runtime.observer import Life, RunObserver, ShownPacket
+from swimnomad.scenario.runtime.observer import (
+    CheckDecided,
+    ClaimRefuted,
+    ErrorOccurred,
+    FaultEnded,
+    HealthScoreChanged,
+    IsolationChanged,
+    LeaderChanged,
+    Life,
+    LifeChanged,
+    NetworkLossSet,
+    NetworkStalled,
+    OperationEnded,
+    PacketsCaptured,
+    RunClosed,
+    RunEnded,
+    RunEvent,
+    RunStarted,
+    ShownPacket,
+    StartedConverged,
+    StepDone,
+    SuspicionResolved,
+    TrafficSampled,
+    ViewChanged,
+    ignore,
+)
 from swimnomad.tools.report.record import (
     VERSION,
     CheckLine,
@@ -46,93 +70,125 @@ from swimnomad.tools.report.record import (
 from swimnomad.tools.report.writer import RecordWriter
 
 if TYPE_CHECKING:
-    from swimnomad.scenario.runtime.result import CheckResult, Result
     from swimnomad.scenario.spec.cluster import Setup
 
 MESSAGES_MAX = 50_000
-"""Packets in a record."""
+"""Maximum number of packets in a record."""
 OPERATIONS_MAX = 100_000
-"""Client operations in a record; `page/operations.js` has the same number."""
+"""Maximum number of client operations in a record. Keep in sync with `page/operations.js`."""
 ERRORS_MAX = 2_000
 TEXT_MAX = 300
-"""Characters of any text: some come from the network."""
+"""Maximum length of a string in characters, because some strings come from the network."""
 _OUTCOMES: Mapping[AccessOutcome, OperationOutcome] = {
     AccessOutcome.DONE: "ok",
     AccessOutcome.NOT_DONE: "failed",
     AccessOutcome.UNKNOWN: "indeterminate",
 }
+_FILE_EVENTS = frozenset((RunStarted, TrafficSampled, RunEnded, RunClosed))
 
 
-class LineMaker(RunObserver):
-    """Makes lines of a record of what happens, and gives each of them to `take`."""
+class LineMaker:
+    """An observer that converts events into record lines and passes each line to `take`."""
 
     def __init__(self, take: Callable[[Line], None]) -> None:
         self._take = take
         self.numbers: dict[str, int] = {}
-        """Each node that there was a line about, to the number that lines name it by."""
-        self._cut: dict[str, None] = {}
+        """The number that identifies each node in the record, by node name."""
+        self._isolated: dict[str, None] = {}
         self._leaders: dict[str, tuple[str | None, int]] = {}
-        """Region to its leader, and the term."""
+        """Leader and term, by region."""
         self._messages = 0
         self._operations = 0
         self._errors = 0
         self._met: tuple[float, str] | None = None
-        """When an observer met the nodes in `_subjects`; the line is not written yet."""
+        """Time and observer of the pending `meets` line, which will list `_subjects`."""
         self._subjects: list[int] = []
 
-    # --- what the runner does ---------------------------------------------------------------------
+    def __call__(self, event: RunEvent) -> None:
+        number, write = self._number, self._write
+        match event:  # Cases are tried in order, so the frequent events come first.
+            case ViewChanged():
+                self._write_view(event)
+            case SuspicionResolved(now, observer, ended, is_close_call):
+                watcher, member = number(now, observer), number(now, ended.node)
+                how = ended.confirmations, _time(max(ended.left, 0.0)), ended.outcome
+                write(SuspicionLine(_time(now), watcher, member, *how, is_close_call))
+            case HealthScoreChanged(now, node, score):
+                write(HealthLine(_time(now), number(now, node), score))
+            case TrafficSampled(now, kinds) if kinds:
+                write(SentLine(_time(now), dict(kinds)))
+            case PacketsCaptured(packets):
+                self._write_packets(packets)
+            case ClaimRefuted(now, node, claim, accuser, incarnation):
+                refuter, source = number(now, node), self._accuser(accuser)
+                write(RefutesLine(_time(now), refuter, _text(claim), source, incarnation))
+            case OperationEnded(now, server, access):
+                self._write_operation(now, server, access)
+            case _:
+                self._write_rare(event)
 
-    def life(self, now: float, node: str, region: str, life: Life) -> None:
-        """Note what a node's process is."""
+    def _write_rare(self, event: RunEvent) -> None:
+        match event:
+            case LifeChanged(now, node, region, life):
+                self._write_life(now, node, region, life)
+            case IsolationChanged(now, isolated):
+                self._write_isolation(now, isolated)
+            case LeaderChanged(now, leader, term, region):
+                self._write_leader(now, leader, term, region)
+            case StepDone():
+                self._write_step(event)
+            case NetworkStalled(now, name, text, nodes, until):
+                text = f"network stall: {text}"
+                self._write_step(StepDone(now, name, "stall", text, nodes, until))
+            case NetworkLossSet(now, name, text, nodes):
+                self._write_step(StepDone(now, name, "loss", f"network: {text}", nodes, None))
+            case FaultEnded(now, step):
+                self._write(OverLine(_time(now), _text(step)))
+            case CheckDecided(now, result):
+                expected, measured = _text(result.expected), _text(result.measured)
+                self._write(CheckLine(_time(now), result.name, result.passed, expected, measured))
+            case StartedConverged(now, nodes):
+                numbers = tuple(self._number(now, node) for node in nodes)
+                self._write(MeetsLine(_time(now), None, numbers))
+            case ErrorOccurred(now, source, text) if self._errors < ERRORS_MAX:
+                self._errors += 1
+                number = None if source is None else self._number(now, source)
+                self._write(ErrorLine(_time(now), number, _text(text)))
+            case _:
+                pass
+
+    def _write_life(self, now: float, node: str, region: str, life: Life) -> None:
         number = self._number(now, node, region)
         if life != "absent":
             self._write(LifeLine(_time(now), number, life))
-        if life in ("killed", "left"):
+        if life in ("killed", "left"):  # A dead leader cannot report that it lost leadership.
             for led, (leader, term) in list(self._leaders.items()):
                 if leader == node:
-                    self.leader(now, None, term, led)
+                    self._write_leader(now, None, term, led)
 
-    def cut(self, now: float, nodes: Collection[str]) -> None:
-        """Note which nodes are cut off, and which no longer are."""
-        for node in [node for node in self._cut if node not in nodes]:
-            del self._cut[node]
+    def _write_isolation(self, now: float, nodes: Collection[str]) -> None:
+        for node in [node for node in self._isolated if node not in nodes]:
+            del self._isolated[node]
             self._write(CutLine(_time(now), self._number(now, node), False))
         for node in nodes:
-            if node not in self._cut:
-                self._cut[node] = None
+            if node not in self._isolated:
+                self._isolated[node] = None
                 self._write(CutLine(_time(now), self._number(now, node), True))
 
-    def step(
-        self, now: float, step: str, word: str, text: str, nodes: Sequence[str], until: float | None
-    ) -> None:
-        """Note what the scenario did."""
-        numbers = tuple(self._number(now, node) for node in nodes)
-        end = None if until is None else _time(until)
-        self._write(StepLine(_time(now), _text(step), word, _text(text), numbers, end))
+    def _write_step(self, event: StepDone) -> None:
+        numbers = tuple(self._number(event.time, node) for node in event.nodes)
+        end = None if event.until is None else _time(event.until)
+        step, text = _text(event.step), _text(event.text)
+        self._write(StepLine(_time(event.time), step, event.word, text, numbers, end))
 
-    def network_loss(self, now: float, name: str, text: str, nodes: Sequence[str]) -> None:
-        """Record the network's own packet loss as a `loss` step that never ends."""
-        self.step(now, name, "loss", f"network: {text}", nodes, None)
-
-    def over(self, now: float, step: str) -> None:
-        """Note that what a step did has ended."""
-        self._write(OverLine(_time(now), _text(step)))
-
-    def check(self, now: float, result: CheckResult) -> None:
-        """Note how a check was decided."""
-        expected, measured = _text(result.expected), _text(result.measured)
-        self._write(CheckLine(_time(now), result.name, result.passed, expected, measured))
-
-    def leader(self, now: float, node: str | None, term: int, region: str) -> None:
-        """Note a region's leader."""
+    def _write_leader(self, now: float, node: str | None, term: int, region: str) -> None:
         if self._leaders.get(region, (None, 0)) == (node, term):
             return
         self._leaders[region] = node, term
         number = None if node is None else self._number(now, node)
         self._write(LeadsLine(_time(now), number, term, _text(region)))
 
-    def operation(self, now: float, server: str, access: KeyAccess) -> None:
-        """Record a client operation, up to `OPERATIONS_MAX`."""
+    def _write_operation(self, now: float, server: str, access: KeyAccess) -> None:
         self._operations += 1
         if self._operations <= OPERATIONS_MAX:
             line = OperationLine(
@@ -144,67 +200,22 @@ class LineMaker(RunObserver):
             )
             self._write(line)
 
-    def error(self, now: float, node: str | None, text: str) -> None:
-        """Note what went wrong; the first are kept."""
-        self._errors += 1
-        if self._errors <= ERRORS_MAX:
-            number = None if node is None else self._number(now, node)
-            self._write(ErrorLine(_time(now), number, _text(text)))
-
-    # --- what nodes report ------------------------------------------------------------------------
-
-    def saw(
-        self,
-        now: float,
-        observer: str,
-        subject: str,
-        seen: str,
-        incarnation: int | None = None,
-        accuser: str | None = None,
-    ) -> None:
-        """Note a view; of those that a node meets at one moment, as when it joins, one line."""
+    def _write_view(self, event: ViewChanged) -> None:
+        now, observer, incarnation = event.time, event.observer, event.incarnation
         watcher = self.numbers.get(observer) or self._number(now, observer)
-        member = self.numbers.get(subject) or self._number(now, subject)
-        if seen == "alive" and incarnation is None and accuser is None:
+        member = self.numbers.get(event.subject) or self._number(now, event.subject)
+        if event.seen == "alive" and incarnation is None and event.accuser is None:
+            # A joining node learns of many members at once, so they share one line.
             if self._met != (now, observer):
                 self.finish_line()
                 self._met = now, observer
             self._subjects.append(member)
             return
-        who = None if accuser is None else self._accuser(accuser)
-        self._write(SeesLine(_time(now), watcher, member, cast("Seen", seen), incarnation, who))
+        accuser = None if event.accuser is None else self._accuser(event.accuser)
+        seen = cast("Seen", event.seen)
+        self._write(SeesLine(_time(now), watcher, member, seen, incarnation, accuser))
 
-    def all_see_all(self, now: float, nodes: Sequence[str]) -> None:
-        """Note that a cluster begins converged: one line, and not one for each pair."""
-        numbers = tuple(self._number(now, node) for node in nodes)
-        self._write(MeetsLine(_time(now), None, numbers))
-
-    def suspicion_ended(
-        self, now: float, observer: str, ended: SuspicionEnded, is_close_call: bool | None = None
-    ) -> None:
-        """Note how a suspicion ended, and how close it was."""
-        watcher, member = self._number(now, observer), self._number(now, ended.node)
-        how = ended.confirmations, _time(max(ended.left, 0.0)), ended.outcome
-        self._write(SuspicionLine(_time(now), watcher, member, *how, is_close_call))
-
-    def refuted(self, now: float, node: str, claim: str, accuser: str, incarnation: int) -> None:
-        """Note a refutation."""
-        number = self._number(now, node)
-        self._write(
-            RefutesLine(_time(now), number, _text(claim), self._accuser(accuser), incarnation)
-        )
-
-    def health(self, now: float, node: str, score: int) -> None:
-        """Note a health score."""
-        self._write(HealthLine(_time(now), self._number(now, node), score))
-
-    def sent(self, now: float, kinds: Mapping[str, tuple[int, int]]) -> None:
-        """Note what was sent, if anything."""
-        if kinds:
-            self._write(SentLine(_time(now), dict(kinds)))
-
-    def messages(self, packets: Sequence[ShownPacket]) -> None:
-        """Note packets, as long as there is room."""
+    def _write_packets(self, packets: Sequence[ShownPacket]) -> None:
         packets = packets[: MESSAGES_MAX - self._messages]
         self._messages += len(packets)
         self.finish_line()
@@ -225,8 +236,6 @@ class LineMaker(RunObserver):
                 )
             )
 
-    # --- helpers ----------------------------------------------------------------------------------
-
     def _number(self, now: float, node: str, region: str = "") -> int:
         number = self.numbers.get(node)
         if number is None:
@@ -239,7 +248,7 @@ class LineMaker(RunObserver):
         return _text(name) if number is None else number
 
     def finish_line(self) -> None:
-        """Give away the line that still grows, of the nodes that one of them meets."""
+        """Emit the pending `meets` line, if there is one."""
         if self._met is None:
             return
         (now, observer), subjects = self._met, tuple(self._subjects)
@@ -254,30 +263,42 @@ class LineMaker(RunObserver):
 
 
 class Recorder(LineMaker):
-    """Writes the record of one run to a file.
+    """An observer that writes the record of one run to a file.
 
-    To record agents without a run, call `start` and `stop` in place of `begin` and `end`.
+    To record agents outside a scenario run, call `start`, `stop` and `close` directly.
     """
 
     def __init__(self, path: Path) -> None:
-        super().__init__(_drop)
+        super().__init__(ignore)
         self.path = path
         self._writer: RecordWriter | None = None
 
     @property
     def problem(self) -> OSError | None:
-        """Why the record is not whole; None if it is."""
+        """The write error that left the record incomplete, or None."""
         return None if self._writer is None else self._writer.problem
 
-    def begin(self, scenario: Setup, backend: str, seed: int) -> None:
-        """Begin the file with what is run."""
-        self.start(header_of(scenario, backend, seed))
+    def __call__(self, event: RunEvent) -> None:
+        LineMaker.__call__(self, event)
+        if type(event) not in _FILE_EVENTS:  # One lookup is cheaper than trying every case.
+            return
+        match event:
+            case RunStarted(scenario, backend, seed):
+                self.start(header_of(scenario, backend, seed))
+            case TrafficSampled() if self._writer is not None:
+                self._writer.write_due()
+            case RunEnded(now, result):
+                self.stop(now, msgspec.to_builtins(result))
+            case RunClosed():
+                self.close()
+            case _:
+                pass
 
     def start(self, header: Header) -> None:
-        """Begin the file with this line.
+        """Create the file and write its header.
 
         Raises:
-            OperationError: If the file cannot be made.
+            OperationError: If the file cannot be created.
         """
         try:
             self._writer = RecordWriter(self.path, header)
@@ -288,35 +309,21 @@ class Recorder(LineMaker):
             text = f"the record {self.path} cannot be written: {why}"
             raise OperationError(text, may_have_happened=False) from None
 
-    def sent(self, now: float, kinds: Mapping[str, tuple[int, int]]) -> None:
-        """Note what was sent, and write the lines that have waited long enough."""
-        super().sent(now, kinds)
-        if self._writer is not None:
-            self._writer.write_due()
-
-    def end(self, now: float, result: Result) -> None:
-        """End the file with the result."""
-        self.stop(now, msgspec.to_builtins(result))
-
     def stop(self, now: float, result: dict[str, object] | None = None) -> None:
-        """End the file."""
+        """Write the final line, which marks the record as complete, and close the file."""
         self.finish_line()
         if self._writer is not None:
             self._writer.close(Ending(_time(now), result))
 
     def close(self) -> None:
-        """Close the file; one that was not ended tells that its run was cut short."""
+        """Close the file. Without a prior `stop`, readers treat the run as interrupted."""
         self.finish_line()
         if self._writer is not None:
             self._writer.close()
 
 
-def _drop(line: Line) -> None:
-    """Take a line before the file has begun, or nothing at all."""
-
-
 def header_of(scenario: Setup, backend: str, seed: int) -> Header:
-    """The first line of the record of a run."""
+    """Return the header line for the record of a run."""
     cluster = scenario.cluster
     return Header(
         VERSION,
@@ -331,16 +338,16 @@ def header_of(scenario: Setup, backend: str, seed: int) -> Header:
 
 
 def _time(seconds: float) -> float:
-    """To the millisecond; `round` takes several times as long."""
+    """Round to milliseconds, several times faster than `round`."""
     return floor(seconds * 1e3 + 0.5) / 1e3 if abs(seconds) < 1e12 else seconds
 
 
 def _are_clean(texts: Collection[str]) -> bool:
-    """Whether `_text` would change none of them."""
+    """Return whether `_text` would leave all of these strings unchanged."""
     return max(map(len, texts), default=0) <= TEXT_MAX and "".join(texts).isprintable()
 
 
 def _text(text: str) -> str:
-    """Without control characters and half characters, and no longer than anybody reads."""
+    """Truncate to `TEXT_MAX`, and escape control characters and lone surrogates."""
     text = text if len(text) <= TEXT_MAX else text[: TEXT_MAX - 1] + "…"
     return printable(text)

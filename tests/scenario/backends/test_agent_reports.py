@@ -3,35 +3,17 @@
 from __future__ import annotations
 
 from swimnomad.scenario.backends.agents.events import AgentEvent, EventTeller, Leaders, SentByKind
-from swimnomad.scenario.runtime.observer import RunObserver
-from swimnomad.scenario.runtime.relaying import ForwardingObserver, Told
-
-
-class Witness(RunObserver):
-    """Remembers leaders and views."""
-
-    def __init__(self) -> None:
-        self.leaders: list[tuple[float, str | None, int, str]] = []
-        self.views: list[tuple[object, ...]] = []
-
-    def leader(self, now: float, node: str | None, term: int, region: str) -> None:
-        self.leaders.append((now, node, term, region))
-
-    def saw(
-        self,
-        now: float,
-        observer: str,
-        subject: str,
-        seen: str,
-        incarnation: int | None = None,
-        accuser: str | None = None,
-    ) -> None:
-        self.views.append((observer, subject, seen, incarnation, accuser))
+from swimnomad.scenario.runtime.observer import (
+    LeaderChanged,
+    ViewChanged,
+    fan_out,
+    ignore,
+)
 
 
 def test_a_leader_that_stands_still_leads_until_another_one_does() -> None:
-    told = Witness()
-    leaders = Leaders(told)
+    events = []
+    leaders = Leaders(events.append)
     for server in "abc":
         leaders.named(0.0, server, "global", "a", 1)
     leaders.gone(1.0, "a")  # frozen: the others have not noticed yet
@@ -40,20 +22,24 @@ def test_a_leader_that_stands_still_leads_until_another_one_does() -> None:
     leaders.named(3.5, "b", "global", "b", 2)
     leaders.named(3.6, "c", "global", "b", 2)
     leaders.named(9.0, "a", "global", "a", 1)  # it wakes, and knows nothing of that
-    assert told.leaders == [
-        (0.0, "a", 1, "global"),
-        (3.1, None, 1, "global"),
-        (3.5, "b", 2, "global"),
+    assert events == [
+        LeaderChanged(0.0, "a", 1, "global"),
+        LeaderChanged(3.1, None, 1, "global"),
+        LeaderChanged(3.5, "b", 2, "global"),
     ]
 
 
 def test_each_region_has_its_leader() -> None:
-    told = Witness()
-    leaders = Leaders(told)
+    events = []
+    leaders = Leaders(events.append)
     leaders.named(0.0, "a", "north", "a", 1)
     leaders.named(0.1, "b", "south", "b", 7)
     leaders.gone(1.0, "a")
-    assert told.leaders == [(0.0, "a", 1, "north"), (0.1, "b", 7, "south"), (1.0, None, 1, "north")]
+    assert events == [
+        LeaderChanged(0.0, "a", 1, "north"),
+        LeaderChanged(0.1, "b", 7, "south"),
+        LeaderChanged(1.0, None, 1, "north"),
+    ]
 
 
 def test_traffic_of_an_agent_that_was_started_again_counts_from_its_start() -> None:
@@ -73,23 +59,19 @@ def test_agents_that_do_not_know_the_kinds_have_their_traffic_counted_all_the_sa
 
 
 def test_strangers_are_told_of_as_accusers_only() -> None:
-    told = Witness()
+    events = []
     names = {"s1.global": "node-1", "s2.global": "node-2"}
-    teller = EventTeller(told, names.get, str, lambda _: "global")
+    teller = EventTeller(events.append, names.get, str, lambda _: "global")
     suspected = AgentEvent("node-suspected", node="s2.global", incarnation=3, accuser="who?")
     teller.note(1.0, "node-1", suspected)
     teller.note(1.0, "node-1", AgentEvent("member-failed", node="stranger"))
     teller.note(1.0, "node-1", AgentEvent("of-a-later-version", node="s2.global"))
-    assert told.views == [("node-1", "node-2", "suspect", 3, "who?")]
+    assert events == [ViewChanged(1.0, "node-1", "node-2", "suspect", 3, "who?")]
 
 
-def test_what_is_relayed_arrives_as_it_was_told() -> None:
-    told, sent = Witness(), list[Told]()
-    relay = ForwardingObserver(sent.append)
-    relay.leader(1.0, "a", 2, "global")
-    relay.saw(1.0, "a", "b", "suspect", accuser="c")
-    relay.close()  # the watcher's own business
-    for one in sent:
-        one.tell(told)
-    assert told.leaders == [(1.0, "a", 2, "global")]
-    assert told.views == [("a", "b", "suspect", None, "c")]
+def test_several_observers_receive_the_same_events() -> None:
+    first, second = [], []
+    event = ViewChanged(1.0, "a", "b", "suspect", accuser="c")
+    fan_out([first.append, second.append])(event)
+    assert first == second == [event]
+    assert fan_out([]) is ignore  # Backends then skip collecting events.

@@ -9,7 +9,11 @@ from swimnomad.base.names import Address
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, tell_messages
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.observer import (
+    ErrorOccurred,
+    PacketsCaptured,
+    RunEvent,
+)
 
 AHEAD = 5000.0
 """What the clocks of the journals are ahead of the run."""
@@ -27,19 +31,19 @@ expect:
 """
 
 
-class Messages(RunObserver):
+class Messages:
     """Remembers packets by sender, receiver, content and time."""
 
     def __init__(self) -> None:
         self.found: dict[tuple[float, str, str, tuple[str, ...]], float | None] = {}
         self.errors: list[str] = []
 
-    def messages(self, packets) -> None:
-        for sent, source, target, _, arrived, contents in packets:
-            self.found[round(sent, 3), source, target, contents] = arrived
-
-    def error(self, now: float, node: str | None, text: str) -> None:
-        self.errors.append(text)
+    def __call__(self, event: RunEvent) -> None:
+        if isinstance(event, PacketsCaptured):
+            for sent, source, target, _, arrived, contents in event.packets:
+                self.found[round(sent, 3), source, target, contents] = arrived
+        elif isinstance(event, ErrorOccurred):
+            self.errors.append(event.text)
 
 
 def split_journal(journal: Path, folder: Path) -> KeptJournals:

@@ -5,6 +5,17 @@ from __future__ import annotations
 from pathlib import Path
 
 from swimnomad.protocol.swim.remarks import SuspicionEnded
+from swimnomad.scenario.runtime.observer import (
+    ClaimRefuted,
+    LeaderChanged,
+    LifeChanged,
+    PacketsCaptured,
+    StartedConverged,
+    StepDone,
+    SuspicionResolved,
+    TrafficSampled,
+    ViewChanged,
+)
 from swimnomad.tools.report.record import VERSION, Header
 from swimnomad.tools.report.recorder import Recorder
 
@@ -16,27 +27,29 @@ def write_frozen_leader(path: Path, name: str = "frozen", *, is_whole: bool = Tr
     recorder = Recorder(path)
     recorder.start(Header(VERSION, scenario=name, backend="sim", seed=7, nodes=len(NODES)))
     for node in NODES:
-        recorder.life(0, node, "global", "running")
-    recorder.all_see_all(0, NODES)
-    recorder.leader(1, "node-1", 2, "global")
-    recorder.step(5, "freeze", "pause", "freeze node-1 for 3 s", ["node-1"], 8)
-    recorder.life(5, "node-1", "global", "paused")
-    recorder.messages([(5.5, "node-3", "node-1", "udp", 5.501, ("ping node-1 #17",))])
-    recorder.messages([(5.7, "node-3", "node-2", "udp", 5.701, ("indirect-ping node-1 #17",))])
-    recorder.messages([(5.701, "node-2", "node-1", "udp", None, ("ping node-1 #4",))])
-    recorder.messages([(5.9, "node-2", "node-3", "udp", 5.901, ("nack #17",))])
-    recorder.messages([(5.95, "node-4", "node-5", "udp", 5.951, ("ping node-5 #9",))])
+        recorder(LifeChanged(0, node, "global", "running"))
+    recorder(StartedConverged(0, NODES))
+    recorder(LeaderChanged(1, "node-1", 2, "global"))
+    recorder(StepDone(5, "freeze", "pause", "freeze node-1 for 3 s", ["node-1"], 8))
+    recorder(LifeChanged(5, "node-1", "global", "paused"))
+    recorder(PacketsCaptured([(5.5, "node-3", "node-1", "udp", 5.501, ("ping node-1 #17",))]))
+    recorder(
+        PacketsCaptured([(5.7, "node-3", "node-2", "udp", 5.701, ("indirect-ping node-1 #17",))])
+    )
+    recorder(PacketsCaptured([(5.701, "node-2", "node-1", "udp", None, ("ping node-1 #4",))]))
+    recorder(PacketsCaptured([(5.9, "node-2", "node-3", "udp", 5.901, ("nack #17",))]))
+    recorder(PacketsCaptured([(5.95, "node-4", "node-5", "udp", 5.951, ("ping node-5 #9",))]))
     for delay, observer in enumerate(["node-3", "node-2", "node-4", "node-5"]):
-        recorder.saw(6 + delay / 10, observer, "node-1", "suspect", 1, "node-3")
-    recorder.leader(6.2, None, 2, "global")  # Real agents report the election, too.
-    recorder.leader(6.5, "node-5", 3, "global")
-    recorder.life(8, "node-1", "global", "running")
-    recorder.refuted(8, "node-1", "suspect", "node-3", 2)
+        recorder(ViewChanged(6 + delay / 10, observer, "node-1", "suspect", 1, "node-3"))
+    recorder(LeaderChanged(6.2, None, 2, "global"))  # Real agents report the election, too.
+    recorder(LeaderChanged(6.5, "node-5", 3, "global"))
+    recorder(LifeChanged(8, "node-1", "global", "running"))
+    recorder(ClaimRefuted(8, "node-1", "suspect", "node-3", 2))
     for number, observer in enumerate(NODES[1:]):
-        recorder.saw(8.01, observer, "node-1", "alive", 2)
+        recorder(ViewChanged(8.01, observer, "node-1", "alive", 2))
         ended = SuspicionEnded("node-1", 3, 0.7 + number, "refuted")
-        recorder.suspicion_ended(8.01, observer, ended)
-    recorder.sent(10, {"ping": (50, 4000), "ack": (48, 900)})
+        recorder(SuspicionResolved(8.01, observer, ended))
+    recorder(TrafficSampled(10, {"ping": (50, 4000), "ack": (48, 900)}))
     if is_whole:
         recorder.stop(10)
     recorder.close()
@@ -48,17 +61,17 @@ def write_crowd(path: Path, lossy: int = 0) -> None:
     recorder = Recorder(path)
     recorder.start(Header(VERSION, scenario="crowd", backend="sim", seed=7, nodes=len(nodes)))
     for node in nodes:
-        recorder.life(0, node, "global", "running")
-    recorder.all_see_all(0, nodes)
+        recorder(LifeChanged(0, node, "global", "running"))
+    recorder(StartedConverged(0, nodes))
     if lossy:
-        recorder.step(1, "loss", "loss", "drop packets", nodes[-lossy:], None)
-    recorder.life(2, "node-77", "global", "killed")
-    recorder.saw(4, "node-1", "node-77", "suspect", 1, "node-1")
-    recorder.saw(9, "node-1", "node-77", "failed", 1, "node-1")
+        recorder(StepDone(1, "loss", "loss", "drop packets", nodes[-lossy:], None))
+    recorder(LifeChanged(2, "node-77", "global", "killed"))
+    recorder(ViewChanged(4, "node-1", "node-77", "suspect", 1, "node-1"))
+    recorder(ViewChanged(9, "node-1", "node-77", "failed", 1, "node-1"))
     for time in range(3, 30, 3):
         for node in nodes[:50]:
-            recorder.saw(time, "node-90", node, "suspect", time, "node-90")
-            recorder.saw(time + 1, "node-90", node, "alive", time + 1)
+            recorder(ViewChanged(time, "node-90", node, "suspect", time, "node-90"))
+            recorder(ViewChanged(time + 1, "node-90", node, "alive", time + 1))
     recorder.stop(30)
     recorder.close()
 
@@ -69,17 +82,17 @@ def write_followed(path: Path) -> None:
     recorder.start(Header(VERSION, scenario="followed", backend="agents"))
     names = ["s1", "s2", "s3", "s4"]
     for node in names:
-        recorder.life(0, node, "global", "absent" if node == "s4" else "running")
-    recorder.all_see_all(0, names)
-    recorder.saw(2, "s1", "s2", "suspect", None, "s1")
-    recorder.refuted(3, "s2", "suspect", "s1", 2)
-    recorder.saw(3, "s1", "s2", "alive")
-    recorder.saw(5, "s1", "s3", "suspect", None, "s1")
-    recorder.suspicion_ended(9, "s1", SuspicionEnded("s3", 0, 0.0, "failed"))
-    recorder.saw(9, "s1", "s3", "failed")
-    recorder.saw(9.1, "s2", "s3", "failed")
+        recorder(LifeChanged(0, node, "global", "absent" if node == "s4" else "running"))
+    recorder(StartedConverged(0, names))
+    recorder(ViewChanged(2, "s1", "s2", "suspect", None, "s1"))
+    recorder(ClaimRefuted(3, "s2", "suspect", "s1", 2))
+    recorder(ViewChanged(3, "s1", "s2", "alive"))
+    recorder(ViewChanged(5, "s1", "s3", "suspect", None, "s1"))
+    recorder(SuspicionResolved(9, "s1", SuspicionEnded("s3", 0, 0.0, "failed")))
+    recorder(ViewChanged(9, "s1", "s3", "failed"))
+    recorder(ViewChanged(9.1, "s2", "s3", "failed"))
     for observer in ("s1", "s2"):
-        recorder.saw(11.5, observer, "s3", "alive")
-        recorder.saw(15, observer, "s4", "failed")
+        recorder(ViewChanged(11.5, observer, "s3", "alive"))
+        recorder(ViewChanged(15, observer, "s4", "failed"))
     recorder.stop(20)
     recorder.close()

@@ -9,6 +9,13 @@ from types import SimpleNamespace
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.scenario.runtime.observer import (
+    ErrorOccurred,
+    HealthScoreChanged,
+    LifeChanged,
+    TrafficSampled,
+    ViewChanged,
+)
 from swimnomad.tools.report.reader import read_record
 from swimnomad.tools.report.record import (
     KINDS,
@@ -158,11 +165,11 @@ def test_each_kind_of_line_reads_back():
 def test_a_recorder_numbers_nodes_and_gathers_whom_one_meets(path):
     recorder = Recorder(path)
     recorder.start(HEADER)
-    recorder.life(0.0, "a", "eu", "running")
+    recorder(LifeChanged(0.0, "a", "eu", "running"))
     for subject in ("b", "c"):
-        recorder.saw(0.5, "a", subject, "alive")
-    recorder.saw(0.50049, "a", "b", "suspect", 1, "c")
-    recorder.saw(1.0, "b", "a", "failed", 1, "stranger")
+        recorder(ViewChanged(0.5, "a", subject, "alive"))
+    recorder(ViewChanged(0.50049, "a", "b", "suspect", 1, "c"))
+    recorder(ViewChanged(1.0, "b", "a", "failed", 1, "stranger"))
     recorder.stop(2.0)
     assert [encode_line(line) for line in read_record(path).lines] == [
         b'[0.0,"node",0,"a","eu"]',
@@ -178,8 +185,8 @@ def test_a_recorder_numbers_nodes_and_gathers_whom_one_meets(path):
 def test_texts_from_the_network_are_short_and_only_text(path):
     recorder = Recorder(path)
     recorder.start(HEADER)
-    recorder.error(0.0, None, "\x1b[31m" + "x" * 10_000)
-    recorder.saw(0.0, "a", "b", "suspect", 1, "caf\udce9\n")
+    recorder(ErrorOccurred(0.0, None, "\x1b[31m" + "x" * 10_000))
+    recorder(ViewChanged(0.0, "a", "b", "suspect", 1, "caf\udce9\n"))
     recorder.stop(2.0)
     error, *_, sees = read_record(path).lines
     assert error.text.startswith("\\x1b[31mx")
@@ -191,7 +198,7 @@ def test_a_full_disk_ends_the_record_and_not_the_run():
     recorder = Recorder(Path("/dev/full"))
     recorder.start(HEADER)
     for second in range(10):
-        recorder.health(second * 2.0, "a", 1)
+        recorder(HealthScoreChanged(second * 2.0, "a", 1))
     recorder.stop(20.0)
     assert recorder.problem is not None
 
@@ -206,11 +213,11 @@ def test_the_manual_describes_every_kind_of_line():
 def test_lines_are_written_after_a_real_second_even_if_nothing_is_sent(path, clock, backend):
     recorder = Recorder(path)
     recorder.start(Header(1, backend=backend))
-    recorder.health(3.0, "node-1", 1)
+    recorder(HealthScoreChanged(3.0, "node-1", 1))
     clock.now += 0.9
-    recorder.sent(500.0, {})
+    recorder(TrafficSampled(500.0, {}))
     assert read_record(path).lines == ()
     clock.now += 0.2
-    recorder.sent(501.0, {})
+    recorder(TrafficSampled(501.0, {}))
     assert read_record(path).lines[-1] == HealthLine(3.0, 0, 1)
     recorder.close()

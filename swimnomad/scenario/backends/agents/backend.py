@@ -36,7 +36,7 @@ from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import Backend, RaftInfo, Usage
 from swimnomad.scenario.runtime.facts import Facts, Seen
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import NOBODY
+from swimnomad.scenario.runtime.observer import ApiListening, ignore
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
@@ -142,13 +142,13 @@ class AgentsBackend(Backend):
         self._real_serf = frozenset(cluster.real_serf)
         self._has_raft = cluster.raft
         self._facts.close_calls.is_followed = not self._real_serf  # which does not tell
-        if self._facts.observer is not NOBODY:
+        if self._facts.observer is not ignore:
             places = {name: self._fleet.place(name) for name in names}
             self._watcher = AgentsWatch(self._facts, self._members, places, self.gossip)
             self._nursery.start_soon(self._watcher.follow_traffic, lambda: self.now)
         if self.name != "hosts":  # whose network nobody else is in
             for name in names:
-                self._facts.observer.reachable(name, self._fleet.http_url(name))
+                self._facts.observer(ApiListening(name, self._fleet.http_url(name)))
         for name in names:
             await self._watch(name)
 

@@ -12,7 +12,15 @@ from typing import Literal
 import msgspec
 
 from swimnomad.protocol.swim.remarks import SuspicionEnded
-from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.observer import (
+    ClaimRefuted,
+    ErrorOccurred,
+    HealthScoreChanged,
+    LeaderChanged,
+    RunObserver,
+    SuspicionResolved,
+    ViewChanged,
+)
 
 SEEN_BY_EVENT: Mapping[str, str] = {
     "member-joined": "alive",
@@ -23,7 +31,7 @@ SEEN_BY_EVENT: Mapping[str, str] = {
     "node-recovered": "alive",
 }
 EndSuspicion = Callable[[float, str, SuspicionEnded], None]
-"""`RunObserver.suspicion_ended`, or that of `Facts`."""
+"""Callback for the end of a suspicion, such as `Facts.suspicion_ended`."""
 _COUNTED = "sent."
 _SIZE = ".bytes"
 
@@ -83,7 +91,7 @@ class Leaders:
         term = max([term, *(term for term, _ in said)]) if leader is None else max(named)[0]
         if leader != before or (leader is not None and term != self._told[region][1]):
             self._told[region] = leader, term
-            self._watcher.leader(now, leader, term, region)
+            self._watcher(LeaderChanged(now, leader, term, region))
 
 
 class SentByKind:
@@ -153,7 +161,7 @@ class EventTeller:
         self._name_of = name_of
         self._leader_at = leader_at
         self._region_of = region_of
-        self._end_suspicion = end_suspicion or watcher.suspicion_ended
+        self._end_suspicion = end_suspicion or self._publish_suspicion_end
 
     def note(self, now: float, node: str, event: AgentEvent) -> None:
         """An agent announced something.
@@ -167,14 +175,16 @@ class EventTeller:
         match event.event:
             case "self-refuted":
                 accuser = self._accuser(event) or ""
-                watcher.refuted(now, node, event.claim, accuser, event.incarnation or 0)
+                watcher(ClaimRefuted(now, node, event.claim, accuser, event.incarnation or 0))
             case "health-changed":
-                watcher.health(now, node, event.score)
+                watcher(HealthScoreChanged(now, node, event.score))
             case "leader-changed":
                 leader = self._leader_at(event.leader) if event.leader else None
                 self.leaders.named(now, node, self._region_of(node), leader, event.term)
             case "events-lost":
-                watcher.error(now, node, f"{event.count} events are missing: read too late")
+                watcher(
+                    ErrorOccurred(now, node, f"{event.count} events are missing: read too late")
+                )
             case _ if (subject := self._name_of(event.node)) and subject != node:
                 self._note_member(now, node, subject, event)
 
@@ -183,7 +193,10 @@ class EventTeller:
             self._end_suspicion(now, node, event.ended(subject))
         elif seen := SEEN_BY_EVENT.get(event.event):
             accuser = self._accuser(event)
-            self._watcher.saw(now, node, subject, seen, event.incarnation, accuser)
+            self._watcher(ViewChanged(now, node, subject, seen, event.incarnation, accuser))
+
+    def _publish_suspicion_end(self, now: float, node: str, ended: SuspicionEnded) -> None:
+        self._watcher(SuspicionResolved(now, node, ended))
 
     def _accuser(self, event: AgentEvent) -> str | None:
         return event.accuser and (self._name_of(event.accuser) or event.accuser)

@@ -24,7 +24,7 @@ from swimnomad.journal.types import read_struct
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.scenario.backends.shared.message_texts import describe_message, describe_raw
-from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.observer import ErrorOccurred, PacketsCaptured, RunObserver
 
 BYTES_MAX = 512 * 1024 * 1024
 """Of all journals together; reading more would take longer than most runs."""
@@ -142,14 +142,18 @@ def tell_messages(kept: KeptJournals, observer: RunObserver, end: float) -> None
         files = [(node, path) for node, paths in kept.files.items() for path in paths]
         if sum(path.stat().st_size for _, path in files) > BYTES_MAX:
             text = "the agents' journals are too long to look for messages in them"
-            observer.error(0.0, None, text)
+            observer(ErrorOccurred(0.0, None, text))
             return
         journals = [_Journal(node, path, kept.clocks.get(node, ())) for node, path in files]
         windows = _find_windows(journals, kept, end)
         if windows:
             _tell_packets(journals, windows, kept, observer)
     except (OSError, ValueError, KeyError, SwimnomadError) as error:
-        observer.error(0.0, None, f"no messages could be read from the agents' journals: {error}")
+        observer(
+            ErrorOccurred(
+                0.0, None, f"no messages could be read from the agents' journals: {error}"
+            )
+        )
 
 
 def _find_windows(journals: Sequence[_Journal], kept: KeptJournals, end: float) -> list[_Window]:
@@ -200,7 +204,11 @@ def _tell_packets(
         left[number] -= 1
         way: Transport = "tcp" if packet.is_stream else "udp"
         texts = _read(swims[packet.source], packet, shorten)
-        observer.messages([(packet.time, packet.source, packet.target, way, arrived, tuple(texts))])
+        observer(
+            PacketsCaptured(
+                [(packet.time, packet.source, packet.target, way, arrived, tuple(texts))]
+            )
+        )
 
 
 class _Received:

@@ -22,6 +22,7 @@ from swimnomad.scenario.backends.agents.events import EventTeller, SentByKind
 from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, tell_messages
 from swimnomad.scenario.runtime.backend import RaftInfo
 from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.observer import HealthScoreChanged, TrafficSampled, ViewChanged
 
 TRAFFIC_INTERVAL = 2.0
 ANSWER_TIME = 1.0
@@ -88,9 +89,9 @@ class AgentsWatch:
             if subject is not None and subject != node:
                 seen = _SEEN_BY_STATE[entry["State"]]
                 incarnation = None if seen == "alive" else entry["Incarnation"]
-                self._observer.saw(now, node, subject, seen, incarnation)
+                self._observer(ViewChanged(now, node, subject, seen, incarnation))
         if gossip["HealthScore"]:
-            self._observer.health(now, node, gossip["HealthScore"])
+            self._observer(HealthScoreChanged(now, node, gossip["HealthScore"]))
 
     def name_leader(self, now: float, node: str, view: RaftInfo) -> None:
         """Report the leader that a server already has when watching it begins."""
@@ -122,7 +123,7 @@ class AgentsWatch:
             for node in self.facts.running:
                 if node in self._clocks:
                     nursery.start_soon(read, node)
-        self._observer.sent(now(), self._traffic.take())
+        self._observer(TrafficSampled(now(), self._traffic.take()))
 
     def tell_messages(self, journals: Mapping[str, Sequence[Path]]) -> None:
         """Tell of the packets that explain suspicions; the agents have ended.

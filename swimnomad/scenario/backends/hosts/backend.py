@@ -31,8 +31,13 @@ from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.runtime.facts import Facts, Seen
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.scenario.runtime.observer import NOBODY, OnProgress, RunObserver, say_nothing
-from swimnomad.scenario.runtime.relaying import ForwardingObserver, Told
+from swimnomad.scenario.runtime.observer import (
+    OnProgress,
+    RunEvent,
+    RunObserver,
+    ViewChanged,
+    ignore,
+)
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.scenario.steps.machines import StarveStep
@@ -65,8 +70,8 @@ def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None)
         log.warning("ended process %d with all its hosts: an earlier run had left it", pid)
     cluster = scenario.cluster
     ours = [name for name in cluster.node_regions if name not in cluster.real_serf]
-    observer, facts.observer = facts.observer, NOBODY  # who watches stays here
-    on_progress, facts.on_progress = facts.on_progress, say_nothing
+    observer, facts.observer = facts.observer, ignore  # who watches stays here
+    on_progress, facts.on_progress = facts.on_progress, ignore
     limits = any(
         isinstance(one.args, StarveStep) and one.args.cpu for one in all_steps(scenario.steps)
     )
@@ -74,7 +79,7 @@ def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None)
         run_folder(ours, keep_in) as folder,
         group_folder() if limits else nullcontext() as groups,
     ):
-        task = scenario, facts, seed, folder, keep_in is not None, observer is not NOBODY, groups
+        task = scenario, facts, seed, folder, keep_in is not None, observer is not ignore, groups
         outcome = _run_inside(task, on_progress, observer)
     if isinstance(outcome, SwimnomadError):
         raise outcome
@@ -105,9 +110,9 @@ def _run_inside(
     try:
         pickle.dump(task, process.stdin)
         process.stdin.flush()
-        while isinstance(answer := pickle.load(process.stdout), str | Told):
-            if isinstance(answer, Told):
-                answer.tell(observer)
+        while isinstance(answer := pickle.load(process.stdout), str | RunEvent):
+            if isinstance(answer, RunEvent):
+                observer(answer)
             else:
                 on_progress(answer)
     except (EOFError, pickle.UnpicklingError):
@@ -217,14 +222,14 @@ class HostsBackend(AgentsBackend):
         before = self._facts.views.get(name, {}).get(subject or "", "none")
         self._saw(now, name, member, seen)
         if seen and seen != before and subject and subject != name:
-            self._facts.observer.saw(now, name, subject, seen)
+            self._facts.observer(ViewChanged(now, name, subject, seen))
 
 
 def main() -> None:
     """The first process of the place: run what comes on standard input, answer on the output."""
     task: Task = pickle.load(sys.stdin.buffer)
     scenario, facts, seed, folder, has_journals, is_watched, groups = task
-    facts.observer = ForwardingObserver(_answer) if is_watched else NOBODY
+    facts.observer = _answer if is_watched else ignore
     facts.on_progress = _answer
     isolation.end_with_the_command()
 
@@ -237,7 +242,7 @@ def main() -> None:
         _answer(error)
 
 
-def _answer(value: str | Told | Result | SwimnomadError) -> None:
+def _answer(value: str | RunEvent | Result | SwimnomadError) -> None:
     """Send the command what the run is at, what happens in it, or at last what came out."""
     sys.stdout.buffer.write(pickle.dumps(value))
     sys.stdout.buffer.flush()

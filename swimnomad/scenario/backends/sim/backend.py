@@ -55,7 +55,7 @@ from swimnomad.scenario.runtime.backend import (
     run_to_end,
 )
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.observer import NOBODY
+from swimnomad.scenario.runtime.observer import StartedConverged, ignore
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.settings import TunedAgent
@@ -150,7 +150,7 @@ class SimBackend(Backend):
         events = SimEvents(self._facts, self._names, self.host_of)
         self.world.observers.append(events.on_event)
         self._facts.close_calls.is_followed = True
-        if self._facts.observer is not NOBODY:
+        if self._facts.observer is not ignore:
             from swimnomad.scenario.backends.sim.watch import (
                 SimWatch,  # other runs need not load it
             )
@@ -176,7 +176,7 @@ class SimBackend(Backend):
                 clusters.setdefault(cluster.label_of(name), []).append(host)
             for hosts in clusters.values():
                 converge(hosts)
-                self._facts.observer.all_see_all(0.0, [host.name for host in hosts])
+                self._facts.observer(StartedConverged(0.0, [host.name for host in hosts]))
             self._facts.all_see_all(0.0)
             return
         firsts: dict[str, str] = {}

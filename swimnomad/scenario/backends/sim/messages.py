@@ -12,7 +12,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from swimnomad.base.names import Address, Value
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.scenario.backends.shared.message_texts import describe_message, describe_raw
-from swimnomad.scenario.runtime.observer import RunObserver, ShownPacket
+from swimnomad.scenario.runtime.observer import PacketsCaptured, RunObserver, ShownPacket
 from swimnomad.sim.packet_log import Way, new_packet_log
 from swimnomad.sim.world import World
 
@@ -147,7 +147,7 @@ class SimMessages:
                     has_time = is_whole and window.accused in (node, target)
                     words = self._read(node, data, way, is_state_read=has_time)
                     found.append((sent, node, target, "tcp", arrived, words))
-        self._observer.messages(found)
+        self._observer(PacketsCaptured(found))
 
     # --- reading ----------------------------------------------------------------------------------
 

@@ -16,7 +16,14 @@ from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.swim.sent_kinds import new_sent_counts
 from swimnomad.scenario.backends.sim.events import SEEN, Handler
 from swimnomad.scenario.backends.sim.messages import SimMessages
-from swimnomad.scenario.runtime.observer import RunObserver
+from swimnomad.scenario.runtime.observer import (
+    ClaimRefuted,
+    HealthScoreChanged,
+    LeaderChanged,
+    RunObserver,
+    TrafficSampled,
+    ViewChanged,
+)
 from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.world import World
 
@@ -74,7 +81,7 @@ class SimWatch:
 
     def finish(self) -> None:
         """The run is over: tell the rest."""
-        self._observer.sent(self._world.now, self._sent.take())
+        self._observer(TrafficSampled(self._world.now, self._sent.take()))
         self.messages.tell(math.inf)
 
     # --- events -----------------------------------------------------------------------------------
@@ -89,11 +96,11 @@ class SimWatch:
         seen = SEEN[type(event)]
         if seen == "alive" and incarnation == 1:  # which says nothing, and there are many
             incarnation = None
-        self._observer.saw(now, node, subject, seen, incarnation)
+        self._observer(ViewChanged(now, node, subject, seen, incarnation))
 
     def _on_suspected(self, now: float, node: str, event: NodeSuspected) -> None:
         subject, accuser = self._short(event.name), self._short(event.accuser)
-        self._observer.saw(now, node, subject, "suspect", event.incarnation, accuser)
+        self._observer(ViewChanged(now, node, subject, "suspect", event.incarnation, accuser))
         if subject not in self._suspected:
             self._suspected.add(subject)
             # A node judges itself first: what counts is how it was when it began to probe.
@@ -102,11 +109,11 @@ class SimWatch:
             self.messages.explain_suspicion(now, subject, accuser, doubt)
 
     def _on_recovered(self, now: float, node: str, event: NodeRecovered) -> None:
-        self._observer.saw(now, node, self._short(event.name), "alive", event.incarnation)
+        self._observer(ViewChanged(now, node, self._short(event.name), "alive", event.incarnation))
 
     def _on_refuted(self, now: float, node: str, event: SelfRefuted) -> None:
         accuser = self._short(event.accuser)
-        self._observer.refuted(now, node, event.claim, accuser, event.incarnation)
+        self._observer(ClaimRefuted(now, node, event.claim, accuser, event.incarnation))
         self._suspected.discard(node)
         if event.claim != "alive":  # which is news of its former life, and no accusation
             self.messages.explain_refutation(now, node, accuser)
@@ -114,17 +121,17 @@ class SimWatch:
     def _on_health(self, now: float, node: str, event: HealthChanged) -> None:
         _, _, before = self._health.get(node, (0.0, 0, 0))
         self._health[node] = now, before, event.score
-        self._observer.health(now, node, event.score)
+        self._observer(HealthScoreChanged(now, node, event.score))
 
     def _on_raft(self, now: float, node: str, event: RaftEvent) -> None:
         if isinstance(event, BecameLeader | LostLeadership):
             region = self._world.hosts[node].region
             if isinstance(event, BecameLeader):
                 self._leaders[region] = node
-                self._observer.leader(now, node, event.term, region)
+                self._observer(LeaderChanged(now, node, event.term, region))
             elif self._leaders.get(region) == node:
                 del self._leaders[region]
-                self._observer.leader(now, None, event.term, region)
+                self._observer(LeaderChanged(now, None, event.term, region))
 
     def _short(self, name: str) -> str:
         return self._names.get(name, name)
@@ -134,7 +141,7 @@ class SimWatch:
     def _tick(self) -> None:
         schedule = self._world.schedule
         now = schedule.now
-        self._observer.sent(now, self._sent.take())
+        self._observer(TrafficSampled(now, self._sent.take()))
         if now >= self._messages_due:
             self._messages_due = now + MESSAGES_INTERVAL
             self.messages.tell(now)

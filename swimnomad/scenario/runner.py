@@ -37,6 +37,7 @@ from swimnomad.scenario.runtime.result import CheckResult, Result, detection_of
 from swimnomad.scenario.runtime.stalls import StallSource
 from swimnomad.scenario.runtime.step_context import StepContext
 from swimnomad.scenario.runtime.traffic import TrafficMeter
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import BATCH_ID, RepeatStep, RollingStep
@@ -457,7 +458,7 @@ class Runner:
             closest_call=calls.closest,
             convergence_s=None if since is None else round(max(since - self._calm_since, 0.0), 6),
             excused_reports=facts.excused_reports,
-            reserve_s=calls.reserve if self._backend.name == "sim" else None,
+            reserve_s=calls.reserve if capabilities(self._backend.name).is_simulated else None,
             flaps=facts.flaps.count,
             flap_episodes=facts.flaps.episodes,
             warnings=dict(facts.warnings.counts.most_common()),

@@ -9,6 +9,7 @@ import click
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.run import SEED_MAX
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
+from swimnomad.scenario.spec.capabilities import capabilities
 
 if TYPE_CHECKING:
     from swimnomad.scenario.runtime.kinds import Scenario
@@ -90,7 +91,7 @@ def command(
 
     async def show(url: str) -> None:
         click.echo(f"The lab is at {url}\nPress Ctrl-C to stop it.")
-        if backend == "live":
+        if not capabilities(backend).is_simulated:
             click.echo("Real agents: time cannot be paused or rewound, and packets are not shown.")
         if is_opened:  # which may take seconds, in which the page must be served
             await trio.to_thread.run_sync(open_address, url, "it", abandon_on_cancel=True)

@@ -36,6 +36,7 @@ from swimnomad.scenario.runtime.observer import (
     StepStarted,
     ViewChanged,
 )
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.targets import some_names
 
 if TYPE_CHECKING:
@@ -151,7 +152,8 @@ class Narrator:
 
     def _start(self, scenario: Setup, backend: str) -> None:
         count = len(scenario.cluster.node_regions)
-        if self._console.is_terminal and backend != "sim" and count <= SMALL_MAX:
+        is_watchable = count <= SMALL_MAX and not capabilities(backend).is_simulated
+        if is_watchable and self._console.is_terminal:
             # Refresh manually: Rich's refresh thread would read the views while they change.
             self._live = Live(get_renderable=self._table, console=self._console, auto_refresh=False)
             self._live.start()

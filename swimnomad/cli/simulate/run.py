@@ -30,7 +30,8 @@ from swimnomad.cli.simulate.report_directory import (
 )
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 from swimnomad.errors import DISK_FULL, UsageError, error_text
-from swimnomad.scenario.spec.quantities import LARGE, SIMULATORS
+from swimnomad.scenario.spec.capabilities import SIMULATORS, capabilities
+from swimnomad.scenario.spec.quantities import LARGE
 
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
@@ -172,16 +173,16 @@ def command(
     if seed is not None and seeds is not None:
         raise click.UsageError("--seed and --seeds were both given: allowed is one of them")
     for flag, value in (("--journal", journal), ("--report", report), ("--narrate", is_told)):
-        if value and backend == "model":
+        if value and not capabilities(backend).runs_protocol:
             raise click.UsageError(f"{flag} is not possible on model, which records no events")
     if journal is not None and no_journal:
         raise click.UsageError("--journal and --no-journal cannot be combined")
     is_many = seeds is not None or len(files) > 1
-    if journal is not None and (is_many or backend != "sim"):
+    if journal is not None and (is_many or not capabilities(backend).has_journal):
         raise click.UsageError("--journal works with one run on sim; --report keeps them all")
     if is_told and (is_many or json_path == STDOUT):
         raise click.UsageError("--narrate works with one run, and not with --json -")
-    if cluster is not None and (backend not in SIMULATORS or is_told):
+    if cluster is not None and (not capabilities(backend).is_simulated or is_told):
         raise click.UsageError("--cluster works with runs on sim or model, and not with --narrate")
     stems = [file.stem for file in files]
     if report is not None and len(set(stems)) < len(stems):
@@ -285,7 +286,7 @@ class Runs:
         if self.cluster is None:
             processes = min(processes or core_count(), total)
         engine: AbstractContextManager[Engine | None] = nullcontext()
-        if self.backend in SIMULATORS and processes != 1:
+        if capabilities(self.backend).is_simulated and processes != 1:
             engine = opened_engine(processes, self.cluster)
         with engine as opened:
 
@@ -383,7 +384,7 @@ class Runs:
         if folder is not None:
             recording = recorded(folder, self._unwritten)
         guard: AbstractContextManager[None] = nullcontext()
-        if self.backend not in SIMULATORS:  # there are processes to take down
+        if not capabilities(self.backend).is_simulated:  # there are processes to take down
             from swimnomad.cli.common.interrupts import endings_as_interrupts
 
             guard = endings_as_interrupts()
@@ -412,7 +413,7 @@ class Runs:
         click.echo(f"swimnomad run: {why}; repeat: {again}", err=True)
 
     def _journal_in(self, folder: Path | None) -> Path | None:
-        if self.journal is not None or folder is None or self.backend != "sim":
+        if self.journal is not None or folder is None or not capabilities(self.backend).has_journal:
             return self.journal
         return folder / JOURNAL if self.has_journals else None
 

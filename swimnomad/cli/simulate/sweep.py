@@ -18,6 +18,7 @@ from swimnomad.cli.simulate.kept_runs import keep_option, open_store
 from swimnomad.cli.simulate.report_directory import INDEX, clear_report
 from swimnomad.cli.simulate.run import FILE, check_parent, seeds_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
+from swimnomad.scenario.spec.capabilities import capabilities
 
 if TYPE_CHECKING:
     from swimnomad.tools.engines import Engine
@@ -165,7 +166,7 @@ def _report(
     for setting in sweep.grid.settings:
         words += ["--set", f"{setting.key}={','.join(setting.values)}"]
     # Who has pressed Ctrl-C does not wait for more runs, and the model records none.
-    has_pages = is_complete and sweep.grid.on == "sim"
+    has_pages = is_complete and capabilities(sweep.grid.on).runs_protocol
     index = write_report(folder, sweep, jobs, shlex.join(words), has_pages=has_pages)
     if index is not None:
         click.echo(f"report: {index}", err=True)

@@ -44,6 +44,7 @@ from swimnomad.scenario.runtime.kinds import (
     StepKind,
     TimedStep,
 )
+from swimnomad.scenario.spec.capabilities import CAPABILITIES
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Settings
@@ -51,9 +52,9 @@ from swimnomad.scenario.spec.units import parse_duration
 from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.loops import LoopStep
 
-BACKENDS = ("sim", "live", "hosts", "compose")
+BACKENDS = tuple(name for name, backend in CAPABILITIES.items() if backend.runs_protocol)
 """Where a scenario runs on the real protocol."""
-ALL_BACKENDS = (*BACKENDS, "model")
+ALL_BACKENDS = tuple(CAPABILITIES)
 RECURRENCES = 5
 """Default of `times` for a fault with `every`, in a file that has no `duration`."""
 Word = TypeVar("Word", StepKind, CheckKind)

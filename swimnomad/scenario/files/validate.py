@@ -31,6 +31,7 @@ from swimnomad.scenario.runtime.kinds import (
     Survey,
     TimedStep,
 )
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.problem import Problem, Problems, key_of
 from swimnomad.scenario.spec.targets import (
     TARGET_FIELDS,
@@ -141,7 +142,7 @@ class _Validator(Survey):
 
     def _arguments(self, args: StepKind, word: str, key: str) -> Problems:
         """Yield the problems of a step that do not depend on other steps."""
-        if self.on != "sim" and not args.LIVE:
+        if not (args.LIVE or capabilities(self.on).has_all_steps):
             yield Problem(key, f"not possible on {self.on}")
         if args.NEEDS_RAFT:
             yield from self._raft(word, key)
@@ -215,7 +216,7 @@ class _Validator(Survey):
 
     def _check(self, args: CheckKind, word: str, key: str, *, can_lead: bool = False) -> Problems:
         """What is wrong with a check, expected or waited for."""
-        if self.on != "sim" and not args.LIVE:
+        if not (args.LIVE or capabilities(self.on).has_all_steps):
             yield Problem(key, f"not possible on {self.on}")
         if args.NEEDS_RAFT:
             yield from self._raft(word, key)

@@ -17,6 +17,7 @@ from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.leadership import RegionLeadership
 from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.prose import all_of, listed, plural, times
 from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.units import show_seconds
@@ -207,7 +208,9 @@ class Summary:
             where = f" {text.preposition} {node}" if node else ""
             clauses.append(f"{plural(count, text.noun)}{where}{text.detail}")
         if clauses:
-            logged = "would have logged" if self.result.backend == "sim" else "logged"
+            logged = (
+                "would have logged" if capabilities(self.result.backend).is_simulated else "logged"
+            )
             yield f"agents {logged} warnings about {listed(clauses)}"
 
     def _checked(self, *words: str) -> Iterator[str]:

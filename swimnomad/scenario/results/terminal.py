@@ -11,6 +11,7 @@ from swimnomad.base.texts import printable
 from swimnomad.scenario.runtime.agent_warnings import WARNING_TEXTS
 from swimnomad.scenario.runtime.flap_text import flap_rows
 from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
 
@@ -89,7 +90,7 @@ def _flap_table(result: Result) -> Iterator[str]:
 
 def _warning_list(result: Result) -> Iterator[str]:
     if result.warnings:
-        logged = "would have logged" if result.backend == "sim" else "logged"
+        logged = "would have logged" if capabilities(result.backend).is_simulated else "logged"
         yield f"Warnings that agents {logged}:"
         for kind, count in result.warnings.items():
             yield f"{count:>6,}  {WARNING_TEXTS[kind].log_line}"
@@ -105,7 +106,7 @@ def _figures(result: Result, verbose: bool) -> Iterator[str]:
         yield f"warning: the CPU was saturated for {saturated}; timings may be inflated"
     status = "FAILED" if not result.passed else "passed" if result.checks else "no checks"
     length = show_seconds(result.cluster_seconds)
-    if result.backend in ("sim", "model"):
+    if capabilities(result.backend).is_simulated:
         length = f"{length} simulated in {show_seconds(result.wall_seconds)}"
     yield printable(
         f"{status}: {result.scenario} on {result.backend}, seed {result.seed}, {length}"

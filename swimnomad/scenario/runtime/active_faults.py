@@ -25,6 +25,7 @@ from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.links import LinkRule, lossy_links, standing_rules
 from swimnomad.scenario.runtime.observer import NetworkLossSet
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 
 NodeFault = Literal["starve", "disk", "skew"]
@@ -76,7 +77,8 @@ class LastingFaults:
 
     async def install_network(self, network: NetworkSpec) -> None:
         """Put what the network does to packets at the nodes, once they run."""
-        names, has_links = self.cluster.node_places, self.backend.name == "sim"
+        names = self.cluster.node_places
+        has_links = capabilities(self.backend.name).simulates_links
         self._standing = standing_rules(network, names, has_links=has_links)
         for number, (text, nodes) in enumerate(lossy_links(network, names), 1):
             self.facts.observer(NetworkLossSet(self.backend.now, f"network-{number}", text, nodes))

@@ -12,8 +12,6 @@ Share = Annotated[float, "share"]
 """A probability, written as a number or with a per cent sign."""
 NODES_MAX = 10_000
 """Nodes of one cluster; the model has its own limit."""
-SIMULATORS = ("sim", "model")
-"""The backends that run in virtual time: the exact simulator and the model of large clusters."""
 LARGE = 1000
 """Above so many nodes `sweep` and `tune` prefer the model."""
 LOCAL_NODES_MAX = 250

@@ -16,12 +16,12 @@ from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_setting
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
-from swimnomad.scenario.spec.quantities import LOCAL_NODES_MAX, NODES_MAX, SIMULATORS
 from swimnomad.scenario.spec.settings import override_problems
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name, is_random, matching
-from swimnomad.sim.model.limits import MEMBERS_MAX, MEMBERS_MIN
+from swimnomad.sim.model.limits import MEMBERS_MAX
 
 SERVERS_MAX = RaftConfig(id="any", address="any").servers_max
 """Servers of one region."""
@@ -32,9 +32,7 @@ SERF_PROFILES = ("lan", "wan", "local")
 def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
     """Whether a backend takes so many nodes."""
     total = sum(cluster.sizes.values())
-    least, most = 1, LOCAL_NODES_MAX if on in ("live", "hosts") else NODES_MAX
-    if on == "model":
-        least, most = MEMBERS_MIN, MEMBERS_MAX
+    least, most = capabilities(on).nodes_min, capabilities(on).nodes_max
     if not least <= total <= most:
         hint = f", or up to {MEMBERS_MAX} with `run --on model`" if on == "sim" and total else ""
         yield Problem("cluster", f"found {total} nodes; allowed are {least} to {most}{hint}")
@@ -51,7 +49,7 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
     if not 0 < cluster.scale <= 1000:
         text = f"found {cluster.scale:g}; allowed is a number above 0, up to 1000"
         yield Problem("cluster.scale", text)
-    if cluster.regions and on not in SIMULATORS:
+    if cluster.regions and not capabilities(on).is_simulated:
         yield Problem("cluster.regions", f"not possible on {on}; use nodes or zones")
     yield from _raft(cluster)
     if cluster.zones and cluster.regions:
@@ -102,7 +100,7 @@ def _settings(cluster: ScenarioCluster, on: str) -> Problems:
         serf_settings(cluster.overrides, SerfConfig(swim=swim)).validate()
     except UsageError as error:
         yield Problem("cluster.overrides", str(error))
-    if on not in SIMULATORS:
+    if not capabilities(on).is_simulated:
         yield from override_problems(cluster)
 
 
@@ -149,7 +147,7 @@ def _real_serf(cluster: ScenarioCluster, on: str, names: Sequence[str]) -> Probl
     for target in cluster.kind.serf:
         if not matching(target, names, cluster.node_places):
             yield Problem(key, f"found {target!r}; allowed are names of nodes, globs")
-    if on != "hosts":
+    if not capabilities(on).has_real_serf:
         yield Problem(key, f"real Serf agents are not possible on {on}; allowed is hosts")
     if len(cluster.real_serf) == len(names):
         yield Problem(key, "found all nodes; at least one is an agent of ours")

@@ -14,6 +14,7 @@ from typing import Literal
 from swimnomad.base.faults import Bandwidth, Burst, Latency
 from swimnomad.base.names import Value
 from swimnomad.base.suggestions import did_you_mean
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import LinkFields, LinkSpec, NetworkSpec, StallSpec
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name, matching
@@ -150,7 +151,7 @@ def network_problems(network: NetworkSpec, names: Mapping[str, str] | None, on: 
             yield from _end_problems(rule, key, places, network.sites)
         yield from _rule_problems(rule, key)
         yield from _fields_problems(rule, key, on)
-        if on == "live" and rule.transport == "tcp" and rule.loss:
+        if rule.transport == "tcp" and rule.loss and not capabilities(on).has_tcp_loss:
             yield Problem(f"{key}.loss", "not possible on live for TCP alone; use latency")
     for place, stall in enumerate(network.stalls if names is not None else ()):
         ends = LinkSpec(between=stall.between)
@@ -161,7 +162,7 @@ def network_problems(network: NetworkSpec, names: Mapping[str, str] | None, on: 
 def _fields_problems(fields: LinkFields, key: str, on: str) -> Problems:
     yield from burst_problems(fields, key)
     yield from _range_problems(fields, key)
-    if fields.bandwidth is not None and on != "sim":
+    if fields.bandwidth is not None and not capabilities(on).simulates_links:
         yield Problem(f"{key}.bandwidth", f"not possible on {on}; only on sim")
 
 

@@ -9,6 +9,7 @@ from swimnomad.live.hosts.cpu_groups import SHARE_MIN
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import NodeStep, Survey
 from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import DiskCrash
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Share, SignedDuration
@@ -41,7 +42,7 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
         """A share that the kernel can give, on a backend that can limit processes."""
         if self.cpu is None:
             return
-        if survey.on not in ("sim", "hosts"):
+        if not capabilities(survey.on).has_cpu_limits:
             yield Problem(f"{key}.cpu", f"not possible on {survey.on}; allowed is delay")
         if self.delay != _ANY_DELAY:
             yield Problem(f"{key}.cpu", "found beside delay; allowed is one of them")

@@ -12,6 +12,7 @@ from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import NodeStep, StepKind, Survey, word_of
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.step_context import StepContext
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import Targets
 from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
@@ -194,9 +195,9 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
 
     def problems(self, survey: Survey, key: str) -> Problems:
         """Agents have one address and join by themselves."""
-        if survey.on != "sim" and self.address == "new":
+        if not capabilities(survey.on).has_all_steps and self.address == "new":
             yield Problem(key, f"address: new is not possible on {survey.on}; allowed is same")
-        if survey.on != "sim" and not self.join:
+        if not capabilities(survey.on).has_all_steps and not self.join:
             text = f"join: false is not possible on {survey.on}: agents join by themselves"
             yield Problem(key, text)
         if survey.cluster.kind.serf and self.label:

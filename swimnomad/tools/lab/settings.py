@@ -16,6 +16,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
 from swimnomad.protocol.swim.config import PROFILES, SwimConfig, profile_settings
 from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.targets import TARGET_FIELDS
@@ -96,7 +97,7 @@ def describe_steps(backend: str) -> list[Json]:
             "arguments": _arguments(kind),
         }
         for word, kind in STEPS.items()
-        if not issubclass(kind, LoopStep) and (backend == "sim" or kind.LIVE)
+        if not issubclass(kind, LoopStep) and (kind.LIVE or capabilities(backend).has_all_steps)
     ]
 
 

@@ -41,6 +41,7 @@ from swimnomad.scenario.runtime.observer import (
     ViewChanged,
     ignore,
 )
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.tools.report.record import (
     VERSION,
     CheckLine,
@@ -303,7 +304,8 @@ class Recorder(LineMaker):
         try:
             self._writer = RecordWriter(self.path, header)
             # A simulation reports its traffic each second, which is often enough to write.
-            self._take = self._writer.add if header.backend == "sim" else self._writer.write
+            is_simulated = capabilities(header.backend).is_simulated
+            self._take = self._writer.add if is_simulated else self._writer.write
         except OSError as error:
             why = (error.strerror or str(error)).lower()
             text = f"the record {self.path} cannot be written: {why}"

@@ -39,6 +39,7 @@ from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.observer import ApiListening, ignore
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
+from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 
 HTTP_TIMEOUT = 10.0
@@ -146,7 +147,7 @@ class AgentsBackend(Backend):
             places = {name: self._fleet.place(name) for name in names}
             self._watcher = AgentsWatch(self._facts, self._members, places, self.gossip)
             self._nursery.start_soon(self._watcher.follow_traffic, lambda: self.now)
-        if self.name != "hosts":  # whose network nobody else is in
+        if capabilities(self.name).exposes_api:
             for name in names:
                 self._facts.observer(ApiListening(name, self._fleet.http_url(name)))
         for name in names:

@@ -130,4 +130,4 @@ def test_what_a_killed_run_has_left_is_removed_by_the_next() -> None:
         # Two containers and a volume a node, and the network.
         wait_for("all is made", lambda: len(things_of_runs()) == 5 * 3 + 1)
         run.kill()
-    assert "removed what the killed run" in swimnomad(*RUN[3:]).stderr
+    assert "removed the Docker resources of killed run" in swimnomad(*RUN[3:]).stderr

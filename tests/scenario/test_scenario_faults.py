@@ -138,7 +138,7 @@ expect:
 """)
     assert (check.name, check.measured) == (
         "step 2 (conflict)",
-        "there is a second node-1 already",
+        "a duplicate of node-1 is already running",
     )
 
 

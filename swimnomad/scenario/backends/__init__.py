@@ -1,4 +1,5 @@
-"""The places where a scenario can run, one package for each.
+"""The backends that run scenarios, one package each.
 
-Start with `sim/backend.py`. All of them implement `scenario/runtime/backend.py`.
+Start with `sim/backend.py`. All of them implement `scenario/runtime/backend.py`, and declare their
+features in `scenario/spec/capabilities.py`.
 """

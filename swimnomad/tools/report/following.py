@@ -24,7 +24,7 @@ from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent, EventTeller
+from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent, EventTranslator
 from swimnomad.scenario.backends.agents.events import SentByKind as Traffic
 from swimnomad.scenario.runtime.observer import (
     HealthScoreChanged,
@@ -200,7 +200,7 @@ class Following:
         self._departed: set[str] = set()
         """Members that have left by themselves, and not come back."""
         self._traffic = Traffic()
-        self._teller = EventTeller(
+        self._teller = EventTranslator(
             watcher, self._known, lambda address: self._servers.get(address, address), self._region
         )
 

@@ -2,7 +2,12 @@
 
 from __future__ import annotations
 
-from swimnomad.scenario.backends.agents.events import AgentEvent, EventTeller, Leaders, SentByKind
+from swimnomad.scenario.backends.agents.events import (
+    AgentEvent,
+    EventTranslator,
+    Leaders,
+    SentByKind,
+)
 from swimnomad.scenario.runtime.observer import (
     LeaderChanged,
     ViewChanged,
@@ -61,11 +66,11 @@ def test_agents_that_do_not_know_the_kinds_have_their_traffic_counted_all_the_sa
 def test_strangers_are_told_of_as_accusers_only() -> None:
     events = []
     names = {"s1.global": "node-1", "s2.global": "node-2"}
-    teller = EventTeller(events.append, names.get, str, lambda _: "global")
+    translator = EventTranslator(events.append, names.get, str, lambda _: "global")
     suspected = AgentEvent("node-suspected", node="s2.global", incarnation=3, accuser="who?")
-    teller.note(1.0, "node-1", suspected)
-    teller.note(1.0, "node-1", AgentEvent("member-failed", node="stranger"))
-    teller.note(1.0, "node-1", AgentEvent("of-a-later-version", node="s2.global"))
+    translator.note(1.0, "node-1", suspected)
+    translator.note(1.0, "node-1", AgentEvent("member-failed", node="stranger"))
+    translator.note(1.0, "node-1", AgentEvent("of-a-later-version", node="s2.global"))
     assert events == [ViewChanged(1.0, "node-1", "node-2", "suspect", 3, "who?")]
 
 

@@ -43,14 +43,14 @@ def test_all_that_is_needed_is_found(monkeypatch: pytest.MonkeyPatch, tmp_path: 
     [
         (
             {"version": "echo 'Cannot connect to the Docker daemon at x' >&2; exit 1"},
-            "no Docker engine answers: start it (Cannot connect to the Docker daemon at x)",
+            "cannot connect to the Docker engine: start it first (Cannot connect to the Docker daemon at x)",
         ),
         (
             {"version": "echo 'permission denied while trying to connect' >&2; exit 1"},
-            "this user may not use the Docker engine: run as root, or as a member of the group",
+            "permission denied for the Docker engine: run as root, or join the docker group",
         ),
         ({"compose_version": "exit 1"}, "Docker Compose is missing"),
-        ({"image_inspect": "exit 1"}, "there is no image swimnomad: build it"),
+        ({"image_inspect": "exit 1"}, "image swimnomad not found: build it"),
     ],
 )
 def test_what_is_missing_is_said_with_exit_status_2(
@@ -67,7 +67,7 @@ def test_what_is_missing_is_said_with_exit_status_2(
 
 def test_a_machine_without_docker(monkeypatch: pytest.MonkeyPatch, tmp_path: Path) -> None:
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(UsageError, match="there is no `docker` command here"):
+    with pytest.raises(UsageError, match="`docker` command not found"):
         ContainerEngine.find()
 
 

@@ -6,7 +6,7 @@ import json
 from pathlib import Path
 
 from swimnomad.base.names import Address
-from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, tell_messages
+from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.observer import (
@@ -75,7 +75,7 @@ def test_journals_tell_the_messages_that_explain_a_suspicion(tmp_path: Path) -> 
     path.write_text(SCENARIO)
     simulated, read = Messages(), Messages()
     run_scenario(load_scenario(path), journal_path=journal, watched_by=simulated)
-    tell_messages(split_journal(journal, tmp_path), read, 10.0)
+    publish_packets(split_journal(journal, tmp_path), read, 10.0)
     assert read.errors == []
     texts = [text for *_, contents in read.found for text in contents]
     assert any(text.startswith("suspect node-2 by node-") for text in texts)

@@ -1,4 +1,4 @@
-"""What a scenario asks of real agents over HTTP."""
+"""The HTTP client through which scenarios control real agents."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from swimnomad.errors import OperationError
 
 
 class AgentApi:
-    """The HTTP API of all agents of a run, through one client."""
+    """A single HTTP client for the APIs of all agents in a run."""
 
     def __init__(self, client: httpx.AsyncClient) -> None:
         self.client = client
@@ -26,10 +26,10 @@ class AgentApi:
         query: Mapping[str, Sequence[str]] | None = None,
         content: bytes | None = None,
     ) -> Any:  # noqa: ANN401 - JSON
-        """What an agent answers, decoded; None if it answers nothing.
+        """Send a request, and return the decoded JSON response or None if it is empty.
 
         Raises:
-            OperationError: If it does not answer, or not with success.
+            OperationError: If the request fails or the status is not 200.
         """
         try:
             answer = await self.client.request(method, url, params=query or {}, content=content)
@@ -42,15 +42,15 @@ class AgentApi:
         return msgspec.json.decode(answer.content) if answer.content.strip() else None
 
     async def set_fault(self, url: str, name: str, fault: LinkFault) -> None:
-        """Put a fault into the shim between an agent and its sockets.
+        """Add a fault to the shim between an agent and its sockets.
 
         Args:
-            url: Of the agent, without a path; it was started with faults allowed.
-            name: Of the fault; one of that name is replaced.
-            fault: What happens to its datagrams and streams.
+            url: Base URL of an agent that was started with `--allow-faults`.
+            name: Name of the fault. It replaces any fault with the same name.
+            fault: The effect on the agent's UDP and TCP traffic.
 
         Raises:
-            OperationError: As `request`.
+            OperationError: If the request fails.
         """
         await self.request("PUT", _fault_url(url, name), content=fault_to_json(fault))
 

@@ -1,8 +1,7 @@
-"""Scenarios on real agents, whatever they run on: watched and controlled over HTTP.
+"""The backend for real agents on any fleet, which observes and controls them over HTTP.
 
-What a node believes comes from its event stream; an agent that was there before the stream was
-opened is asked once for its list. Times are those that the agents themselves stamp, all of one
-machine's clock.
+A node's views come from its event stream, plus one request for its member list when the stream is
+opened. Event times are the agents' own timestamps, which all come from this machine's clock.
 """
 
 from __future__ import annotations
@@ -10,14 +9,14 @@ from __future__ import annotations
 import random
 import re
 import socket  # noqa: TID251 - junk comes from a real socket
-import time  # noqa: TID251 - real agents live in real time
+import time  # noqa: TID251 - real agents run in real time
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from contextlib import asynccontextmanager, suppress
 from typing import Any, cast
 
 import httpx
 import msgspec
-import trio  # noqa: TID251 - the live part of this room
+import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Address
@@ -44,13 +43,13 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 
 HTTP_TIMEOUT = 10.0
 WATCH_TIMEOUT = 10.0
-"""Seconds until a new agent must have answered the request for its events."""
+"""Seconds to wait for a new agent to open its event stream."""
 STARVED_TURN = 0.01
-"""Seconds that a starved process runs between two stops."""
+"""Seconds for which a starved process runs between two pauses."""
 RAFT_TIMEOUT = 0.5
-"""Seconds after which an agent that says nothing of Raft is passed over: it may be starved."""
+"""Seconds to wait for an agent's Raft status before skipping it, as it may be starved."""
 JUNK_PAUSE = 0.005
-"""Seconds between two handfuls of junk."""
+"""Seconds between batches of junk packets."""
 SEEN_BY_STATUS: dict[str, Seen] = {
     "alive": "alive",
     "leaving": "alive",
@@ -70,18 +69,18 @@ def run_on_fleet(
     make_fleet: MakeFleet,
     make_backend: MakeBackend | None = None,
 ) -> Result:
-    """Run a scenario on real agents; none is left behind.
+    """Run a scenario on real agents, and stop them all afterwards.
 
     Args:
         scenario: What to run.
-        facts: Where to note what nodes see.
-        seed: What steps draw their choices from.
-        make_fleet: Given the agents' API.
-        make_backend: For fleets whose nodes are not all agents of ours.
+        facts: Receives what the nodes observe.
+        seed: Random seed for the choices that steps make.
+        make_fleet: Creates the fleet from the agents' API client.
+        make_backend: Creates the backend, for fleets that include other kinds of agents.
 
     Raises:
         OperationError: If the cluster could not be started.
-        UsageError: If the machine cannot run it: addresses in use, rights or tools missing.
+        UsageError: If addresses are in use, or permissions or tools are missing.
     """
 
     async def main() -> Result:
@@ -95,7 +94,7 @@ def run_on_fleet(
 async def agents_backend(
     facts: Facts, make_fleet: MakeFleet, make_backend: MakeBackend | None = None
 ) -> AsyncIterator[AgentsBackend]:
-    """A backend that can be opened, and what it needs while it runs; see `run_on_fleet`."""
+    """Yield an unopened backend with its HTTP client and nursery. See `run_on_fleet`."""
     limits = httpx.Limits(max_connections=None, max_keepalive_connections=0)
     async with (
         httpx.AsyncClient(timeout=HTTP_TIMEOUT, limits=limits, trust_env=False) as client,
@@ -107,7 +106,7 @@ async def agents_backend(
 
 
 class AgentsBackend(Backend):
-    """A fleet of agents behind the interface of a backend."""
+    """Implements `Backend` on top of a fleet of real agents."""
 
     def __init__(self, facts: Facts, fleet: Fleet, api: AgentApi, nursery: trio.Nursery) -> None:
         self.name = fleet.backend
@@ -119,22 +118,22 @@ class AgentsBackend(Backend):
         self._busy = BusyMeter()
         self._starving: dict[str, trio.CancelScope] = {}
         self._later: set[trio.CancelScope] = set()
-        """What is to be done at some time, or is being done."""
+        """Cancel scopes of the scheduled actions that have not finished."""
         self._members: dict[str, str] = {}
-        """Name in the pool to name in the scenario."""
+        """Scenario node names, by member name."""
         self._real_serf: frozenset[str] = frozenset()
-        """The nodes that do not tell what they send."""
+        """The real Serf agents, which do not report their traffic."""
         self._has_raft = False
         self._watcher: AgentsWatch | None = None
-        """The observer of the run; None if there is none."""
+        """Publishes events to the run's observer; None if there is no observer."""
 
     @property
     def now(self) -> float:
-        """Seconds since the cluster stood."""
+        """Seconds since the cluster was ready."""
         return time.time() - self._zero
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
-        """Start every agent, wait until all of a cluster see each other, and watch them."""
+        """Start all agents, wait until they see each other, and subscribe to their events."""
         await self._fleet.up(cluster)
         names = list(cluster.node_regions)
         self._members = {self._fleet.member_name(name): name for name in names}
@@ -142,7 +141,7 @@ class AgentsBackend(Backend):
         self._nursery.start_soon(self._busy.run)
         self._real_serf = frozenset(cluster.real_serf)
         self._has_raft = cluster.raft
-        self._facts.close_calls.is_followed = not self._real_serf  # which does not tell
+        self._facts.close_calls.is_followed = not self._real_serf  # Serf does not report them.
         if self._facts.observer is not ignore:
             places = {name: self._fleet.place(name) for name in names}
             self._watcher = AgentsWatch(self._facts, self._members, places, self.gossip)
@@ -154,7 +153,7 @@ class AgentsBackend(Backend):
             await self._watch(name)
 
     async def close(self) -> None:
-        """End every agent."""
+        """Stop all agents, and publish the final traffic and packet events."""
         for scope in (*self._starving.values(), *self._later):
             scope.cancel()
         try:
@@ -164,25 +163,24 @@ class AgentsBackend(Backend):
             await self._fleet.down()
         if self._watcher is not None:
             journals = {name: self._fleet.journals(name) for name in self._members.values()}
-            self._watcher.tell_messages(journals)
+            self._watcher.publish_packets(journals)
 
     async def _refuse(self, *_: object, **_named: object) -> None:
-        raise UsageError(f"this is not possible on {self.name}")
+        raise UsageError(f"this step is not supported on {self.name}")
 
-    # The loader refuses steps that need these: a cluster of real agents does not grow, and nobody
-    # can set the clock or fill the disk of a process.
+    # The loader rejects steps that need these: a cluster of real agents cannot grow, and the runner
+    # cannot change a process's clock or fill its disk.
     start = set_tags = skew = announce = start_twin = kill_twin = set_disk = _refuse
 
     async def wait_until(self, time: float) -> None:
-        """Sleep."""
         await trio.sleep(max(0.0, time - self.now))
 
     def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Do something in a task of its own."""
+        """Run `action` in a new task."""
         self._nursery.start_soon(action)
 
     def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Do something in a task of its own, later."""
+        """Run `action` in a new task at `time`, unless the backend is closed first."""
         scope = trio.CancelScope()
 
         async def wait_and_act() -> None:
@@ -204,13 +202,12 @@ class AgentsBackend(Backend):
         join: Sequence[str],
         label: str | None = None,
     ) -> None:
-        """Start a dead agent again; it joins the nodes that its configuration names."""
-        assert not new_address, "the loader refuses this"
+        """Restart a dead agent, which joins the nodes listed in its configuration."""
+        assert not new_address, "the loader must reject a new address"
         await self._fleet.start(name, wipe=not same_data, label=label)
         await self._watch(name)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
-        """Let agents join others."""
         addresses = [str(self._fleet.place(other).serf) for other in to]
         for name in names:
             answer = await self._request("PUT", name, "/v1/agent/join", {"address": addresses})
@@ -220,7 +217,7 @@ class AgentsBackend(Backend):
                 )
 
     async def leave(self, names: Sequence[str]) -> None:
-        """Let agents leave, all at once, and wait until they have stopped."""
+        """Ask agents to leave concurrently, and wait until they have stopped."""
         for name in names:
             await self.feed(name)
         async with plain_nursery() as nursery:
@@ -230,45 +227,38 @@ class AgentsBackend(Backend):
             self._gone(name)
 
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
-        """Let an agent declare another left, or erase it."""
         member = self._fleet.member_name(name)
         query = {"node": [member], "prune": ["true"]} if prune else {"node": [member]}
         await self._request("PUT", by, "/v1/agent/force-leave", query)
 
     async def kill(self, name: str) -> None:
-        """End it at once."""
         await self.feed(name)
         await self._fleet.kill(name)
         self._gone(name)
 
     async def pause(self, name: str) -> None:
-        """Stop its process."""
         await self.feed(name)
         await self._fleet.pause(name)
         self._gone(name)
 
     async def resume(self, name: str) -> None:
-        """Let it go on."""
         await self._fleet.resume(name)
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        """Broadcast a user event."""
         query = {"name": [event]}
         await self._request("PUT", name, "/v1/swimnomad/event", query, payload)
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
-        """Ask all nodes a query, and wait until its time is up."""
         parameters = {"name": [query], "relay": [str(relay)]}
         await self._request("PUT", name, "/v1/swimnomad/query", parameters, payload)
 
     async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
-        """Ask all nodes to change their keys."""
         path = f"/v1/agent/keyring/{action.value.removesuffix('-key')}"
         body = msgspec.json.encode({"Key": encode_key(key)})
         await self._request("PUT", name, path, content=body)
 
     async def starve(self, name: str, delay: Latency) -> None:
-        """Stop the process again and again, each time for a delay, with a moment in between."""
+        """Pause the process repeatedly for a sampled delay, letting it run briefly in between."""
         await self.feed(name)
         scope = self._starving[name] = trio.CancelScope()
         rng = random.Random(f"starve {name}")
@@ -286,11 +276,11 @@ class AgentsBackend(Backend):
         self._nursery.start_soon(stop_and_go)
 
     async def limit_cpu(self, name: str, share: float) -> None:
-        """Only hosts can: a process on loopback or in a container has no group of ours."""
+        """Raise `UsageError`: only the `hosts` backend manages cgroups."""
         await self._refuse()
 
     async def feed(self, name: str) -> None:
-        """Let it run again."""
+        """End an agent's starvation, if any."""
         if scope := self._starving.pop(name, None):
             scope.cancel()
             await self._fleet.resume(name)
@@ -298,32 +288,27 @@ class AgentsBackend(Backend):
     async def flood(
         self, name: str, rate: int, size: int, duration: float, rng: random.Random
     ) -> None:
-        """Send junk from a socket of this process."""
+        """Start sending junk packets to a node from this process."""
         place = self._fleet.place(name).serf
         self._nursery.start_soon(send_junk, place, rate, size, duration, rng)
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        """Make a node's links worse."""
         await self._fleet.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        """Remove it."""
         await self._fleet.clear_fault(name, fault_name)
 
     def host_of(self, name: str) -> str:
-        """An agent's IP address."""
         return self._fleet.place(name).host
 
     async def checksum(self, name: str) -> str:
-        """Digest of an agent's member list."""
         return str((await self.gossip(name))["Checksum"])
 
     async def health_score(self, name: str) -> int:
-        """An agent's local health."""
         return int((await self.gossip(name))["HealthScore"])
 
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
-        """What agents say of Raft, all asked at once."""
+        """Query the agents' Raft status concurrently, skipping any that do not respond."""
         found: dict[str, RaftInfo] = {}
 
         async def ask(name: str) -> None:
@@ -347,14 +332,14 @@ class AgentsBackend(Backend):
         )
 
     def ask(self, name: str, request: TokenRequest, then: Then) -> None:
-        """Let a client ask an agent for something."""
+        """Send a client request to an agent in the background, and pass the reply to `then`."""
         self._nursery.start_soon(self._ask, name, request, then)
 
     async def _ask(self, name: str, request: TokenRequest, then: Then) -> None:
         then(await ask_for_tokens(self._api.client, self._fleet.http_url(name), request))
 
     async def usage(self) -> dict[str, Usage]:
-        """What running agents of ours have sent since they were started."""
+        """Return the traffic that each running swimnomad agent has sent since it started."""
         found: dict[str, Usage] = {}
         for name in self._facts.running:
             if name in self._real_serf:
@@ -379,22 +364,22 @@ class AgentsBackend(Backend):
                     nursery.start_soon(ask, name)
 
     def busy_seconds(self) -> float:
-        """For how long all processors of this machine were busy."""
+        """Return the number of seconds for which all CPUs of this machine were saturated."""
         return round(self._busy.seconds, 3)
 
     def short_name(self, member: str) -> str:
-        """What the scenario calls a member; as the pool calls it if the scenario has none."""
+        """Return a member's name in the scenario, or the member name if it has none."""
         return self._members.get(member, member)
 
     async def gossip(self, name: str) -> Any:  # noqa: ANN401 - JSON
-        """What an agent shows of its gossip layer."""
+        """Return the agent's response to `GET /v1/swimnomad/gossip`."""
         return await self._request("GET", name, "/v1/swimnomad/gossip")
 
     def _gone(self, name: str) -> None:
         if self._facts.lives[name] != "paused":
             self._facts.leadership.stepped_down(self.now, name)
         if self._watcher is not None:
-            self._watcher.teller.leaders.gone(self.now, name)
+            self._watcher.translator.leaders.gone(self.now, name)
 
     async def _request(
         self,
@@ -404,7 +389,7 @@ class AgentsBackend(Backend):
         query: Mapping[str, Sequence[str]] | None = None,
         content: bytes | None = None,
     ) -> Any:  # noqa: ANN401 - JSON
-        """What a node answers; see `AgentApi.request`."""
+        """Call `AgentApi.request` for a node, and prefix errors with its name."""
         url = self._fleet.http_url(name) + path
         try:
             return await self._api.request(method, url, query, content)
@@ -413,15 +398,15 @@ class AgentsBackend(Backend):
             raise OperationError(text, may_have_happened=error.may_have_happened) from None
 
     async def _watch(self, name: str) -> None:
-        """Follow the agent's events from now on, then note what it knew before.
+        """Subscribe to an agent's events, then record its current member list.
 
         Raises:
-            OperationError: If it does not answer in time.
+            OperationError: If the agent does not respond in time.
         """
         with trio.move_on_after(WATCH_TIMEOUT) as scope:
             await self._nursery.start(self._follow, name)
         if scope.cancelled_caught:
-            raise OperationError(f"{name} does not show its events", may_have_happened=True)
+            raise OperationError(f"{name}: cannot open the event stream", may_have_happened=True)
         answer = await self._request("GET", name, "/v1/agent/members")
         now = self.now
         for member in answer["Members"]:
@@ -443,7 +428,7 @@ class AgentsBackend(Backend):
     async def _follow(
         self, name: str, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED
     ) -> None:
-        """Read one process' events until it ends."""
+        """Read an agent's event stream until its process exits."""
         url = self._fleet.http_url(name) + "/v1/swimnomad/events"
         is_started = False
         try:
@@ -455,12 +440,12 @@ class AgentsBackend(Backend):
                     if line:
                         self._note(name, msgspec.json.decode(line, type=AgentEvent))
         except httpx.HTTPError:
-            pass  # the process died: that is what scenarios are about
+            pass  # The process died, which is expected in a scenario.
         if not is_started:
-            raise OperationError(f"{name} does not show its events", may_have_happened=True)
+            raise OperationError(f"{name}: cannot open the event stream", may_have_happened=True)
 
     def _saw(self, time: float, observer: str, member: str, seen: Seen | None) -> None:
-        """Note how a node sees a member, if the scenario knows that one and the word."""
+        """Record a node's view of a member, ignoring unknown members and statuses."""
         subject = self._members.get(member)
         if subject and seen:
             self._facts.saw(time, observer, subject, seen)
@@ -479,15 +464,15 @@ class AgentsBackend(Backend):
             is_leader = event.leader == str(self._fleet.place(observer).rpc)
             self._note_leadership(time, observer, is_leader=is_leader)
         if self._watcher is not None:
-            self._watcher.teller.note(time, observer, event)
+            self._watcher.translator.note(time, observer, event)
         elif word == "suspicion-ended" and (subject := self._members.get(event.node)):
             self._facts.suspicion_ended(time, observer, event.ended(subject))
 
 
 async def send_junk(to: Address, rate: int, size: int, duration: float, rng: random.Random) -> None:
-    """Send `rate` datagrams of `size` bytes a second for `duration` seconds, as fast as it goes.
+    """Send `rate` UDP packets of `size` bytes per second for `duration` seconds.
 
-    What the system does not take at once is lost, as in a full network.
+    Packets that do not fit in the socket buffer are dropped, as on a congested network.
     """
     family = socket.AF_INET6 if ":" in to.host else socket.AF_INET
     with socket.socket(family, socket.SOCK_DGRAM) as sender:

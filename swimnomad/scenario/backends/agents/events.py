@@ -1,7 +1,7 @@
-"""What real agents say of themselves and of each other, for an observer.
+"""Converts the events and counters of real agents into run events.
 
-An agent is followed by its event stream (`/v1/swimnomad/events`). Its traffic is what it has
-counted since it was started, so two looks at the counters make what was sent in between.
+Events come from each agent's stream at `/v1/swimnomad/events`. Traffic counters are cumulative, so
+the traffic in an interval is the difference between two readings.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ _SIZE = ".bytes"
 
 
 class AgentEvent(msgspec.Struct, frozen=True):
-    """A line of an event stream, as far as it is of use here; which fields count tells `event`."""
+    """The relevant fields of one line in an event stream. `event` determines which are set."""
 
     event: str
     time: float = 0.0
@@ -56,56 +56,56 @@ class AgentEvent(msgspec.Struct, frozen=True):
     count: int = 0
 
     def ended(self, subject: str) -> SuspicionEnded:
-        """How the suspicion of a member ended that is called `subject` here."""
+        """Return this `suspicion-ended` event as a `SuspicionEnded` about `subject`."""
         return SuspicionEnded(subject, self.confirmations, self.left, self.outcome)
 
 
 class Leaders:
-    """The leader of each region, by what its servers say.
+    """Tracks the leader of each region from the reports of its servers.
 
-    The leader of the latest term counts that anybody names. One that is cut off or stands still
-    takes itself for the leader for a while, after the others have elected another.
+    The leader with the highest reported term wins, because a partitioned or paused leader still
+    claims leadership for a while after the others have elected a new one.
     """
 
-    def __init__(self, watcher: RunObserver) -> None:
-        self._watcher = watcher
+    def __init__(self, observer: RunObserver) -> None:
+        self._observer = observer
         self._named: dict[str, tuple[str, str | None, int]] = {}
-        """Server to its region, the leader that it names, and the term."""
-        self._told: dict[str, tuple[str | None, int]] = {}
+        """Region, reported leader and term, by server."""
+        self._published: dict[str, tuple[str | None, int]] = {}
 
     def named(self, now: float, server: str, region: str, leader: str | None, term: int) -> None:
-        """A server follows this leader, or none."""
+        """Record the leader that a server reports, or None if it has no leader."""
         self._named[server] = region, leader, term
-        self._tell(now, region)
+        self._publish(now, region)
 
     def gone(self, now: float, server: str) -> None:
-        """A server is not there to follow anybody."""
+        """Discard the report of a server that is no longer running."""
         if found := self._named.pop(server, None):
-            self._tell(now, found[0])
+            self._publish(now, found[0])
 
-    def _tell(self, now: float, region: str) -> None:
+    def _publish(self, now: float, region: str) -> None:
         said = [(term, who) for where, who, term in self._named.values() if where == region]
         named = [(term, who) for term, who in said if who is not None]
-        before, term = self._told.get(region, (None, 0))
+        before, term = self._published.get(region, (None, 0))
         leader = max(named)[1] if named else None
         term = max([term, *(term for term, _ in said)]) if leader is None else max(named)[0]
-        if leader != before or (leader is not None and term != self._told[region][1]):
-            self._told[region] = leader, term
-            self._watcher(LeaderChanged(now, leader, term, region))
+        if leader != before or (leader is not None and term != self._published[region][1]):
+            self._published[region] = leader, term
+            self._observer(LeaderChanged(now, leader, term, region))
 
 
 class SentByKind:
-    """What agents have sent since somebody looked last, by kind of message."""
+    """The traffic that agents have sent since the previous sample, by message type."""
 
     def __init__(self) -> None:
         self._before: dict[str, dict[str, tuple[int, int]]] = {}
         self._since: dict[str, list[int]] = {}
 
     def read(self, agent: str, counters: Mapping[str, int]) -> None:
-        """Take in what an agent has counted since it was started."""
+        """Add the increase in an agent's cumulative counters to the current sample."""
         before, now = self._before.get(agent, {}), _kinds_in(counters)
         if any(now.get(kind, (0, 0)) < count for kind, count in before.items()):
-            before = {}  # it was started again
+            before = {}  # The agent restarted, which reset its counters.
         self._before[agent] = now
         for kind, (messages, size) in now.items():
             old_messages, old_size = before.get(kind, (0, 0))
@@ -114,11 +114,11 @@ class SentByKind:
             sums[1] += size - old_size
 
     def begin(self, agent: str, counters: Mapping[str, int]) -> None:
-        """What an agent has sent so far does not count."""
+        """Set an agent's baseline, so that its earlier traffic is not counted."""
         self._before[agent] = _kinds_in(counters)
 
     def take(self) -> dict[str, tuple[int, int]]:
-        """What all have sent since this was called last."""
+        """Return the traffic since the previous call, and start a new sample."""
         found = {kind: (sums[0], sums[1]) for kind, sums in self._since.items() if sums[0]}
         self._since.clear()
         return found
@@ -132,57 +132,57 @@ def _kinds_in(counters: Mapping[str, int]) -> dict[str, tuple[int, int]]:
     }
     if found:
         return found
-    # An agent of an earlier version does not know the kinds.
+    # Older agents do not count traffic by message type.
     messages = counters.get("udp.datagrams", 0) + counters.get("tcp.connect", 0)
     return {"other": (messages, counters.get("udp.sent", 0) + counters.get("tcp.sent", 0))}
 
 
-class EventTeller:
-    """Tells a watcher what agents announce.
+class EventTranslator:
+    """Translates agent events into run events for an observer.
 
     Args:
-        watcher: The observer to notify.
-        name_of: What the watcher calls a member of the pool; None if it is not to hear of it.
-        leader_at: What it calls the server with this address for RPC.
-        region_of: Region of a node, by the watcher's name for it.
-        end_suspicion: Called at the ends of suspicions, in place of the watcher.
+        observer: The observer to notify.
+        name_of: Maps a member name to the observer's name for it, or to None to ignore the member.
+        leader_at: Maps an RPC address to the name of the server.
+        region_of: Maps a node name to its region.
+        end_suspicion: Receives the ends of suspicions instead of the observer.
     """
 
     def __init__(
         self,
-        watcher: RunObserver,
+        observer: RunObserver,
         name_of: Callable[[str], str | None],
         leader_at: Callable[[str], str],
         region_of: Callable[[str], str],
         end_suspicion: EndSuspicion | None = None,
     ) -> None:
-        self.leaders = Leaders(watcher)
-        self._watcher = watcher
+        self.leaders = Leaders(observer)
+        self._observer = observer
         self._name_of = name_of
         self._leader_at = leader_at
         self._region_of = region_of
         self._end_suspicion = end_suspicion or self._publish_suspicion_end
 
     def note(self, now: float, node: str, event: AgentEvent) -> None:
-        """An agent announced something.
+        """Process one event from an agent's stream.
 
         Args:
-            now: When, on the watcher's clock.
-            node: Whose event stream it is, as the watcher calls it.
-            event: What.
+            now: Time of the event on the observer's clock.
+            node: The agent that sent the event.
+            event: The event.
         """
-        watcher = self._watcher
+        observer = self._observer
         match event.event:
             case "self-refuted":
                 accuser = self._accuser(event) or ""
-                watcher(ClaimRefuted(now, node, event.claim, accuser, event.incarnation or 0))
+                observer(ClaimRefuted(now, node, event.claim, accuser, event.incarnation or 0))
             case "health-changed":
-                watcher(HealthScoreChanged(now, node, event.score))
+                observer(HealthScoreChanged(now, node, event.score))
             case "leader-changed":
                 leader = self._leader_at(event.leader) if event.leader else None
                 self.leaders.named(now, node, self._region_of(node), leader, event.term)
             case "events-lost":
-                watcher(
+                observer(
                     ErrorOccurred(now, node, f"{event.count} events are missing: read too late")
                 )
             case _ if (subject := self._name_of(event.node)) and subject != node:
@@ -193,10 +193,10 @@ class EventTeller:
             self._end_suspicion(now, node, event.ended(subject))
         elif seen := SEEN_BY_EVENT.get(event.event):
             accuser = self._accuser(event)
-            self._watcher(ViewChanged(now, node, subject, seen, event.incarnation, accuser))
+            self._observer(ViewChanged(now, node, subject, seen, event.incarnation, accuser))
 
     def _publish_suspicion_end(self, now: float, node: str, ended: SuspicionEnded) -> None:
-        self._watcher(SuspicionResolved(now, node, ended))
+        self._observer(SuspicionResolved(now, node, ended))
 
     def _accuser(self, event: AgentEvent) -> str | None:
         return event.accuser and (self._name_of(event.accuser) or event.accuser)

@@ -1,8 +1,7 @@
-"""What a backend of real agents needs from the machinery that runs them.
+"""The interface between `AgentsBackend` and the environment that runs the agents.
 
-`AgentsBackend` does what is alike everywhere: it watches the agents' events, asks and tells them
-things over HTTP, and knows what a scenario means by its words. A `Fleet` does what differs:
-processes on loopback, hosts of network namespaces, containers.
+`AgentsBackend` has the common logic: it follows the agents' events, calls their HTTP API and
+implements the steps. A `Fleet` manages loopback processes, network namespaces or containers.
 """
 
 from __future__ import annotations
@@ -20,90 +19,90 @@ from swimnomad.scenario.spec.settings import agent_keys
 
 
 class Fleet(Protocol):
-    """The nodes of one cluster, by their names in the scenario.
+    """The nodes of one cluster, identified by their names in the scenario.
 
-    Actions return when they are done. They raise `OperationError` if they fail, and `UsageError` if
-    they make no sense at present or the machine cannot do them.
+    Methods return once the action is complete. They raise `OperationError` on failure, and
+    `UsageError` if the action is invalid in the current state or unsupported on this machine.
     """
 
     backend: str
-    """The word after `--on`."""
+    """The backend's name, as passed to `--on`."""
 
     async def up(self, cluster: ScenarioCluster) -> None:
-        """Start every node of `cluster.node_regions`, and wait until all of a label see each other.
+        """Start all nodes, and wait until those with the same label see each other.
 
-        Agents are configured by `agent_settings(cluster)`, the cluster's profile and labels, and
-        join by themselves. If this raises, `down` is called all the same.
+        Agents use `agent_settings(cluster)` with the cluster's profile and labels, and join
+        automatically. `down` is called even if this method raises.
         """
         ...
 
     async def down(self) -> None:
-        """End every node, paused ones too, and leave nothing behind; there may be nothing yet."""
+        """Stop all nodes, including paused ones, and clean up. Safe to call before `up`."""
         ...
 
     async def start(self, name: str, *, wipe: bool, label: str | None) -> None:
-        """Start a dead node at its address and wait until it answers; it joins by itself.
+        """Restart a dead node at its address, and wait until it responds. It joins automatically.
 
         Args:
-            name: Of the node.
-            wipe: Forget its data first, so that it comes back as a new node of the same name.
-            label: Its label from now on, which also decides the nodes it joins; None: as before.
+            name: The node to restart.
+            wipe: Whether to delete its data first, making it a new node with the same name.
+            label: Its new label, which also determines the nodes it joins; None keeps the old one.
         """
         ...
 
     async def leave(self, name: str) -> None:
-        """Let a node leave the pool, and wait until it has stopped."""
+        """Ask a node to leave the pool, and wait until it has stopped."""
         ...
 
     async def kill(self, name: str) -> None:
-        """End a node as a crash would, running or paused."""
+        """Kill a running or paused node, as in a crash."""
         ...
 
     async def pause(self, name: str) -> None:
-        """Let it stand still: it keeps its sockets and answers nobody."""
+        """Pause a node, so that it keeps its sockets open but does not respond."""
         ...
 
     async def resume(self, name: str) -> None:
-        """Let a paused one go on."""
+        """Resume a paused node."""
         ...
 
     def member_name(self, name: str) -> str:
-        """What a node is called in the pool, as the events of agents name it: `s1.global`."""
+        """Return a node's member name as it appears in agent events, such as `s1.global`."""
         ...
 
     def place(self, name: str) -> AgentAddresses:
-        """The address and ports at which the other nodes know it; the address never changes."""
+        """Return the address and ports at which other nodes reach a node. They never change."""
         ...
 
     def http_url(self, name: str) -> str:
-        """Where this process reaches its HTTP API: `http://127.0.0.1:4646`, without a path."""
+        """Return the base URL of a node's HTTP API, such as `http://127.0.0.1:4646`."""
         ...
 
     def journals(self, name: str) -> Sequence[Path]:
-        """The journals of a node's lives, as far as there are any, once `down` is done."""
+        """Return a node's journals, one per agent process. Call this after `down`."""
         ...
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        """Put a fault on a running node's links, or replace the one of that name.
+        """Add a fault to a running node's links, replacing any fault with the same name.
 
-        `fault.hosts` are addresses as `place` gives them; directions are as the node sees them.
-        A node that was killed has lost its faults. Who leaves this to the shim inside of the agents
-        starts them with `--allow-faults` and calls `AgentApi.set_fault`.
+        `fault.hosts` are addresses from `place`, and directions are relative to the node. Killing a
+        node clears its faults. To use the agents' built-in shim, a fleet starts them with
+        `--allow-faults` and calls `AgentApi.set_fault`.
         """
         ...
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        """Remove a fault from a running node; an unknown one does not matter."""
+        """Remove a fault from a running node. Unknown fault names are ignored."""
         ...
 
 
 def can_replay(cluster: ScenarioCluster) -> bool:
-    """Whether journals of its agents are of use: those of encrypted gossip lack the keys."""
+    """Return whether the agents' journals can be replayed. Journals omit encryption keys."""
     return not cluster.encrypt
 
 
 def agent_settings(cluster: ScenarioCluster) -> Mapping[str, object]:
-    """What the configuration file of every agent says beyond flags, to be encoded as JSON."""
+    """Return the JSON configuration that all agents share, in addition to their flags."""
     gossip = {"scale": cluster.scale, "compat": cluster.compat, **agent_keys(cluster.overrides)}
     settings: dict[str, object] = {"gossip": gossip}
     server: dict[str, object] = {}
@@ -115,6 +114,6 @@ def agent_settings(cluster: ScenarioCluster) -> Mapping[str, object]:
         settings["server"] = server
     if cluster.raft:
         settings["autopilot"] = {"cleanup_dead_servers": cluster.cleanup}
-        # The writes of scenarios are tokens, and nobody has one before the first is made.
+        # Scenario clients write ACL tokens, and start without a token of their own.
         settings["acl"] = {"enabled": True, "enforced": False}
     return settings

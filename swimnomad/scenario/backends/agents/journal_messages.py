@@ -1,8 +1,8 @@
-"""The packets that explain what agents believed of each other, read from their journals.
+"""Extracts the packets that explain suspicions and refutations from the agents' journals.
 
-Each agent has written down what it sent and what it received, by a clock of its own. A packet that
-one sent and the other received is one message; one that never arrived was lost. Looked at are the
-moments before a member is suspected for the first time, and around its refutation.
+Each agent journals what it sent and received, using its own clock. A sent packet is matched to its
+arrival in the receiver's journal, and counts as lost if there is none. Only short windows are
+examined: around the first suspicion of a member, and around its refutation.
 """
 
 from __future__ import annotations
@@ -27,16 +27,16 @@ from swimnomad.scenario.backends.shared.message_texts import describe_message, d
 from swimnomad.scenario.runtime.observer import ErrorOccurred, PacketsCaptured, RunObserver
 
 BYTES_MAX = 512 * 1024 * 1024
-"""Of all journals together; reading more would take longer than most runs."""
+"""Maximum total size of the journals. Reading more would take longer than most runs."""
 MESSAGES_MAX = 2_000
-"""Reported for one window."""
+"""Maximum number of packets reported per window."""
 WINDOWS_MAX = 25
 SMALL = 12
-"""Nodes of a cluster whose every packet can be shown."""
+"""Largest cluster for which the packets of all nodes are shown."""
 LATE_MAX = 60.0
-"""Seconds after a window in which its packets may still arrive: a frozen agent reads late."""
+"""Seconds after a window in which its packets may still arrive, since a paused agent reads late."""
 CLOCK_ERROR = 0.002
-"""Seconds by which two agents' clocks may seem to differ."""
+"""Tolerated difference between two agents' clocks, in seconds."""
 _SUSPECTED, _REFUTED = b'"NodeSuspected"', b'"SelfRefuted"'
 _MOVES = tuple(
     f'"{word}"'.encode()
@@ -52,13 +52,13 @@ _MOVES = tuple(
 
 
 class KeptJournals(Value, frozen=True):
-    """What is needed to read the journals of a run.
+    """The journals of a run, with the data needed to interpret them.
 
     Attributes:
-        files: Those of each node, one for each of its lives.
-        clocks: Node to what makes times of the run out of those in its journals, for each life.
-        nodes: Where each node gossips.
-        members: Names in the pool to those in the scenario.
+        files: Journal paths by node, one per agent process.
+        clocks: Offsets from journal time to run time by node, one per agent process.
+        nodes: Node names, by gossip address.
+        members: Scenario node names, by member name.
     """
 
     files: Mapping[str, Sequence[Path]]
@@ -68,7 +68,7 @@ class KeptJournals(Value, frozen=True):
 
 
 class _Window(Value, frozen=True):
-    """Seconds whose packets explain something, and who matters in them."""
+    """A time range whose packets explain an event, and the nodes involved."""
 
     start: float
     end: float
@@ -76,36 +76,36 @@ class _Window(Value, frozen=True):
 
 
 class _Journal:
-    """The journal of one life of an agent."""
+    """The journal of one agent process."""
 
     def __init__(self, node: str, path: Path, clocks: Sequence[float]) -> None:
         self.node = node
         self._path = path
         boot = next(iter(self._rows()), None)
         found = msgspec.json.decode(boot) if boot else {}
-        # Clocks of different processes are days apart: only the right one fits.
+        # The clocks of different processes are days apart, so the closest offset is the right one.
         begin = found.get("time", 0.0)
         self._ahead = min(clocks, key=lambda clock: abs(begin + clock), default=0.0)
         self.swim = _gossip_of(found) if found.get("recipe") else None
         self.interval = 1.0 if self.swim is None else self.swim.config.probe_interval
 
     def lines(self, words: Iterable[bytes]) -> Iterator[tuple[float, bytes]]:
-        """Lines with one of these words in them, and their times in the run."""
+        """Yield the run time and content of each line that contains one of `words`."""
         for row in self._rows():
             if any(word in row for word in words):
-                # Each line of a node begins so; see `journal.writer`.
+                # A node's lines always start with the time; see `journal.writer`.
                 time = float(row[len(b'{"time":') : row.index(b",")])
                 yield time + self._ahead, row
 
     def _rows(self) -> Iterator[bytes]:
         with self._path.open("rb") as file:
             for row in file:
-                if row.startswith(b'{"time":') and row.endswith(b"}\n"):  # the last may be torn
+                if row.startswith(b'{"time":') and row.endswith(b"}\n"):  # Skip a torn last line.
                     yield row
 
 
 class _Sent(Value, frozen=True):
-    """A packet as its sender knows it."""
+    """A packet as recorded in the sender's journal."""
 
     time: float
     source: str
@@ -123,37 +123,34 @@ class _Streams:
         self._peers: dict[str, str] = {}
 
     def peer(self, line: Mapping[str, Any]) -> str:
-        """Name of the peer of the line's connection; empty if it is no node."""
+        """Return the peer node of a journal line's connection, or "" if it is not a node."""
         address = line.get("to") or line.get("peer")
         if address is not None:
             self._peers[line["stream"]] = self._hosts.get(address.rpartition(":")[0], "")
         return self._peers.get(line["stream"], "")
 
 
-def tell_messages(kept: KeptJournals, observer: RunObserver, end: float) -> None:
-    """Tell of the packets around each first suspicion and each refutation, in the order of time.
+def publish_packets(kept: KeptJournals, observer: RunObserver, end: float) -> None:
+    """Publish the packets around each first suspicion and each refutation, in time order.
 
     Args:
         kept: The journals.
         observer: Receives the packets.
-        end: When the run ended: what agents believed while they were taken down says nothing.
+        end: End time of the run. Suspicions during the shutdown are ignored.
     """
     try:
         files = [(node, path) for node, paths in kept.files.items() for path in paths]
         if sum(path.stat().st_size for _, path in files) > BYTES_MAX:
-            text = "the agents' journals are too long to look for messages in them"
+            text = "packets are not shown: the agents' journals are too large"
             observer(ErrorOccurred(0.0, None, text))
             return
         journals = [_Journal(node, path, kept.clocks.get(node, ())) for node, path in files]
         windows = _find_windows(journals, kept, end)
         if windows:
-            _tell_packets(journals, windows, kept, observer)
+            _publish_windows(journals, windows, kept, observer)
     except (OSError, ValueError, KeyError, SwimnomadError) as error:
-        observer(
-            ErrorOccurred(
-                0.0, None, f"no messages could be read from the agents' journals: {error}"
-            )
-        )
+        text = f"cannot read packets from the agents' journals: {error}"
+        observer(ErrorOccurred(0.0, None, text))
 
 
 def _find_windows(journals: Sequence[_Journal], kept: KeptJournals, end: float) -> list[_Window]:
@@ -172,8 +169,8 @@ def _find_windows(journals: Sequence[_Journal], kept: KeptJournals, end: float) 
         if not 0 <= time <= end or (not is_refuted and name in suspected):
             continue
         before = 0.3 if is_refuted else 1.2
-        everybody = frozenset(kept.nodes.values())
-        nodes = everybody if len(everybody) <= SMALL else frozenset((name, accuser))
+        all_nodes = frozenset(kept.nodes.values())
+        nodes = all_nodes if len(all_nodes) <= SMALL else frozenset((name, accuser))
         windows.append(_Window(time - before * interval, time + 0.5 * interval, nodes))
         if is_refuted:
             suspected.discard(name)
@@ -182,7 +179,7 @@ def _find_windows(journals: Sequence[_Journal], kept: KeptJournals, end: float) 
     return windows[:WINDOWS_MAX]
 
 
-def _tell_packets(
+def _publish_windows(
     journals: Sequence[_Journal],
     windows: Sequence[_Window],
     kept: KeptJournals,
@@ -198,7 +195,7 @@ def _tell_packets(
     for packet in sorted(sent, key=lambda one: one.time):
         arrived = received.find(packet)
         number = next((n for n, one in enumerate(windows) if _shows(one, packet)), None)
-        # Of a node without a journal, as a real Serf agent, nobody knows what it has received.
+        # Without the target's journal (a real Serf agent has none), delivery is unknown.
         if number is None or not left[number] or packet.target not in swims:
             continue
         left[number] -= 1
@@ -212,7 +209,7 @@ def _tell_packets(
 
 
 class _Received:
-    """What arrived, to find what became of a packet."""
+    """An index of received data, used to find out whether a packet arrived."""
 
     def __init__(self) -> None:
         self._datagrams: dict[tuple[str, str, str], deque[float]] = {}
@@ -225,13 +222,13 @@ class _Received:
             self._datagrams.setdefault((source, target, data), deque()).append(time)
 
     def find(self, packet: _Sent) -> float | None:
-        """When a packet arrived; each arrival is found once."""
+        """Return a packet's arrival time, or None if it was lost. Each arrival matches once."""
         if not packet.is_stream:
             times = self._datagrams.get((packet.source, packet.target, packet.data))
             return max(times.popleft(), packet.time) if times else None
         pieces = self._streams.get((packet.source, packet.target), [])
         for number, (time, piece) in enumerate(pieces):
-            # What was written at one time may come in pieces.
+            # TCP may deliver a single write in several pieces.
             if time >= packet.time - CLOCK_ERROR and packet.data.startswith(piece):
                 del pieces[number]
                 return max(time, packet.time)
@@ -241,7 +238,7 @@ class _Received:
 def _read_packets(
     journals: Sequence[_Journal], windows: Sequence[_Window], kept: KeptJournals
 ) -> tuple[list[_Sent], _Received]:
-    """What was sent in the windows, and what was received then or later."""
+    """Return the packets sent during the windows, and the data received then or later."""
     starts = sorted(window.start for window in windows)
     length = max(window.end - window.start for window in windows)
     hosts = {address.host: name for address, name in kept.nodes.items()}
@@ -282,7 +279,7 @@ def _shows(window: _Window, packet: _Sent) -> bool:
 
 
 def _read(swim: SwimNode | None, packet: _Sent, shorten: Callable[[str], str]) -> list[str]:
-    """What a packet says."""
+    """Decode a packet and describe each message in it."""
     data = bytes.fromhex(packet.data)
     texts: list[str] = []
     if swim is not None and packet.is_stream:
@@ -294,6 +291,6 @@ def _read(swim: SwimNode | None, packet: _Sent, shorten: Callable[[str], str]) -
 
 
 def _gossip_of(boot: Mapping[str, Any]) -> SwimNode | None:
-    """A gossip layer like that of an agent, which reads what that one sent."""
+    """Rebuild an agent's SWIM layer from its boot line, in order to decode its packets."""
     core = make_core(read_struct(Recipe, boot["recipe"]))
     return core.serf.swim if isinstance(core, NomadCore) else None

@@ -1,4 +1,4 @@
-"""What agent processes of this machine write, kept beyond the run: their logs and journals."""
+"""Preserves the logs and journals of local agent processes after a run."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ logger = logging.getLogger(__name__)
 
 
 def number_journal(folder: Path) -> None:
-    """Give a dead agent's journal a number, since the next life would write over it."""
+    """Rename a dead agent's journal with a number, so that a restart does not overwrite it."""
     journal = folder / JOURNAL
     if journal.exists():
         life = len(list(folder.glob(f"{JOURNAL}*")))
@@ -23,18 +23,18 @@ def number_journal(folder: Path) -> None:
 
 
 def journals_in(folder: Path) -> list[Path]:
-    """The journals of an agent's lives; one that was killed early has written down nothing yet."""
+    """Return an agent's journals, skipping those left empty by an early kill."""
     return [path for path in sorted(folder.glob(f"{JOURNAL}*")) if path.stat().st_size]
 
 
 @contextmanager
 def run_folder(names: Sequence[str], keep_in: Path | None) -> Iterator[Path]:
-    """A folder for a `LocalCluster`, for as long as the block takes; no agent may outlive that.
+    """Yield a temporary directory for a `LocalCluster`. All agents must stop before the exit.
 
     Args:
-        names: Of the nodes in the scenario, in the order of the cluster's.
-        keep_in: Gets `NAME.log` and `NAME.journal` at the end, however the run ended; journals of
-            earlier lives are `NAME.journal-1` and so on. None: they are not kept.
+        names: Scenario node names, in the order of the cluster's agents.
+        keep_in: Directory that receives `NAME.log` and `NAME.journal` however the run ends, or None
+            to discard them. Journals from before a restart are `NAME.journal-1` and so on.
     """
     with TemporaryDirectory(prefix="swimnomad-") as folder:
         try:
@@ -50,8 +50,8 @@ def _keep(directory: Path, names: Sequence[str], keep_in: Path) -> None:
         for number, name in enumerate(names, 1):
             node = directory / "nodes" / f"s{number}"
             for path in (*node.glob("log"), *journals_in(node)):
-                # With its mode: a journal is for its owner alone.
+                # `copy` preserves the mode, which keeps a journal private to its owner.
                 shutil.copy(path, keep_in / f"{name}.{path.name}")
-    except OSError as error:  # the run has a result all the same
+    except OSError as error:  # The run's result is still valid.
         why = (error.strerror or str(error)).lower()
-        logger.warning("not all logs of agents could be kept in %s: %s", keep_in, why)
+        logger.warning("cannot save all agent logs in %s: %s", keep_in, why)

@@ -1,4 +1,4 @@
-"""Scenarios on agent processes of this machine, each on a loopback address of its own."""
+"""The `live` backend: local agent processes, each on its own loopback address."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ def run_live(
     *,
     base: str | None = None,
 ) -> Result:
-    """Run a scenario on processes; see `run_on_fleet`, and `run_folder` for what is kept."""
+    """Run a scenario on local agent processes. See `run_on_fleet` and `run_folder`."""
     with run_folder(list(scenario.cluster.node_regions), keep_in) as folder:
 
         def make_fleet(api: AgentApi) -> ProcessFleet:
@@ -42,14 +42,14 @@ def run_live(
 
 @asynccontextmanager
 async def live_agents(scenario: Scenario, facts: Facts) -> AsyncIterator[AgentsBackend]:
-    """A backend on processes for as long as the block takes; who opens it has to close it."""
+    """Yield a backend of local processes. A caller that opens it must also close it."""
     with run_folder(list(scenario.cluster.node_regions), None) as folder:
         async with agents_backend(facts, lambda api: ProcessFleet(api, folder)) as backend:
             yield backend
 
 
 class ProcessFleet:
-    """A `LocalCluster`, whose agents make their links worse themselves."""
+    """A fleet backed by a `LocalCluster`, whose agents inject their own link faults."""
 
     backend = "live"
 
@@ -67,12 +67,12 @@ class ProcessFleet:
         self._has_journals = has_journals
         self._cluster: LocalCluster | None = None
         self._agents: dict[str, str] = {}
-        """Name in the scenario to that in the local cluster."""
+        """Agent names in the local cluster, by scenario node name."""
         self._regions: dict[str, str] = {}
 
     async def up(self, cluster: ScenarioCluster) -> None:
-        """Start every agent, and wait until all of a cluster see each other."""
-        # A network of its own on loopback, so that a cluster of the user's may run beside it.
+        """Start all agents, and wait until they see each other."""
+        # Pick a random loopback subnet, to avoid any cluster that the user is running.
         one, two = random.SystemRandom().sample(range(64, 250), 2)
         spec = self._plan(cluster, list(cluster.node_regions))
         base = self._base or f"127.{one}.{two}.1"
@@ -80,7 +80,7 @@ class ProcessFleet:
         self._cluster = await LocalCluster.up(spec, self._directory)
 
     def _plan(self, cluster: ScenarioCluster, names: Sequence[str]) -> LocalSpec:
-        """The part of the cluster that these nodes are, and what its agents are called there."""
+        """Assign agent names to these nodes, and return the spec of their local cluster."""
         self._regions = cluster.node_regions
         self._agents = {name: f"s{number}" for number, name in enumerate(names, 1)}
         config = self._directory / "scenario.json"
@@ -95,57 +95,49 @@ class ProcessFleet:
         )
 
     async def down(self) -> None:
-        """End every agent."""
         if self._cluster is not None:
             cluster, self._cluster = self._cluster, None
             await cluster.down()
 
     async def start(self, name: str, *, wipe: bool, label: str | None) -> None:
-        """Start a dead agent; it joins the nodes that its configuration names."""
+        """Restart a dead agent, which joins the nodes listed in its configuration."""
         number_journal(self._up.log_path(self._agents[name]).parent)
         await self._up.start(self._agents[name], wipe=wipe, label=label)
 
     async def leave(self, name: str) -> None:
-        """Let it leave and stop."""
         await self._up.leave(self._agents[name])
 
     async def kill(self, name: str) -> None:
-        """SIGKILL."""
         await self._up.kill(self._agents[name])
 
     async def pause(self, name: str) -> None:
-        """SIGSTOP."""
         self._up.pause(self._agents[name])
 
     async def resume(self, name: str) -> None:
-        """SIGCONT."""
         self._up.resume(self._agents[name])
 
     def member_name(self, name: str) -> str:
-        """Its name in the local cluster, and its region; others than agents of ours keep theirs."""
+        """Return `AGENT.REGION`. Nodes outside the local cluster keep their scenario name."""
         return f"{self._agents.get(name, name)}.{self._regions[name]}"
 
     def place(self, name: str) -> AgentAddresses:
-        """Where it listens."""
         return self._up.nodes[self._agents[name]].place
 
     def http_url(self, name: str) -> str:
-        """Where its HTTP API is."""
         return f"http://{self.place(name).http}"
 
     def journals(self, name: str) -> Sequence[Path]:
-        """They are still in the folder; only agents of ours have any."""
+        """Return a node's journals from the run directory. Real Serf agents have none."""
         return journals_in(self._directory / "nodes" / self._agents.get(name, name))
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        """Put a fault into the agent's shim."""
+        """Add a fault to the agent's fault injection shim."""
         await self._api.set_fault(self.http_url(name), fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        """Remove it."""
         await self._api.clear_fault(self.http_url(name), fault_name)
 
     @property
     def _up(self) -> LocalCluster:
-        assert self._cluster is not None, "up() comes first"
+        assert self._cluster is not None, "up() must be called first"
         return self._cluster

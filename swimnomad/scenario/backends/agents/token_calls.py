@@ -1,10 +1,10 @@
-"""Clients of live agents: what they ask for goes out over HTTP."""
+"""Sends the token requests of scenario clients to real agents over HTTP."""
 
 from __future__ import annotations
 
 import httpx
 import msgspec
-import trio  # noqa: TID251 - the live part of this room
+import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.names import Value
 from swimnomad.nomad.state.records import MANAGEMENT
@@ -12,7 +12,7 @@ from swimnomad.scenario.runtime.linearizability import AccessOutcome
 from swimnomad.scenario.runtime.tokens import ANSWER_TIME, TokenAnswer, TokenRequest
 
 NOT_REACHED = ("No cluster leader", "failed to get conn")
-"""Parts of answers that say for certain that nobody took the request."""
+"""Error substrings that prove that a request was never applied."""
 
 
 class _Token(Value, frozen=True, rename="pascal"):
@@ -23,7 +23,7 @@ class _Token(Value, frozen=True, rename="pascal"):
 async def ask_for_tokens(
     client: httpx.AsyncClient, root: str, request: TokenRequest
 ) -> TokenAnswer:
-    """Ask the agent whose HTTP API is at `root`; who says nothing for too long is given up."""
+    """Send a token request to the agent at `root`, timing out after `ANSWER_TIME`."""
     path = "/v1/acl/tokens" if request.action == "list" else "/v1/acl/token"
     if request.accessor:
         path += f"/{request.accessor}"
@@ -46,7 +46,7 @@ async def ask_for_tokens(
 
 
 def _answer(request: TokenRequest, answer: httpx.Response) -> TokenAnswer:
-    """What an agent has said."""
+    """Convert an agent's HTTP response into a `TokenAnswer`."""
     if answer.status_code == httpx.codes.OK:
         if request.action == "list":
             tokens = msgspec.json.decode(answer.content, type=tuple[_Token, ...])
@@ -57,5 +57,5 @@ def _answer(request: TokenRequest, answer: httpx.Response) -> TokenAnswer:
     if request.action == "read" and answer.status_code == httpx.codes.NOT_FOUND:
         return TokenAnswer(AccessOutcome.DONE, request.accessor)
     is_refused = answer.is_client_error or any(part in answer.text for part in NOT_REACHED)
-    fate = AccessOutcome.NOT_DONE if is_refused else AccessOutcome.UNKNOWN
-    return TokenAnswer(fate, why=answer.text[:200])
+    outcome = AccessOutcome.NOT_DONE if is_refused else AccessOutcome.UNKNOWN
+    return TokenAnswer(outcome, why=answer.text[:200])

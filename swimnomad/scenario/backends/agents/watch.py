@@ -1,12 +1,12 @@
-"""Tells the observer of a run on real agents what these report, as `sim_watch` of a simulation.
+"""Publishes the events of a run on real agents, as `sim/watch.py` does for a simulation.
 
-Views, refutations, leaders and health come from the agents' event streams, traffic from what they
-count. If they keep journals, the packets that explain a suspicion are read from these at the end.
+Views, refutations, leaders and health come from the agents' event streams, and traffic from their
+counters. Packets that explain suspicions are read from the journals, if any, after the run.
 """
 
 from __future__ import annotations
 
-import time  # noqa: TID251 - real agents live in real time
+import time  # noqa: TID251 - real agents run in real time
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
@@ -18,19 +18,19 @@ import trio  # noqa: TID251 - as above
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
 from swimnomad.live.runtime.nurseries import plain_nursery
-from swimnomad.scenario.backends.agents.events import EventTeller, SentByKind
-from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, tell_messages
+from swimnomad.scenario.backends.agents.events import EventTranslator, SentByKind
+from swimnomad.scenario.backends.agents.journal_messages import KeptJournals, publish_packets
 from swimnomad.scenario.runtime.backend import RaftInfo
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.observer import HealthScoreChanged, TrafficSampled, ViewChanged
 
 TRAFFIC_INTERVAL = 2.0
 ANSWER_TIME = 1.0
-"""Seconds for an agent that is asked what it has counted: it may be starved."""
+"""Seconds to wait for an agent's counters before skipping it, as it may be starved."""
 _SEEN_BY_STATE = {"alive": "alive", "suspect": "suspect", "dead": "failed", "left": "left"}
 
 AskGossip = Callable[[str], Any]
-"""Awaits what a node shows of its gossip layer."""
+"""Async function that fetches a node's gossip state."""
 
 
 @dataclass(eq=False, repr=False)
@@ -38,13 +38,13 @@ class AgentsWatch:
     """Watches the agents of one run.
 
     Args:
-        facts: Of the run; they know who watches it.
-        members: Names in the pool to those in the scenario.
-        places: Where each node listens.
-        ask: Asks a node for its gossip layer.
+        facts: The run's facts, which hold its observer.
+        members: Scenario node names, by member name.
+        places: The addresses of each node.
+        ask: Fetches a node's gossip state.
 
     Attributes:
-        teller: Takes what agents announce.
+        translator: Converts the agents' events into run events.
     """
 
     facts: Facts
@@ -53,15 +53,14 @@ class AgentsWatch:
     ask: AskGossip
 
     def __post_init__(self) -> None:
-        """No agent is followed yet."""
         self._observer = self.facts.observer
         self._traffic = SentByKind()
         self._following = trio.CancelScope()
         self._end = 0.0
         self._clocks: dict[str, list[float]] = {}
-        """Node to what must be added to the times in the journals of its lives."""
+        """Offsets from journal time to run time by node, one per agent process."""
         servers = {str(place.rpc): name for name, place in self.places.items()}
-        self.teller = EventTeller(
+        self.translator = EventTranslator(
             self._observer,
             self.members.get,
             lambda address: servers.get(address, address),
@@ -70,17 +69,17 @@ class AgentsWatch:
         )
 
     async def begin(self, node: str, zero: float) -> None:
-        """Tell how an agent sees the others as it begins to be followed.
+        """Publish an agent's initial views and health score.
 
         Args:
             node: The agent.
-            zero: When the run began, in seconds since the epoch.
+            zero: Start time of the run, in seconds since the epoch.
 
         Raises:
-            OperationError: It does not answer.
+            OperationError: If the agent does not respond.
         """
         gossip = await self.ask(node)
-        wall = gossip.get("Time", time.time())  # agents in an older image do not tell
+        wall = gossip.get("Time", time.time())  # Agents from an older image omit the time.
         now = max(wall - zero, 0.0)
         self._clocks.setdefault(node, []).append(wall - gossip.get("Clock", wall) - zero)
         self._traffic.begin(node, gossip["Counters"])
@@ -97,23 +96,23 @@ class AgentsWatch:
         """Report the leader that a server already has when watching it begins."""
         if view.term:
             region = self.facts.regions.get(node, "")
-            self.teller.leaders.named(now, node, region, view.leader, view.term)
+            self.translator.leaders.named(now, node, region, view.leader, view.term)
 
     async def follow_traffic(self, now: Callable[[], float]) -> None:
-        """Tell again and again what was sent, until `finish`."""
+        """Publish traffic samples periodically until `finish` is called."""
         with self._following:
             while True:
                 await trio.sleep(TRAFFIC_INTERVAL)
-                await self._tell_traffic(now)
+                await self._publish_traffic(now)
 
     async def finish(self, now: Callable[[], float]) -> None:
-        """The run is over, and the agents are about to end: tell what they have sent."""
+        """Publish the final traffic sample. Call this before stopping the agents."""
         self._following.cancel()
         self._end = now()
-        await self._tell_traffic(now)
+        await self._publish_traffic(now)
 
-    async def _tell_traffic(self, now: Callable[[], float]) -> None:
-        """Tell what was sent since the last time, as far as agents answer."""
+    async def _publish_traffic(self, now: Callable[[], float]) -> None:
+        """Publish the traffic since the previous sample, skipping unresponsive agents."""
 
         async def read(node: str) -> None:
             with trio.move_on_after(ANSWER_TIME), suppress(OperationError):
@@ -125,12 +124,12 @@ class AgentsWatch:
                     nursery.start_soon(read, node)
         self._observer(TrafficSampled(now(), self._traffic.take()))
 
-    def tell_messages(self, journals: Mapping[str, Sequence[Path]]) -> None:
-        """Tell of the packets that explain suspicions; the agents have ended.
+    def publish_packets(self, journals: Mapping[str, Sequence[Path]]) -> None:
+        """Publish the packets that explain suspicions. Call this after the agents have stopped.
 
         Args:
-            journals: Those of each node, one for each of its lives.
+            journals: Journal paths by node, one per agent process.
         """
         hosts = {place.serf: name for name, place in self.places.items()}
         kept = KeptJournals(journals, self._clocks, hosts, self.members)
-        tell_messages(kept, self._observer, self._end)
+        publish_packets(kept, self._observer, self._end)

@@ -1,4 +1,4 @@
-"""Scenarios in containers: a Compose project of their own, whose network the kernel makes worse."""
+"""Runs scenarios in a temporary Compose project, with network faults injected by the kernel."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
 READY_TIMEOUT = 120.0
-"""Seconds until all agents must see each other."""
+"""Seconds to wait for all agents to see each other."""
 ANSWER_TIMEOUT = 30.0
 LEAVE_TIMEOUT = 20.0
 
@@ -47,9 +47,9 @@ def run_compose(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | Non
 
     Args:
         scenario: What to run.
-        facts: Where to note what nodes see.
-        seed: What steps draw their choices from.
-        keep_in: Folder for the logs and journals of all agents; None: they are not kept.
+        facts: Receives what the nodes observe.
+        seed: Random seed for the choices that steps make.
+        keep_in: Directory for the agents' logs and journals, or None to discard them.
     """
     engine = ContainerEngine.find()
     with TemporaryDirectory(prefix="swimnomad-") as folder:
@@ -61,7 +61,7 @@ def run_compose(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | Non
 
 
 class ComposeFleet:
-    """A Compose project with two containers a node; see `compose_project`."""
+    """A Compose project with two containers per node. See `project.py`."""
 
     backend = "compose"
 
@@ -82,7 +82,7 @@ class ComposeFleet:
         self._journals: dict[str, list[Path]] = {}
 
     async def up(self, cluster: ScenarioCluster) -> None:
-        """Start all containers, and wait until all agents of a label see each other."""
+        """Start all containers, and wait until agents with the same label see each other."""
         await remove_leftovers(self._engine)
         self._project = msgspec.structs.replace(
             self._project,
@@ -118,7 +118,7 @@ class ComposeFleet:
         await introduce(self._http_of(name), self.place(to).serf)
 
     async def down(self) -> None:
-        """Save what shall be kept, and remove all that has this run's mark."""
+        """Save logs and journals if requested, then remove all of this run's Docker resources."""
         await undisturbed(self._down)
 
     async def _down(self) -> None:
@@ -129,10 +129,10 @@ class ComposeFleet:
             await remove_marked(self._engine, self._project.owner)
 
     async def _keep(self, folder: trio.Path) -> None:
-        """Save what agents have written, those that are dead now included."""
+        """Copy the logs and journals of all agents, including dead ones, into `folder`."""
         await folder.mkdir(parents=True, exist_ok=True)
-        # Asked to stop they write down what they have in hand; a killed one could not.
-        with suppress(OperationError):  # not all may be there
+        # Stop gracefully, so that the agents flush their journals.
+        with suppress(OperationError):  # Some containers may not exist.
             await self._engine.run("stop", "--time", "5", *map(self._agent, self._numbers))
         for name in self._numbers:
             log = await self._engine.logs(self._agent(name))
@@ -140,26 +140,26 @@ class ComposeFleet:
             await self._keep_journal(name, f"{name}.journal")
 
     async def _keep_journal(self, name: str, file: str) -> None:
-        """Save what an agent has written down in its present or last life."""
+        """Copy the journal of an agent's current or most recent process."""
         if self._keep_in is None or not self._project.has_journals:
             return
         await trio.Path(self._keep_in).mkdir(parents=True, exist_ok=True)
         source, kept = f"{self._agent(name)}:{JOURNAL}", self._keep_in / file
-        with suppress(OperationError):  # one that never started has none
+        with suppress(OperationError):  # An agent that never started has no journal.
             await self._engine.run("cp", source, str(kept))
-            if kept.stat().st_size:  # one that was killed early has written down nothing yet
+            if kept.stat().st_size:  # It is empty if the agent was killed before the first flush.
                 self._journals.setdefault(name, []).append(kept)
 
     async def start(self, name: str, *, wipe: bool, label: str | None) -> None:
-        """Start a dead agent in its old network."""
-        if self._faults.pop(name, None):  # faults end with the process, as everywhere
+        """Restart a dead agent in its existing network namespace."""
+        if self._faults.pop(name, None):  # Faults end with the process on every backend.
             await self._filter(name)
-        # The next life would write over it.
+        # The new process would overwrite the journal.
         await self._keep_journal(name, f"{name}.journal-{len(self.journals(name)) + 1}")
         container = self._agent(name)
         if wipe or label is not None:
             await self._engine.run("rm", "--force", container)
-        if wipe:  # the volume has the name of its container
+        if wipe:  # The volume has the same name as its container.
             await self._engine.run("volume", "rm", container)
         if label is not None:
             self._labels[self._numbers[name]] = label
@@ -170,7 +170,7 @@ class ComposeFleet:
         await wait_for_answer(name, self._http_of(name), self._check_running, ANSWER_TIMEOUT)
 
     async def leave(self, name: str) -> None:
-        """Let it leave, and wait until its container has ended."""
+        """Ask an agent to leave, and wait for its container to exit."""
         try:
             await ask(self._http_of(name), "/v1/swimnomad/leave", "PUT")
         except NoAnswer as error:
@@ -179,35 +179,35 @@ class ComposeFleet:
         await self._engine.run("wait", self._agent(name), timeout=LEAVE_TIMEOUT)
 
     async def kill(self, name: str) -> None:
-        """SIGKILL for all of its container."""
+        """Send SIGKILL to the agent's container."""
         await self._engine.run("kill", self._agent(name))
 
     async def pause(self, name: str) -> None:
-        """Freeze its container."""
+        """Pause the agent's container."""
         await self._engine.run("pause", self._agent(name))
 
     async def resume(self, name: str) -> None:
-        """Thaw it."""
+        """Unpause the agent's container."""
         await self._engine.run("unpause", self._agent(name))
 
     def member_name(self, name: str) -> str:
-        """Its own name, and its region."""
+        """Return the node's member name, `NAME.REGION`."""
         return f"{name}.{self._project.cluster.node_regions[name]}"
 
     def place(self, name: str) -> AgentAddresses:
-        """Its address in the project's network."""
+        """Return the node's addresses on the project's network."""
         return AgentAddresses(self._hosts[self._numbers[name]])
 
     def http_url(self, name: str) -> str:
-        """Where its HTTP API is published."""
+        """Return the URL at which the node's HTTP API is published."""
         return f"http://{self._http_of(name)}"
 
     def journals(self, name: str) -> Sequence[Path]:
-        """Those that were saved from the containers, one for each of its lives."""
+        """Return the journals copied from the node's container, one per agent process."""
         return self._journals.get(name, [])
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        """Let the kernel do what its filter can in the node's network, and the agent the rest."""
+        """Inject a fault with nftables, and leave the parts it cannot express to the agent."""
         faults = self._faults.setdefault(name, {})
         before, faults[fault_name] = faults.get(fault_name), fault
         await self._filter(name)
@@ -217,7 +217,7 @@ class ComposeFleet:
             await self._api.clear_fault(self.http_url(name), fault_name)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        """Remove it from where it is."""
+        """Remove a fault from both nftables and the agent."""
         fault = self._faults.get(name, {}).pop(fault_name, None)
         if fault is None:
             return
@@ -226,7 +226,7 @@ class ComposeFleet:
             await self._api.clear_fault(self.http_url(name), fault_name)
 
     async def _filter(self, name: str) -> None:
-        """Put the kernel's part of a node's faults in force, and nothing else."""
+        """Replace the node's nftables rules with the rules for its current faults."""
         rules = node_rules(self.place(name).host, self._faults.get(name, {}))
         container = f"{self._project.name}-{network_of(self._numbers[name])}"
         await self._engine.run("exec", "--interactive", container, "nft", "-f", "-", stdin=rules)

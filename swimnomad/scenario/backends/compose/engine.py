@@ -1,4 +1,4 @@
-"""A Docker engine, spoken to by the commands that people use: `docker`, and Compose's two forms."""
+"""Controls a Docker engine through the `docker` command and either version of Compose."""
 
 from __future__ import annotations
 
@@ -18,25 +18,25 @@ T = TypeVar("T")
 
 IMAGE = "swimnomad"
 IMAGE_VARIABLE = "SWIMNOMAD_IMAGE"
-"""The environment variable that names another image, here as in `docker-compose.yml`."""
+"""Environment variable that overrides the image name, as in `docker-compose.yml`."""
 LOOK_TIMEOUT = 30.0
-"""Seconds until a question about the machine must be answered."""
+"""Timeout in seconds for the commands that detect Docker and Compose."""
 COMMAND_TIMEOUT = 300.0
 _COMPOSE = (("docker", "compose"), ("docker-compose",))
 
 
 class ContainerEngine(Value, frozen=True):
-    """An engine that answers, how to call Compose, and the image of an agent."""
+    """A running Docker engine, with the Compose command and agent image to use."""
 
     compose: tuple[str, ...]
     image: str
 
     @classmethod
     def find(cls) -> ContainerEngine:
-        """Look for all that is needed; starts nothing and changes nothing.
+        """Detect Docker, Compose and the agent image without starting or changing anything.
 
         Raises:
-            UsageError: Saying what is missing, and what to do.
+            UsageError: If one of them is missing. The message explains how to get it.
         """
         _check_engine()
         compose = next((words for words in _COMPOSE if _works(*words, "version")), None)
@@ -48,27 +48,24 @@ class ContainerEngine(Value, frozen=True):
         image = os.environ.get(IMAGE_VARIABLE) or IMAGE
         if not _works("docker", "image", "inspect", image):
             raise UsageError(
-                f"there is no image {image}: build it in swimnomad's folder with "
-                f"`docker build -t {image} .`, or where nothing can be pulled with "
+                f"image {image} not found: build it in the swimnomad source directory with "
+                f"`docker build -t {image} .`, or without registry access with "
                 f"`containers/build {image}`"
             )
         return cls(compose, image)
 
     async def run(self, *words: str, stdin: bytes = b"", timeout: float = COMMAND_TIMEOUT) -> str:
-        """Run `docker` with these words to its end, whatever is cancelled meanwhile.
+        """Run `docker` with these arguments, and return its stripped output.
 
-        Half of what a command was to do would be left behind, and nobody would know which half.
-
-        Returns:
-            What it printed, without white space at its ends.
+        The command is shielded from cancellation, which would leave the engine in an unknown state.
 
         Raises:
-            OperationError: If it failed, with its last words, or did not end in time.
+            OperationError: If the command fails or times out.
         """
         return await undisturbed(partial(_run_to_end, ["docker", *words], stdin, timeout))
 
     async def logs(self, container: str) -> bytes:
-        """All that a container has printed, on either output."""
+        """Return a container's combined stdout and stderr."""
         command = ["docker", "logs", container]
         done = await trio.run_process(
             command, capture_stdout=True, stderr=subprocess.STDOUT, check=False
@@ -82,9 +79,9 @@ class ContainerEngine(Value, frozen=True):
 
 
 async def undisturbed(work: Callable[[], Awaitable[T]]) -> T:
-    """Finish a piece of work, even if the caller is cancelled or Ctrl-C is pressed.
+    """Run `work` to completion, even if the caller is cancelled or Ctrl-C is pressed.
 
-    Ctrl-C interrupts only the main task, wherever it waits; so another task does the work.
+    Ctrl-C interrupts only the main task, so the work runs in a separate task.
     """
     results: list[T] = []
 
@@ -108,21 +105,21 @@ async def _run_to_end(
         capture_stdout=True,
         capture_stderr=True,
         check=False,
-        start_new_session=True,  # a terminal's Ctrl-C is for us, who clean up after it
+        start_new_session=True,  # Ctrl-C must reach only this process, which cleans up.
     )
     with trio.move_on_after(timeout):
         done = await run()
         if done.returncode == 0:
             return done.stdout.decode(errors="replace").strip()
         raise OperationError(f"{shown} failed: {reason_in(done.stderr)}", may_have_happened=True)
-    raise OperationError(f"{shown} did not end within {timeout:g} s", may_have_happened=True)
+    raise OperationError(f"{shown} timed out after {timeout:g} s", may_have_happened=True)
 
 
 def reason_in(output: bytes) -> str:
-    """The line that says what went wrong: the first that speaks of an error, else the last."""
+    """Return the first line of output that mentions an error, or else the last line."""
     lines = [line.strip() for line in output.decode(errors="replace").splitlines() if line.strip()]
     errors = [line for line in lines if "error" in line.lower()]
-    return (errors[:1] or lines[-1:] or ["it did not say why"])[0]
+    return (errors[:1] or lines[-1:] or ["no error output"])[0]
 
 
 def _look(*command: str) -> subprocess.CompletedProcess[bytes]:
@@ -142,17 +139,14 @@ def _check_engine() -> None:
     try:
         answer = _look("docker", "version", "--format", "{{.Server.Version}}")
     except FileNotFoundError:
-        raise UsageError(
-            "there is no `docker` command here: install Docker (Debian: docker.io)"
-        ) from None
+        raise UsageError("`docker` command not found: install Docker (Debian: docker.io)") from None
     except (OSError, subprocess.TimeoutExpired) as error:
-        raise UsageError(f"`docker version` does not answer: {error}") from None
+        raise UsageError(f"`docker version` failed: {error}") from None
     if answer.returncode == 0:
         return
     why = reason_in(answer.stderr)
     if "permission denied" in why.lower():
         raise UsageError(
-            "this user may not use the Docker engine: run as root, or as a member of the group "
-            "docker"
+            "permission denied for the Docker engine: run as root, or join the docker group"
         )
-    raise UsageError(f"no Docker engine answers: start it ({why})")
+    raise UsageError(f"cannot connect to the Docker engine: start it first ({why})")

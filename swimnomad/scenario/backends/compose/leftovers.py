@@ -1,8 +1,7 @@
-"""What runs in containers leave behind, and how to tell it from what belongs to others.
+"""Removes the Docker resources of finished or killed runs without touching any others.
 
-All that a run makes is marked with the run's name and the machine and process that it belongs to.
-So a run ends by removing what has its mark, and begins with what has that of a dead process, which
-could not do so.
+Every resource of a run is labelled with the run's name, host and process. A run removes its own
+resources when it ends. When it starts, it also removes those whose owning process has died.
 """
 
 from __future__ import annotations
@@ -15,9 +14,9 @@ from swimnomad.live.runtime.processes import ProcessMark, mark_of
 from swimnomad.scenario.backends.compose.engine import ContainerEngine
 
 OWNER_LABEL = "swimnomad.run"
-"""Label of all that a run makes, with its mark."""
+"""Docker label that holds the owner mark on every resource of a run."""
 _KINDS = (
-    # What a container uses goes after it.
+    # Remove containers before the networks and volumes that they use.
     (("ps", "--all", "--no-trunc"), ("rm", "--force", "--volumes")),
     (("network", "ls"), ("network", "rm")),
     (("volume", "ls"), ("volume", "rm")),
@@ -27,14 +26,14 @@ logger = logging.getLogger(__name__)
 
 
 def own_mark(run: str) -> str:
-    """The mark of a run of this process; no two have the same name."""
+    """Return the label value that identifies a run of this process."""
     mark = mark_of(os.getpid())
-    assert mark is not None, "we are running"
+    assert mark is not None, "the current process must exist"
     return f"{socket.gethostname()}/{run}/{mark.pid}/{mark.start}"
 
 
 async def remove_marked(engine: ContainerEngine, mark: str) -> int:
-    """Remove all containers, networks and volumes of a mark; return how many there were.
+    """Remove all containers, networks and volumes with this mark, and return their count.
 
     Raises:
         OperationError: If the engine could not remove one of them.
@@ -52,7 +51,7 @@ async def remove_marked(engine: ContainerEngine, mark: str) -> int:
 
 
 async def remove_leftovers(engine: ContainerEngine) -> None:
-    """Remove what runs of this machine left that are dead by now, and say so."""
+    """Remove and log the resources left behind by killed runs on this machine."""
     marks: set[str] = set()
     for listing, _ in _KINDS:
         form = f'{{{{.Label "{OWNER_LABEL}"}}}}'
@@ -61,11 +60,13 @@ async def remove_leftovers(engine: ContainerEngine) -> None:
     for mark in sorted(marks):
         if _is_dead(mark):
             count = await remove_marked(engine, mark)
-            logger.warning("removed what the killed run %s left: %d things", mark, count)
+            logger.warning(
+                "removed the Docker resources of killed run %s (%d in total)", mark, count
+            )
 
 
 def _is_dead(text: str) -> bool:
-    """Whether a mark is one of this machine, of a process that has ended."""
+    """Return whether a mark belongs to a process on this machine that has exited."""
     match text.split("/", 3):
         case [host, _, number, start] if host == socket.gethostname() and number.isdecimal():
             return mark_of(int(number)) != ProcessMark(int(number), start)

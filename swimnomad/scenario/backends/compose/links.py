@@ -1,4 +1,4 @@
-"""The faults of one node as commands for the packet filter in its own network."""
+"""Converts a node's faults into nftables rules for its network namespace."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from swimnomad.base.faults import LinkFault
 from swimnomad.live.hosts.filter import TABLE, chain_of, host_rules
 
-# Whatever an earlier fault has put there is replaced atomically. The HTTP API is left alone: it is
-# not a link between nodes, and who makes faults needs it. Names are looked up over `lo`.
+# The table is replaced atomically. HTTP API traffic is exempt, because the runner needs it to
+# control the agent, and so is `lo`, which carries DNS lookups.
 _TABLE = f"""\
 table {TABLE}
 delete table {TABLE}
@@ -31,5 +31,5 @@ table {TABLE} {{{{
 
 
 def node_rules(host: str, faults: Mapping[str, LinkFault]) -> bytes:
-    """The input of `nft -f` on a node that puts these faults in force, and no others."""
+    """Return the `nft -f` script that replaces a node's rules with those for `faults`."""
     return (_TABLE.format(chain=chain_of(host)) + host_rules(host, faults)).encode()

@@ -1,9 +1,8 @@
-"""The Compose file of a scenario's cluster.
+"""Generates the Compose file for a scenario's cluster.
 
-Every node is two containers: one holds the network, and the other, the agent, lives in it. So a
-killed agent comes back at its address, and links stay as they were made. The first alone may change
-its network; it is also what publishes the HTTP API, on a port of this machine's loopback that the
-engine chooses.
+Each node has two containers: one owns the network namespace, and the agent's container joins it.
+A killed agent therefore restarts with the same address and links. Only the network container may
+reconfigure the network. It also publishes the HTTP API on a loopback port that Docker picks.
 """
 
 from __future__ import annotations
@@ -24,21 +23,20 @@ _START = "printenv AGENT >agent.json && exec swimnomad agent --config agent.json
 
 
 def network_of(number: int) -> str:
-    """The service that holds a node's network; other nodes know it by this name."""
+    """Return the name of the service that owns a node's network, which is also its host name."""
     return f"network-{number}"
 
 
 def agent_of(number: int) -> str:
-    """The service that is a node's agent."""
+    """Return the name of the service that runs a node's agent."""
     return f"agent-{number}"
 
 
 class Project(Value, frozen=True):
-    """What does not change while a cluster lives.
+    """The settings of a Compose project that are fixed for the lifetime of the cluster.
 
-    `name` begins the names of its containers and volumes, `owner` is the value of `OWNER_LABEL`.
-    The nodes of `cluster` are numbered from 0 on in order of boot. With `has_journals` each agent
-    writes its journal to `JOURNAL`.
+    `name` prefixes container and volume names, and `owner` is the value of `OWNER_LABEL`. Nodes are
+    numbered from 0 in boot order. With `has_journals`, each agent writes a journal to `JOURNAL`.
     """
 
     name: str
@@ -49,11 +47,11 @@ class Project(Value, frozen=True):
 
 
 def compose_file(project: Project, labels: Sequence[str]) -> bytes:
-    """A Compose file, as JSON, which is YAML.
+    """Return the project's Compose file, encoded as JSON (a subset of YAML).
 
     Args:
-        project: Whose file.
-        labels: The memberlist label that each node has at present.
+        project: The project to describe.
+        labels: The current memberlist label of each node.
     """
     owned = {"labels": {OWNER_LABEL: project.owner}}
     services: dict[str, Any] = {}
@@ -75,7 +73,7 @@ def compose_file(project: Project, labels: Sequence[str]) -> bytes:
             "container_name": f"{project.name}-{agent_of(number)}",
             "network_mode": f"service:{network_of(number)}",
             "entrypoint": ["tini", "--", "sh", "-c", _START],
-            # Compose reads a lone $ as the beginning of a variable.
+            # Compose treats a single $ as the start of a variable.
             "environment": {"AGENT": msgspec.json.encode(settings).decode().replace("$", "$$")},
             "volumes": [f"{agent_of(number)}:/var/lib/swimnomad"],
         }
@@ -84,7 +82,7 @@ def compose_file(project: Project, labels: Sequence[str]) -> bytes:
 
 
 def _agent(project: Project, name: str, number: int, labels: Sequence[str]) -> Mapping[str, object]:
-    """The configuration of one agent."""
+    """Return the configuration of one agent."""
     cluster = project.cluster
     settings: dict[str, Any] = dict(agent_settings(cluster))
     others = [one for one, label in enumerate(labels) if label == labels[number] and one != number]

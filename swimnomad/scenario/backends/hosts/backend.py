@@ -1,7 +1,7 @@
-"""Scenarios on hosts of this machine: a network namespace, a wire and a process each. Needs root.
+"""Runs scenarios with a network namespace, link and process for each node. Requires root.
 
-The run itself goes on in a process of its own, the first one of a place that vanishes with it: see
-`live.hosts.isolation`. This process sends it the scenario and waits for the result.
+The run executes in a child process that is the init process of a sandbox, so everything disappears
+when it exits (see `live.hosts.isolation`). The parent sends the scenario and waits for the result.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from contextlib import nullcontext
 from pathlib import Path
 
 import msgspec
-import trio  # noqa: TID251 - the live part of this room
+import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.hosts import isolation
@@ -53,24 +53,24 @@ _SEEN_BY_EVENT: Mapping[str, Seen] = {
 
 
 def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None) -> Result:
-    """Run a scenario on hosts; nothing of them is left, however this process ends.
+    """Run a scenario in network namespaces, which are cleaned up however this process exits.
 
     Args:
         scenario: What to run.
-        facts: Where to note what nodes see.
-        seed: What steps draw their choices from.
-        keep_in: Folder for the logs and journals of our agents; None: they are not kept.
+        facts: Receives what the nodes observe.
+        seed: Random seed for the choices that steps make.
+        keep_in: Directory for swimnomad agents' logs and journals, or None to discard them.
 
     Raises:
-        UsageError: If the machine cannot do it: no Linux, not root, a program missing.
+        UsageError: If this is not Linux, the user is not root, or a program is missing.
         OperationError: If the cluster could not be started.
     """
     isolation.check_possible((*TOOLS, "serf") if scenario.cluster.real_serf else TOOLS)
     for pid in isolation.remove_leftovers():
-        log.warning("ended process %d with all its hosts: an earlier run had left it", pid)
+        log.warning("killed process %d and its hosts, left over from an earlier run", pid)
     cluster = scenario.cluster
     ours = [name for name in cluster.node_regions if name not in cluster.real_serf]
-    observer, facts.observer = facts.observer, ignore  # who watches stays here
+    observer, facts.observer = facts.observer, ignore  # Callbacks stay in this process.
     on_progress, facts.on_progress = facts.on_progress, ignore
     limits = any(
         isinstance(one.args, StarveStep) and one.args.cpu for one in all_steps(scenario.steps)
@@ -87,18 +87,18 @@ def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None)
 
 
 Task = tuple[Scenario, Facts, int, Path, bool, bool, Path | None]
-"""What the first process of the place is given: the arguments, a folder, whether to keep journals,
-whether somebody watches the run, and a folder for control groups if a step needs them.
+"""Input of the child process: scenario, facts, seed, working directory, whether to keep journals,
+whether to send events, and the cgroup directory if a step needs one.
 
-The folders are made out here, so that they can be emptied however the place ends.
+The parent creates the directories, so that it can clean them up even if the child is killed.
 """
 
 
 def _run_inside(
     task: Task, on_progress: OnProgress, observer: RunObserver
 ) -> Result | SwimnomadError:
-    """Run a scenario in a place of its own, which is gone when this returns."""
-    # A session of its own: Ctrl-C is for this process, whose end the other one notices.
+    """Run a scenario in a sandboxed child process, and wait for that process to exit."""
+    # A new session keeps Ctrl-C from the child, which exits when this process does.
     process = subprocess.Popen(
         isolation.isolated(MODULE),
         stdin=subprocess.PIPE,
@@ -116,7 +116,7 @@ def _run_inside(
             else:
                 on_progress(answer)
     except (EOFError, pickle.UnpicklingError):
-        answer = OperationError("the run on the hosts ended early", may_have_happened=False)
+        answer = OperationError("the hosts backend exited unexpectedly", may_have_happened=False)
     finally:
         process.stdin.close()
         process.stdout.close()
@@ -126,7 +126,7 @@ def _run_inside(
 
 
 class HostsBackend(AgentsBackend):
-    """Agents of which some may be real Serf: these are watched and controlled in their own way."""
+    """A backend for mixed clusters, which controls real Serf agents through the `serf` command."""
 
     def __init__(self, facts: Facts, fleet: Fleet, api: AgentApi, nursery: trio.Nursery) -> None:
         super().__init__(facts, fleet, api, nursery)
@@ -134,10 +134,9 @@ class HostsBackend(AgentsBackend):
         self._hosts = fleet
         self._real = fleet.real
         self._limited: dict[str, None] = {}
-        """Nodes that get little processor time."""
+        """Nodes that have a CPU limit."""
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
-        """Let agents join others."""
         addresses = [str(self._fleet.place(other).serf) for other in to]
         for name in names:
             if agent := self._real.get(name):
@@ -146,7 +145,6 @@ class HostsBackend(AgentsBackend):
                 await super().join((name,), to)
 
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
-        """Let an agent declare another left, or erase it."""
         if agent := self._real.get(by):
             flags = ["-prune"] if prune else []
             await agent.ask("force-leave", *flags, self._fleet.member_name(name))
@@ -154,14 +152,12 @@ class HostsBackend(AgentsBackend):
             await super().force_leave(by, name, prune=prune)
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        """Broadcast a user event."""
         if agent := self._real.get(name):
             await agent.ask("event", "-coalesce=false", event, payload.decode())
         else:
             await super().send_event(name, event, payload)
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
-        """Ask all nodes a query, and wait until its time is up."""
         if agent := self._real.get(name):
             flags = ["-format=json", f"-relay-factor={relay}"]
             answer = msgspec.json.decode(await agent.ask("query", *flags, query, payload.decode()))
@@ -172,7 +168,6 @@ class HostsBackend(AgentsBackend):
             await super().query(name, query, payload, relay)
 
     async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
-        """Ask all nodes to change their keys."""
         if agent := self._real.get(name):
             operation = action.value.removesuffix("-key")
             await agent.ask("keys", f"-{operation}={encode_key(key)}")
@@ -180,26 +175,25 @@ class HostsBackend(AgentsBackend):
             await super().change_keys(name, action, key)
 
     async def limit_cpu(self, name: str, share: float) -> None:
-        """Put an agent into a control group of its own."""
+        """Limit an agent's CPU time with a dedicated cgroup."""
         await self.feed(name)
         self._limited[name] = None
         await self._hosts.limit_cpu(name, share)
 
     async def feed(self, name: str) -> None:
-        """Let it run again whenever it wants to."""
+        """End an agent's starvation and remove its CPU limit."""
         await super().feed(name)
         if name in self._limited:
             del self._limited[name]
             await self._hosts.limit_cpu(name, None)
 
     async def checksum(self, name: str) -> str:
-        """Digest of an agent's member list."""
         if agent := self._real.get(name):
             return checksum_of((await agent.statuses()).items())
         return await super().checksum(name)
 
     async def _watch(self, name: str) -> None:
-        """Follow an agent's events from now on, then note what it knew before."""
+        """Subscribe to an agent's events, then record its current member list."""
         if (agent := self._real.get(name)) is None:
             await super()._watch(name)
             return
@@ -209,7 +203,7 @@ class HostsBackend(AgentsBackend):
             self._saw_by_real(now, name, member, SEEN_BY_STATUS.get(status))
 
     async def _follow_real(self, name: str) -> None:
-        """Read one process' log until it ends; what it says is from now."""
+        """Read a Serf agent's log until it exits, timestamping each event on arrival."""
         async for kind, subject in self._real[name].events():
             if kind == "Received":
                 self._facts.saw_user_event(self.now, name, subject)
@@ -217,7 +211,7 @@ class HostsBackend(AgentsBackend):
                 self._saw_by_real(self.now, name, subject, _SEEN_BY_EVENT.get(kind))
 
     def _saw_by_real(self, now: float, name: str, member: str, seen: Seen | None) -> None:
-        """Note how a real agent sees a member; its list and its log may say the same twice."""
+        """Record a Serf agent's view of a member. Its member list and log may report it twice."""
         subject = self._members.get(member)
         before = self._facts.views.get(name, {}).get(subject or "", "none")
         self._saw(now, name, member, seen)
@@ -226,7 +220,7 @@ class HostsBackend(AgentsBackend):
 
 
 def main() -> None:
-    """The first process of the place: run what comes on standard input, answer on the output."""
+    """Run the pickled task from stdin, and write the replies to stdout (in the child process)."""
     task: Task = pickle.load(sys.stdin.buffer)
     scenario, facts, seed, folder, has_journals, is_watched, groups = task
     facts.observer = _answer if is_watched else ignore
@@ -243,13 +237,13 @@ def main() -> None:
 
 
 def _answer(value: str | RunEvent | Result | SwimnomadError) -> None:
-    """Send the command what the run is at, what happens in it, or at last what came out."""
+    """Send a status line, an event or the final outcome to the parent process."""
     sys.stdout.buffer.write(pickle.dumps(value))
     sys.stdout.buffer.flush()
 
 
 if __name__ == "__main__":
-    # Under its own name, or what comes back would be of a module that nobody else knows.
+    # Import under the real module name: the parent cannot unpickle objects from `__main__`.
     from swimnomad.scenario.backends.hosts.backend import main as run_inside
 
     run_inside()

@@ -1,4 +1,4 @@
-"""The agents of a scenario on hosts of their own: ours, and real Serf agents among them."""
+"""A fleet of swimnomad agents and real Serf agents, each in its own network namespace."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from contextlib import suppress
 from pathlib import Path
 
 import msgspec
-import trio  # noqa: TID251 - the live part of this room
+import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
@@ -26,7 +26,7 @@ from swimnomad.scenario.runtime.backend import FIRST_KEY
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
 START_TIME, START_TIME_EACH = 60.0, 3.0
-"""Seconds until all agents must see each other: for any number, and more for each."""
+"""Seconds to wait for all agents to see each other: a base value, plus an amount per node."""
 _SERVER_TAGS = {
     **{"role": "nomad", "region": "global", "dc": "dc1"},
     **{"port": "4647", "vsn": "1", "build": NOMAD_VERSION},
@@ -35,7 +35,7 @@ _SERVER_TAGS = {
 
 
 class HostsFleet(ProcessFleet):
-    """One host a node. Lives inside of an isolated place (`live.hosts.isolation`)."""
+    """A fleet with one network namespace per node. It runs inside `live.hosts.isolation`."""
 
     backend = "hosts"
 
@@ -49,14 +49,14 @@ class HostsFleet(ProcessFleet):
     ) -> None:
         super().__init__(api, directory, has_journals=has_journals)
         self._groups = groups
-        """Where control groups can be made; None if no step needs any."""
+        """Parent directory for cgroups, or None if no step needs them."""
         self._network: HostNetwork | None = None
         self._places: dict[str, AgentAddresses] = {}
         self.real: dict[str, RealSerf] = {}
         """The real Serf agents."""
 
     async def up(self, cluster: ScenarioCluster) -> None:
-        """Lay the wires, start ours, then the real ones, and wait until all see each other."""
+        """Create the network, start all agents, and wait until they see each other."""
         names = list(cluster.node_regions)
         self._places = {
             name: AgentAddresses(address_of(number)) for number, name in enumerate(names)
@@ -86,7 +86,7 @@ class HostsFleet(ProcessFleet):
         return RealSerf(self.member_name(name), serf, inside(number), flags, folder, key)
 
     async def _introduce(self, name: str, to: str) -> None:
-        """Let a node learn of every member that another one knows."""
+        """Join `name` to `to`, so that it learns that node's member list."""
         address = self._places[to].serf
         if name in self.real:
             with suppress(OperationError):
@@ -100,53 +100,48 @@ class HostsFleet(ProcessFleet):
         return await alive_members(self._places[name].http)
 
     async def down(self) -> None:
-        """End every agent; network and files go with the place they are in."""
+        """Stop all agents. The network and files disappear with the sandbox."""
         with trio.CancelScope(shield=True):
             for agent in self.real.values():
                 await agent.kill()
             await super().down()
 
     async def start(self, name: str, *, wipe: bool, label: str | None) -> None:
-        """Start a dead agent on its host."""
         if name in self.real:
             await self.real[name].start(wipe=wipe)
         else:
             await super().start(name, wipe=wipe, label=label)
 
     async def leave(self, name: str) -> None:
-        """Let it leave and stop."""
         await (self.real[name].leave() if name in self.real else super().leave(name))
         await self._forget_faults(name)
 
     async def kill(self, name: str) -> None:
-        """SIGKILL."""
         await (self.real[name].kill() if name in self.real else super().kill(name))
         await self._forget_faults(name)
 
     async def _forget_faults(self, name: str) -> None:
-        """Faults end with the process everywhere; here the links would keep them."""
+        """Clear a node's link faults, which on this backend would outlive its process."""
         await trio.to_thread.run_sync(self._net.clear_faults, self._places[name].host)
 
     async def pause(self, name: str) -> None:
-        """SIGSTOP."""
         if name in self.real:
             self.real[name].pause()
         else:
             await super().pause(name)
 
     async def resume(self, name: str) -> None:
-        """SIGCONT."""
         if name in self.real:
             self.real[name].resume()
         else:
             await super().resume(name)
 
     async def limit_cpu(self, name: str, share: float | None) -> None:
-        """Give a running agent this share of one processor at most; None: as much as it wants.
+        """Limit a running agent to this fraction of one CPU, or lift the limit if None.
 
-        An agent that starts again is limited no more.
+        The limit does not survive a restart of the agent.
         """
-        assert self._groups is not None, "the step has been looked for"
+        assert self._groups is not None, "run_hosts() must create the cgroup directory"
         group = CpuGroup(self._groups / self._places[name].host)
         group.limit(share)
         if share is not None:
@@ -154,20 +149,19 @@ class HostsFleet(ProcessFleet):
             group.add(self._up.pid(self._agents[name]) if real is None else real.pid)
 
     def place(self, name: str) -> AgentAddresses:
-        """Its host's address and the standard ports."""
+        """Return the node's host address with the default ports."""
         return self._places[name]
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        """Make the links of its host worse."""
+        """Inject a fault into the links of the node's host."""
         host = self._places[name].host
         await trio.to_thread.run_sync(self._net.set_fault, host, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        """Remove it."""
         host = self._places[name].host
         await trio.to_thread.run_sync(self._net.clear_fault, host, fault_name)
 
     @property
     def _net(self) -> HostNetwork:
-        assert self._network is not None, "up() comes first"
+        assert self._network is not None, "up() must be called first"
         return self._network

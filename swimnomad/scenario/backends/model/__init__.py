@@ -1,1 +1,1 @@
-"""Scenarios on the model of large clusters (`scale`): the backend `model`."""
+"""The `model` backend: scenarios on the array-based model of large clusters. See `runner.py`."""

@@ -1,4 +1,4 @@
-"""The modelled cluster of a scenario, and its clock."""
+"""The modelled cluster of a scenario and its clock."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ from swimnomad.sim.model.cluster import ModelCluster
 
 
 class ModelBackend:
-    """The part of `Backend` that is not about single nodes; steps and checks use `facts`."""
+    """The cluster-wide subset of `Backend`. Steps and checks reach the nodes through `facts`."""
 
     name = "model"
 
@@ -41,15 +41,15 @@ class ModelBackend:
             for number in range(len(network.stalls))
         ]
         self.node_seconds = 0.0
-        """For how long all nodes together have run."""
+        """Total running time of all nodes, in seconds."""
 
     @property
     def now(self) -> float:
-        """Seconds since the cluster stood."""
+        """Seconds since the cluster was ready."""
         return self.cluster.now
 
     async def wait_until(self, time: float) -> None:
-        """Let time pass."""
+        """Advance the model to `time`, starting any network stalls that fall due."""
         running = int(np.count_nonzero(self.cluster.members.is_running))
         self.node_seconds += (time - self.now) * running
         while due := [one for one in self._stalls if one.next_time <= time]:
@@ -59,7 +59,7 @@ class ModelBackend:
         self.cluster.run_until(time)
 
     async def total_usage(self) -> Usage:
-        """What all nodes have sent."""
+        """Return the total traffic sent by all nodes."""
         members = self.cluster.members
         return Usage(members.datagrams + members.streams, round(members.bytes))
 
@@ -67,11 +67,11 @@ class ModelBackend:
         """Do nothing: warnings are not modelled."""
 
     def journal_sha256(self) -> None:
-        """There is no journal."""
+        """Return None: the model keeps no journal."""
 
     def busy_seconds(self) -> None:
-        """Virtual time waits for the processor."""
+        """Return None: CPU load does not affect virtual time."""
 
     async def close(self) -> None:
-        """Stop following the cluster."""
+        """Remove all listeners from the cluster."""
         self.cluster.claims.listeners.clear()

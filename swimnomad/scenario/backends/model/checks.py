@@ -1,4 +1,4 @@
-"""The checks that the model knows: each has the arguments of its base class, and reads arrays."""
+"""Model versions of the checks. Each takes the arguments of its base class but reads arrays."""
 
 from __future__ import annotations
 
@@ -134,7 +134,7 @@ class _Detected(DetectedCheck, tag="detected"):
             self._is_followed |= new
 
     def _parts(self) -> list[tuple[ModelOutage, Mask, Mask]]:
-        """Each outage with the subjects that are meant and the observers that still run."""
+        """Return each outage with its selected subjects and its running observers."""
         meant, running = _facts(self.scene).nodes.meant(self.of or ("*",)), _running(self.scene)
         return [(one, its & meant, one.observers & running) for one, its in self._followed]
 
@@ -170,7 +170,7 @@ class _Dissemination(DisseminationCheck, tag="dissemination"):
     def begin(self, scene: Scene) -> None:
         self.scene = scene
         self._reports = FirstReports(len(_running(scene)))
-        if self.seen != "left":  # Nobody leaves in the model.
+        if self.seen != "left":  # The model has no graceful leave.
             _facts(scene).listeners.append(self._take)
 
     def _meant(self) -> Mask:
@@ -232,5 +232,5 @@ MODEL_CHECKS: dict[str, type[CheckKind]] = {word_of(kind): kind for kind in (*_K
 
 
 def modelled(check: CheckKind) -> CheckKind:
-    """The same check for the model."""
+    """Return the model's implementation of a check, with the same arguments."""
     return MODEL_CHECKS[word_of(type(check))](**msgspec.structs.asdict(check))

@@ -1,4 +1,4 @@
-"""What was seen in a run of the model. The definitions are those of `scenario/runtime/facts.py`."""
+"""Observations from a model run, using the definitions in `scenario/runtime/facts.py`."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from swimnomad.sim.model.views import ALIVE, DEAD, SUSPECT
 
 
 class ModelFacts:
-    """Outages, false positives and close calls; `excuse_grace` as for `Facts`.
+    """Outages, false positives and close calls of a model run. See `Facts` for `excuse_grace`.
 
     Faults and flaps are logged in the `shared` facts, as on every other backend.
     """
@@ -41,26 +41,26 @@ class ModelFacts:
         self.excused_reports = 0
         self.close_calls = CloseCalls()
         self._outages: list[ModelOutage] = []
-        # Weak, since the watch of a step that has stopped waiting must not go on counting.
+        # Weak references, so that a watch stops counting once its step no longer waits.
         self._watches: WeakSet[ViewWatch] = WeakSet()
         self._grace = excuse_grace
-        self._excused_until = np.full(cluster.members.count, -np.inf)
+        self._faulty_until = np.full(cluster.members.count, -np.inf)
         self.converged = self.watch(self.truth)
         cluster.claims.listeners.append(self._on_changes)
 
     def truth(self) -> Wanted:
-        """The views that would be correct now; a paused member may be seen as anything."""
+        """Return the views that are currently correct. A paused member may have any status."""
         running = self.cluster.members.is_running.copy()
         return Wanted(running, ~running & ~self.cluster.members.is_paused, running)
 
     def watch(self, wanted: Callable[[], Wanted]) -> ViewWatch:
-        """Count wrong views, for as long as the caller keeps the watch."""
+        """Return a watch that counts incorrect views for as long as it is referenced."""
         watch = ViewWatch(self.cluster, wanted)
         self._watches.add(watch)
         return watch
 
     def recount(self) -> None:
-        """A step was done, which may have changed what is wanted."""
+        """Recount all watches after a step that may have changed the expected views."""
         for watch in self._watches:
             watch.recount()
 
@@ -72,7 +72,7 @@ class ModelFacts:
         return self._faults.add(Fault(word, self.cluster.now, faulty, far))
 
     def begin_outage(self, cause: str, place: str, subjects: Mask, others: Mask) -> None:
-        """Those of `others` that run can no longer hear `subjects`."""
+        """Record that the running nodes in `others` can no longer reach `subjects`."""
         observers = others & self.cluster.members.is_running
         outage = ModelOutage(self.cluster, cause, place, subjects, observers)
         self._outages.append(outage)
@@ -80,22 +80,22 @@ class ModelFacts:
             follow(outage)
 
     def end_outages(self, cause: str, subjects: Mask) -> None:
-        """These can be heard again."""
+        """Record that `subjects` are reachable again after outages with this cause."""
         for outage in self._outages:
             if outage.cause == cause:
                 outage.is_silent &= ~subjects
         self._outages = [one for one in self._outages if one.is_silent.any()]
 
-    def excuse(self, nodes: Mask) -> None:
-        """These are cut off or paused: reports of their failure are not false."""
-        self._excused_until[nodes] = np.inf
+    def mark_faulty(self, nodes: Mask) -> None:
+        """Mark nodes as partitioned or paused, so that failing them is not a false positive."""
+        self._faulty_until[nodes] = np.inf
 
-    def end_excuse(self, nodes: Mask) -> None:
-        """Their disturbance is over."""
-        self._excused_until[nodes & (self._excused_until >= 0)] = self.cluster.now + self._grace
+    def clear_faulty(self, nodes: Mask) -> None:
+        """Start the grace period for nodes whose partition or pause has ended."""
+        self._faulty_until[nodes & (self._faulty_until >= 0)] = self.cluster.now + self._grace
 
     def detection(self) -> Detection:
-        """The times from each kill to each report of it."""
+        """Summarize the delays from each kill to each failure event for it."""
         kills = [one for one in self._outages if one.cause == "kill"]
         times = [its - one.time for one in kills for its in one.reports.of(one.subjects)]
         return detection_of(np.sort(np.concatenate(times)).tolist() if times else ())
@@ -122,8 +122,8 @@ class ModelFacts:
         if not is_wrong.any():
             return
         if self.converged.holds_since is not None:
-            self._excused_until[self._excused_until <= self.cluster.now] = -np.inf
-        is_false = is_wrong & (self._excused_until[subjects] < 0)
+            self._faulty_until[self._faulty_until <= self.cluster.now] = -np.inf
+        is_false = is_wrong & (self._faulty_until[subjects] < 0)
         self.excused_reports += int((is_wrong & ~is_false).sum())
         if is_false.any():
             self.false_positives += int(is_false.sum())

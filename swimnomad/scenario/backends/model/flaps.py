@@ -65,7 +65,7 @@ class ModelFlaps:
                     self._close(float(times[-1]), key)
 
     def _are_across(self, now: float, subject: int, observers: Ints) -> Mask:
-        """Return which observers a partition explains; one is asked for each partition."""
+        """Return a mask of the observers that a partition separates from the subject."""
         names, found = self._nodes.names, np.zeros(len(observers), np.bool_)
         for fault in self._faults.recent(now):
             near, far = fault.nodes, fault.other_side
@@ -74,6 +74,7 @@ class ModelFlaps:
                     far.mask[subject] & near.mask[observers]
                 )
                 if is_apart.any():
+                    # The answer is the same for the whole side, so check only one observer.
                     first = names[observers[is_apart.argmax()]]
                     found |= (
                         is_apart & self._faults.blame(now, first, names[subject]).across_partition

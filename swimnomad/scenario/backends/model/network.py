@@ -1,4 +1,4 @@
-"""From the section `network:` to the links of the model."""
+"""Converts the `network` section of a scenario into the model's links."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from swimnomad.sim.model.network import Delay, ModelLink, Topology
 
 
 def delay_of(latency: Latency) -> Delay:
-    """`Latency.sample` for many packets at once; a trace is drawn from in random order."""
+    """Return a vectorized `Latency.sample`. Traces are sampled in random order."""
     a, b, values = latency.a, latency.b, np.array(latency.values)
 
     def draw(rng: np.random.Generator, count: int) -> Times:
@@ -40,13 +40,13 @@ def delay_of(latency: Latency) -> Delay:
 
 
 def model_link(latency: Latency, loss: float) -> ModelLink:
-    """A link with this latency and loss."""
+    """Return a model link with this latency and loss rate."""
     longest = {"constant": latency.a, "uniform": latency.b}.get(latency.kind, np.inf)
     return ModelLink(delay_of(latency), loss, max(latency.values, default=longest))
 
 
 def paths_of(network: NetworkSpec, names: Mapping[str, str]) -> Topology | ModelLink:
-    """The links between the sites or regions; `names` maps each node to its region."""
+    """Return the links between sites or regions. `names` maps each node to its region."""
     usual = default_link(network)
     if not network.links:
         return model_link(usual.latency, usual.loss)

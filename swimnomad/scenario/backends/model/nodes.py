@@ -1,4 +1,4 @@
-"""From targets to members of the model, which are numbers, and back to names."""
+"""Maps scenario targets to the model's member numbers, and those numbers back to names."""
 
 from __future__ import annotations
 
@@ -14,34 +14,34 @@ from swimnomad.scenario.spec.targets import Places, matching, of_step, random_co
 from swimnomad.sim.model.arrays import Ints, Mask, where
 
 SEARCHED_MAX = 8
-"""So few names are found faster in the list than an index of all is built."""
+"""Number of names up to which a linear search is faster than building an index."""
 
 
 class NodeNumbers:
-    """The nodes of a run, in order of boot; `hits` maps the id of each step to its nodes."""
+    """The nodes of a run in boot order. `hits` maps each step ID to the nodes it acted on."""
 
     def __init__(self, places: Places, hits: Mapping[str, tuple[str, ...]]) -> None:
         self.names = tuple(places)
-        self.everybody: Mask = np.ones(len(places), np.bool_)
+        self.all_nodes: Mask = np.ones(len(places), np.bool_)
         self._places = places
         self._hits = hits
-        self._globs = {"*": self.everybody}
+        self._globs = {"*": self.all_nodes}
         self._steps: dict[str, tuple[tuple[str, ...], Mask]] = {}
 
     def meant(self, targets: Sequence[str]) -> Mask:
-        """The nodes that names, globs and `of ID` mean now."""
-        found = ~self.everybody
+        """Return the nodes that names, globs and `of ID` targets currently match."""
+        found = ~self.all_nodes
         for target in targets:
             found |= self._one(target)
         return found
 
     def draw(self, targets: Sequence[str], eligible: Mask, rng: random.Random) -> Mask:
-        """As `targets.resolve`, with the same draws: a seed hits the same nodes as on `sim`.
+        """Resolve targets like `targets.resolve`, so that a seed selects the same nodes as `sim`.
 
         Raises:
-            UsageError: If a target means nobody, or more at random than there are.
+            UsageError: If a target matches no node, or asks for more nodes than are eligible.
         """
-        chosen = ~self.everybody
+        chosen = ~self.all_nodes
         for target in targets:
             if (count := random_count(target)) is not None:
                 free = where(eligible & ~chosen)
@@ -57,21 +57,21 @@ class NodeNumbers:
         return chosen
 
     def names_of(self, nodes: Mask) -> tuple[str, ...]:
-        """The names of some nodes."""
+        """Return the names of the nodes in a mask."""
         if nodes.all():
             return self.names
         return tuple(self.names[number] for number in where(nodes).tolist())
 
     def some(self, numbers: Ints) -> str:
-        """The first few names and the number of the others."""
+        """Format the first few node names, followed by a count of the rest."""
         shown = ", ".join(self.names[number] for number in numbers[:EXAMPLES_SHOWN_MAX])
         more = len(numbers) - EXAMPLES_SHOWN_MAX
         return f"{shown} and {more} more" if more > 0 else shown
 
     def mask_of(self, names: Sequence[str]) -> Mask:
-        """The nodes with these names."""
+        """Return a mask of the nodes with these names."""
         number_of = self.names.index if len(names) <= SEARCHED_MAX else self._numbers.__getitem__
-        mask = ~self.everybody
+        mask = ~self.all_nodes
         mask[list(map(number_of, names))] = True
         return mask
 
@@ -85,7 +85,7 @@ class NodeNumbers:
                 self._globs[target] = self.mask_of(matching(target, self.names, self._places))
             return self._globs[target]
         if (hit := self._hits.get(step.step)) is None:
-            return ~self.everybody
+            return ~self.all_nodes
         known = self._steps.get(step.step)
         if known is None or known[0] is not hit:
             known = self._steps[step.step] = hit, self.mask_of(hit)
@@ -97,14 +97,13 @@ class NodeNumbers:
 
 
 class MaskedNames(Collection[str]):
-    """The names of the nodes in a mask, without listing them."""
+    """A lazy collection of the names of the nodes in a mask."""
 
     def __init__(self, nodes: NodeNumbers, mask: Mask) -> None:
         self._nodes = nodes
         self.mask = mask
 
     def __contains__(self, name: object) -> bool:
-        """Return whether the mask has a node."""
         return bool(self.mask[self._nodes.number_of(str(name))])
 
     def __iter__(self) -> Iterator[str]:
@@ -112,5 +111,4 @@ class MaskedNames(Collection[str]):
         return (self._nodes.names[number] for number in where(self.mask))
 
     def __len__(self) -> int:
-        """Return the number of nodes."""
         return int(np.count_nonzero(self.mask))

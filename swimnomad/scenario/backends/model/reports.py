@@ -1,4 +1,4 @@
-"""Reports of the model's members that another one has failed or is back, and what follows them."""
+"""Failure and recovery events in the model, and the trackers that consume them."""
 
 from __future__ import annotations
 
@@ -21,15 +21,15 @@ class ReportBatch(NamedTuple):
 
 
 class FirstReports:
-    """When each observer first reported each subject."""
+    """The time at which each observer first reported each subject."""
 
     def __init__(self, count: int) -> None:
         self._never = np.full(count, np.inf)
         self.times: dict[int, Times] = {}
-        """By subject, then by observer."""
+        """Arrays of times indexed by observer, keyed by subject."""
 
     def add(self, reports: ReportBatch, is_meant: Mask) -> None:
-        """Take in some of a batch."""
+        """Record the rows of a batch that `is_meant` selects."""
         times, observers, subjects, _ = select(is_meant, *reports)
         for subject in np.unique(subjects).tolist():
             if subject not in self.times:
@@ -38,7 +38,7 @@ class FirstReports:
             np.minimum.at(self.times[subject], its_observers, its_times)
 
     def first_missing(self, subjects: Mask, observers: Mask) -> tuple[int, Mask] | None:
-        """A subject that some of these observers have not reported, and which they are."""
+        """Return the first subject that some observers have not reported, and those observers."""
         for subject in where(subjects):
             is_missing = observers.copy()
             if subject in self.times:
@@ -49,13 +49,13 @@ class FirstReports:
         return None
 
     def of(self, subjects: Mask) -> list[Times]:
-        """The times of the reports about each of these subjects that has any."""
+        """Return the event times for each of these subjects that has been reported."""
         found = [one[np.isfinite(one)] for its, one in self.times.items() if subjects[its]]
         return [times for times in found if len(times)]
 
 
 class ModelOutage:
-    """From now on `observers` cannot hear `subjects`; see `outages.py`."""
+    """A period in which `observers` cannot reach `subjects`. See `runtime/outages.py`."""
 
     def __init__(
         self, cluster: ModelCluster, cause: str, place: str, subjects: Mask, observers: Mask
@@ -66,22 +66,22 @@ class ModelOutage:
         self.subjects = subjects
         self.observers = observers
         self.is_silent = subjects.copy()
-        """The subjects for which it is not over."""
+        """The subjects for which the outage is still in effect."""
         self.reports = FirstReports(len(subjects))
         views = cluster.views
         rows = views.rows[subjects[views.subject_of[views.rows]]]
-        for row, gave_up in zip(rows, views.holds_dead(rows), strict=True):
-            # Those who hold a node dead already will not report it again.
-            self.reports.times[int(views.subject_of[row])] = np.where(gave_up, -np.inf, np.inf)
+        for row, is_dead in zip(rows, views.holds_dead(rows), strict=True):
+            # Observers that already list a node as dead will not report it again.
+            self.reports.times[int(views.subject_of[row])] = np.where(is_dead, -np.inf, np.inf)
 
     def listen(self, reports: ReportBatch) -> None:
-        """Take in the reports that are about it."""
+        """Record the failure events that belong to this outage."""
         is_meant = self.is_silent[reports.subjects] & self.observers[reports.observers]
         self.reports.add(reports, is_meant & reports.is_failed)
 
 
 class Wanted(NamedTuple):
-    """Whose views count, and the members that they must not see as alive, or as failed."""
+    """Expected views: the observers to check, and the members they must not see alive or failed."""
 
     observers: Mask
     not_alive: Mask
@@ -89,13 +89,13 @@ class Wanted(NamedTuple):
 
     @classmethod
     def seen_as(cls, observers: Mask, subjects: Mask, allowed: Container[str]) -> Wanted:
-        """The same views are allowed of all subjects."""
+        """Return the expectation that every subject has one of the `allowed` statuses."""
         alive, failed = (subjects & (view not in allowed) for view in ("alive", "failed"))
         return cls(observers, alive, failed)
 
 
 class ViewWatch:
-    """Counts the views that are not as wanted, as `facts.PairWatch` does."""
+    """Counts the views that differ from the expected ones, like `PairWatch`."""
 
     def __init__(self, cluster: ModelCluster, wanted: Callable[[], Wanted]) -> None:
         self._cluster = cluster
@@ -106,14 +106,14 @@ class ViewWatch:
         self.recount()
 
     def recount(self) -> None:
-        """Count anew, after something was done to the nodes."""
+        """Recount the incorrect views after a step has changed the nodes."""
         self._wanted = observers, not_alive, _ = self._find_wanted()
         unheard_of = not_alive & (self._cluster.views.row_of < 0)
         wrong = pair_count(observers, unheard_of) + int(self._stored_wrong()[1].sum())
         self._set(self._cluster.now, wrong)
 
     def listen(self, reports: ReportBatch) -> None:
-        """Take in changed views."""
+        """Update the count from a batch of view changes."""
         observers, not_alive, not_failed = self._wanted
         worse = not_failed[reports.subjects].astype(np.int8) - not_alive[reports.subjects]
         worse = np.where(reports.is_failed, worse, -worse) * observers[reports.observers]
@@ -121,7 +121,7 @@ class ViewWatch:
             self._set(float(reports.times[worse != 0].max()), self.wrong + int(worse.sum()))
 
     def example(self) -> tuple[int, Ints]:
-        """A member that is seen wrongly, and by whom; there must be one."""
+        """Return a member with the wrong status, and its observers. One must exist."""
         subjects, is_wrong = self._stored_wrong()
         if is_wrong.any():
             row = is_wrong.any(1).argmax()
@@ -148,6 +148,6 @@ class ViewWatch:
 
 
 def pair_count(observers: Mask, subjects: Mask) -> int:
-    """How many pairs of two different members there are."""
+    """Return the number of (observer, subject) pairs, excluding a node paired with itself."""
     count = np.count_nonzero
     return int(count(observers) * count(subjects) - count(observers & subjects))

@@ -1,7 +1,7 @@
 """Runs a scenario on the model.
 
-When steps are done and expectations are judged is left to the runner of all backends. What that
-one does node by node or pair by pair is replaced: steps, checks, and the figures of the result.
+The shared `Runner` schedules steps and checks. This subclass replaces the parts that work per node
+or per pair: executing steps, evaluating checks and computing the result's figures.
 """
 
 from __future__ import annotations
@@ -24,18 +24,17 @@ from swimnomad.scenario.steps.loops import RollingStep
 
 class _Context(StepContext):
     async def settled(self, args: Args) -> Args:
-        """Nothing to replace: there is no leader, and `NodeNumbers` knows the nodes of steps."""
+        """Return `args` unchanged: the model has no leader, and `NodeNumbers` resolves `of ID`."""
         return args
 
 
 class ModelRunner(Runner):
-    """One run of a scenario that was checked for `model`."""
+    """One run of a scenario that was validated for the `model` backend."""
 
     def __init__(self, scenario: Scenario, seed: int, excuse_grace: float) -> None:
         expect = tuple(replace(one, args=modelled(one.args)) for one in scenario.expect)
-        facts = Facts(
-            excuse_grace
-        )  # holds no member lists: only the nodes of steps, faults and flaps
+        # These facts hold no member lists, only step targets, faults and flaps.
+        facts = Facts(excuse_grace)
         self._model = ModelBackend(scenario, facts, seed, excuse_grace)
         backend = cast("Backend", self._model)
         super().__init__(replace(scenario, expect=expect), backend, facts, seed)
@@ -45,7 +44,7 @@ class ModelRunner(Runner):
         self._counted_hits: dict[str, tuple[str, ...]] = {}
 
     async def open(self) -> None:
-        """Let the cluster settle, and look at what is expected from the beginning."""
+        """Let the cluster settle, then start the checks that apply from the start of the run."""
         await self.wait_until(self._origin)
         self._settled = await self._model.total_usage(), self._model.node_seconds
         await self._checker.open()
@@ -57,7 +56,8 @@ class ModelRunner(Runner):
         await super().wait_for(step, label)
 
     async def wait_until(self, time: float) -> None:
-        """Let time pass. A repeat notes its nodes between steps, and checks may be about them."""
+        """Advance the model to `time`."""
+        # A `repeat` updates its nodes between steps, and checks may refer to them.
         if self._facts.hits != self._counted_hits:
             self._recount()
         await super().wait_until(time)
@@ -78,7 +78,7 @@ class ModelRunner(Runner):
         nodes = self._model.facts.nodes
         names: dict[str, None] = {}
         for target in args.target:  # One by one, to keep their order.
-            chosen = nodes.draw((target,), nodes.everybody, self._context.rng)
+            chosen = nodes.draw((target,), nodes.all_nodes, self._context.rng)
             names.update(dict.fromkeys(nodes.names_of(chosen)))
         return tuple(names)
 

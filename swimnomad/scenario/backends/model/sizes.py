@@ -1,4 +1,4 @@
-"""How long the messages of a scenario's nodes are: measured on a few exactly simulated ones."""
+"""Message sizes for the model, measured on a small cluster in the exact simulator."""
 
 from __future__ import annotations
 
@@ -14,12 +14,12 @@ from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.model.members import MessageSizes
 
 SAMPLE_MAX = 200
-"""Nodes whose state fills LZW's dictionary several times: a larger one compresses no better."""
+"""Maximum sample size. This many nodes fill the LZW dictionary, so more compress no better."""
 
 
 @lru_cache(maxsize=32)
 def message_sizes(nodes: int, *, is_compressed: bool) -> MessageSizes:
-    """The sizes in a cluster of so many Nomad servers. Only push/pulls count as compressed."""
+    """Return message sizes for a cluster of `nodes` servers. Only push/pull is compressed."""
     count = min(nodes, SAMPLE_MAX)
     settings: dict[str, object] = {"compression": is_compressed, "probe_interval": 0.0}
     sample = ScenarioCluster(nodes=count, overrides=settings, start="converged")

@@ -1,4 +1,4 @@
-"""The `stalls` of a network on the model, with the same draws as in `scenario/runtime/stalls.py`."""
+"""Network stalls on the model, using the same random sequence as `scenario/runtime/stalls.py`."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from swimnomad.sim.model.network import ModelFault
 
 
 def stall_fault(targets: Mask, peers: Mask, packets: Stalled, until: float) -> ModelFault:
-    """Nothing gets through between some nodes and their peers."""
+    """Return a fault that drops or delays all packets between `targets` and `peers`."""
     is_lost = packets == "lost"
     return ModelFault(targets, peers, until=until, is_blocked=is_lost, is_held=not is_lost)
 
 
 class ModelStalls:
-    """One line of `stalls`, with its `number` from 0; `regions` maps each node to its region."""
+    """The entry of `stalls` at index `number`. `regions` maps each node to its region."""
 
     def __init__(
         self,
@@ -37,14 +37,14 @@ class ModelStalls:
         self._cluster = facts.cluster
         self._rng = random.Random(f"{seed}/stalls/{number + 1}")
         self._turn = 0
-        self._ends = [facts.nodes.everybody] * 2
+        self._ends = [facts.nodes.all_nodes] * 2
         if spec.between:
             places = np.array(list(places_of(network, regions).values()))
             self._ends = [(places == end) | facts.nodes.meant((end,)) for end in spec.between]
         self.next_time = self._rng.expovariate(1 / spec.every)
 
     def begin(self) -> None:
-        """Begin the stall that is due, and plan the next one."""
+        """Start the stall that is due, and schedule the next one."""
         spec, cluster, (targets, peers) = self._spec, self._cluster, self._ends
         self.next_time += self._rng.expovariate(1 / spec.every)
         until = cluster.now + spec.lasting.sample(self._rng, self._turn)

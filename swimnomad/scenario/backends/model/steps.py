@@ -1,4 +1,4 @@
-"""The steps that the model knows, each done to all of its nodes at once."""
+"""The steps that the model supports, each applied to all its target nodes at once."""
 
 from __future__ import annotations
 
@@ -23,28 +23,28 @@ from swimnomad.sim.model.network import ModelFault
 
 class _Cause(NamedTuple):
     step: str
-    excuses: bool
+    isolates: bool
     logged: Fault
 
 
 class ModelSteps:
-    """Does steps, and keeps the faults that they leave."""
+    """Executes steps on the model and tracks the faults that they inject."""
 
     def __init__(self, facts: ModelFacts, agenda: Agenda, rng: random.Random) -> None:
         self._facts = facts
         self._cluster = facts.cluster
         self._agenda = agenda
-        self._everybody = facts.nodes.everybody
+        self._all_nodes = facts.nodes.all_nodes
         self._draw = partial(facts.nodes.draw, rng=rng)
         self._faults: dict[ModelFault, _Cause] = {}
         self._pauses: dict[Fault, Mask] = {}
-        """Each pause with its nodes that are still paused."""
+        """The nodes that are still paused, by pause fault."""
 
     def do(self, args: StepKind, step: str, place: str) -> Mask:
-        """Do the step with this id and place; return the nodes that it acted upon.
+        """Execute a step and return the nodes that it acted on.
 
         Raises:
-            UsageError: If its nodes are not in a state for it.
+            UsageError: If a target node is in the wrong state for the step.
         """
         cluster, facts = self._cluster, self._facts
         running, paused = cluster.members.is_running, cluster.members.is_paused
@@ -60,7 +60,7 @@ class ModelSteps:
                 hit = self._choose(args.target, running, "running")
                 cluster.pause(where(hit))
                 facts.begin_outage("pause", place, hit, ~hit)
-                facts.excuse(hit)
+                facts.mark_faulty(hit)
                 facts.flaps.stopped(hit, is_killed=False)
                 self._pause(facts.log_fault("pause", hit), hit.copy(), args.lasting, step)
             case ResumeStep():
@@ -71,11 +71,11 @@ class ModelSteps:
                 hit = self._end([one for one, cause in causes if not ids or cause.step in ids])
             case _:
                 hit, fault = self._fault_of(args, place)
-                excuses = fault.is_blocked and not isinstance(args, StallStep)
-                is_total = excuses and fault.is_mutual and fault.transport == "both"
+                isolates = fault.is_blocked and not isinstance(args, StallStep)
+                is_total = isolates and fault.is_mutual and fault.transport == "both"
                 far = fault.receivers if is_total or isinstance(args, PartitionStep) else None
                 logged = facts.log_fault(word_of(type(args)), hit, far)
-                self._add(fault, _Cause(step, excuses, logged))
+                self._add(fault, _Cause(step, isolates, logged))
         return hit
 
     def _pause(self, fault: Fault, nodes: Mask, lasting: float | None, step: str) -> None:
@@ -91,7 +91,7 @@ class ModelSteps:
     def _resume(self, nodes: Mask) -> None:
         self._cluster.resume(where(nodes))
         self._facts.end_outages("pause", nodes)
-        self._facts.end_excuse(nodes & ~self._cut_off())
+        self._facts.clear_faulty(nodes & ~self._isolated())
         self._end_pauses(nodes)
 
     def _end_pauses(self, nodes: Mask) -> None:
@@ -112,14 +112,14 @@ class ModelSteps:
     def _fault_of(self, args: StepKind, place: str) -> tuple[Mask, ModelFault]:
         until = self._cluster.now + (args.length or math.inf)
         if isinstance(args, PartitionStep):
-            side = self._draw(args.side, self._everybody)
+            side = self._draw(args.side, self._all_nodes)
             others = self._draw(args.against, ~side)
             running = self._cluster.members.is_running
             self._facts.begin_outage("partition", place, side & running, others)
             self._facts.begin_outage("partition", place, others & running, side)
             return side, ModelFault(side, others, not args.one_way, until, is_blocked=True)
         assert isinstance(args, LinkStep | StallStep)
-        targets, peers = (self._draw(one, self._everybody) for one in (args.target, args.peers))
+        targets, peers = (self._draw(one, self._all_nodes) for one in (args.target, args.peers))
         if isinstance(args, StallStep):
             return targets, stall_fault(targets, peers, args.packets, until)
         senders, receivers = (peers, targets) if args.direction == "in" else (targets, peers)
@@ -143,11 +143,11 @@ class ModelSteps:
         earlier = [one for one, its in self._faults.items() if its.step == cause.step]
         self._faults[fault] = cause
         self._cluster.network.faults.append(fault)
-        if cause.excuses:
-            self._facts.excuse(fault.senders | fault.receivers)
+        if cause.isolates:
+            self._facts.mark_faulty(fault.senders | fault.receivers)
         if fault.until < math.inf:
             self._agenda.add(fault.until, cause.step, end)
-        elif earlier:  # In a repeat it replaces the fault of the round before.
+        elif earlier:  # In a `repeat`, replace the fault from the previous iteration.
             self._end(earlier)
 
     def _end(self, faults: Sequence[ModelFault]) -> Mask:
@@ -155,16 +155,16 @@ class ModelSteps:
         network.faults = [one for one in network.faults if one not in faults]
         for fault in faults:
             self._faults.pop(fault).logged.end = self._cluster.now
-        free = healed & ~self._cut_off()
+        free = healed & ~self._isolated()
         self._facts.end_outages("partition", free)
-        self._facts.end_excuse(free & ~self._cluster.members.is_paused)
+        self._facts.clear_faulty(free & ~self._cluster.members.is_paused)
         return healed
 
-    def _cut_off(self) -> Mask:
-        return self._nodes_of([fault for fault, cause in self._faults.items() if cause.excuses])
+    def _isolated(self) -> Mask:
+        return self._nodes_of([fault for fault, cause in self._faults.items() if cause.isolates])
 
     def _nodes_of(self, faults: Sequence[ModelFault]) -> Mask:
-        nodes = ~self._everybody
+        nodes = ~self._all_nodes
         for fault in faults:
             nodes |= fault.senders | fault.receivers
         return nodes

@@ -1,4 +1,4 @@
-"""Datagrams that a misdirected or hostile sender makes: junk, and servers that do not exist."""
+"""Builds the packets of a misdirected or hostile sender: junk, and fake server announcements."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ from swimnomad.protocol.wire.messages import Alive
 from swimnomad.protocol.wire.tags import encode_tags
 
 MESSAGE_TYPES = 16
-"""First bytes that are, or nearly are, message types: junk that begins so gets further in."""
+"""Upper bound for a first byte that looks like a message type, so that junk is parsed further."""
 _VERSIONS: Final = bytes((1, 5, 2, 2, 5, 4))
-"""As Nomad 1.0.4 sends them: of memberlist's protocol, then of Serf's."""
+"""The memberlist and Serf protocol versions that Nomad 1.0.4 advertises."""
 
 
 def junk(rng: random.Random, size: int) -> bytes:
-    """Random bytes; half of them begin with what could be the type of a message."""
+    """Return random bytes. Half of the time, the first byte is a plausible message type."""
     data = rng.randbytes(size)
     return bytes((rng.randrange(MESSAGE_TYPES),)) + data[1:] if rng.getrandbits(1) else data
 
 
 def announcement(name: str, region: str, at: Address, rpc_port: int = Ports().rpc) -> bytes:
-    """The datagram that says a server is alive whose gossip is at an address.
+    """Return an `alive` packet for a fake server whose gossip address is `at`.
 
-    It is plain: a pool with a gossip key or a label does not take it.
+    The packet is unencrypted and unlabelled, so a pool with a gossip key or label rejects it.
     """
     config = AgentConfig(
         name=name,

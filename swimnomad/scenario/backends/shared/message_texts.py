@@ -1,4 +1,4 @@
-"""Messages of the gossip protocol in a few words, for people who look at what was said."""
+"""Short, human-readable descriptions of gossip messages."""
 
 from __future__ import annotations
 
@@ -31,11 +31,11 @@ from swimnomad.protocol.wire.serf_bodies import (
 from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted
 
 Shorten = Callable[[str], str]
-"""Makes the short name of a node out of the one that the protocol uses."""
+"""Function that maps a member name to the node's name in the scenario."""
 
 
 def describe_raw(message: bytes, shorten: Shorten = str) -> str:
-    """What a message in a datagram says; a part that does not decode is said to be so."""
+    """Decode and describe one message from a UDP packet, or report it as unreadable."""
     try:
         return describe_message(decode_untrusted(message), shorten)
     except MalformedMessage:
@@ -43,7 +43,7 @@ def describe_raw(message: bytes, shorten: Shorten = str) -> str:
 
 
 def describe_message(message: PacketMessage | StreamMessage, shorten: Shorten = str) -> str:
-    """What a message says, such as `suspect node-1 by node-3 (incarnation 2)`."""
+    """Describe a message, for example as `suspect node-1 by node-3 (incarnation 2)`."""
     match message:
         case Ping():
             return f"ping {shorten(message.node)} #{message.sequence}"
@@ -70,16 +70,18 @@ def describe_message(message: PacketMessage | StreamMessage, shorten: Shorten = 
 
 
 def _describe_state(message: PushPull, shorten: Shorten) -> str:
-    """How many members a state has, and which of them are suspect, dead or left."""
+    """Describe a push/pull by its member count and its suspect, dead or left members."""
     counts = f"push-pull of {len(message.nodes)} members"
     words = {NodeState.SUSPECT: "suspect", NodeState.DEAD: "dead", NodeState.LEFT: "left"}
-    ill = [
+    unhealthy = [
         f"{shorten(one.name)} {words[NodeState(one.state)]}"
         for one in message.nodes
         if one.state in words
     ]
-    few = ", ".join(ill[:3]) + (f" and {len(ill) - 3} more" if len(ill) > 3 else "")
-    return f"{counts}: {few}" if ill else counts
+    few = ", ".join(unhealthy[:3]) + (
+        f" and {len(unhealthy) - 3} more" if len(unhealthy) > 3 else ""
+    )
+    return f"{counts}: {few}" if unhealthy else counts
 
 
 def _describe_serf(payload: bytes, shorten: Shorten) -> str:

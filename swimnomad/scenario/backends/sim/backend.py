@@ -1,4 +1,4 @@
-"""Scenarios on the simulator: virtual time, no waiting, everything from one seed."""
+"""The `sim` backend: runs scenarios deterministically from a seed, in virtual time."""
 
 from __future__ import annotations
 
@@ -79,20 +79,20 @@ if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
 TWIN_MARK = "+twin"
-"""Ends the name of the machine that runs a second node of a name; no node can be called so."""
+"""Suffix of the host that runs a duplicate of a node. It is not valid in a node name."""
 RECONNECT_ROUNDS = 8
-"""Serf's reconnect rounds until an invariant calls a disagreement final.
+"""Number of Serf reconnect rounds after which an invariant treats a disagreement as permanent.
 
-The bound counts one. But Serf draws the members that it tries to reconnect to: in each round a
-failed one is tried once on average, so with probability 1/e not at all, and an attempt to reach a
-dead one is wasted. All eight rounds miss with probability e^-8, in the few runs that need one.
+The convergence bound allows one round. But Serf picks reconnect targets at random, so a round skips
+a given failed member with probability 1/e, and attempts on dead members are wasted. All 8 rounds
+miss with probability e^-8, in the few runs that need a reconnect.
 """
 Observe = Callable[[World], None]
-"""Shown the world after everything that happens in it; may raise to end the run."""
+"""Callback that receives the world after every simulation step. It may raise to end the run."""
 
 
 class SimBackend(Backend):
-    """A `SimCluster` behind the interface of a backend."""
+    """Implements `Backend` on top of a `SimCluster`."""
 
     name = "sim"
 
@@ -114,31 +114,31 @@ class SimBackend(Backend):
         self._observe = observe
         self.world = World(seed, self._journal)
         self.tasks = VirtualTasks(self.world.schedule) if is_driven else None
-        """What runs the world; None if it runs as soon as somebody waits."""
+        """Scheduler for concurrent tasks; None if each wait advances the world directly."""
         self.invariants: Invariants | None = None
-        """What looks at every node after each of its steps; None if nobody asked for it."""
+        """Checker that inspects every node after each of its steps; None if disabled."""
         if has_invariants:
             self.invariants = Invariants(self.world, self._bound, self.patience)
         self._core_factory = self._followed(make_core or self._make_core)
         if self.invariants is not None:
             self._core_factory = self.invariants.watch(self._core_factory)
         self.cluster: SimCluster
-        """There from `open` on."""
+        """The simulated cluster, set by `open`."""
         self._clients: OutsideClients
         self._spec = ScenarioCluster()
         self._junk_sender: JunkSender | None = None
         self._checksums = Checksums()
         self._names: dict[str, str] = {}
         self.watch: SimWatch | None = None
-        """The observer of the run; None if there is none."""
+        """Publishes events to the run's observer; None if there is no observer."""
         self._new_labels: dict[str, str] = {}
-        """Node to the label that a restart gave it."""
+        """Labels assigned by restarts, by node."""
         self._keys: dict[str, Sequence[bytes]] = {}
-        """Node to the gossip keys in its data, once they are not those it was configured with."""
+        """Persisted gossip keys by node, if they differ from the configured keys."""
 
     @property
     def now(self) -> float:
-        """Seconds since the cluster stood."""
+        """Seconds since the cluster was ready."""
         return self.world.now
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
@@ -152,7 +152,7 @@ class SimBackend(Backend):
         self._facts.close_calls.is_followed = True
         if self._facts.observer is not ignore:
             from swimnomad.scenario.backends.sim.watch import (
-                SimWatch,  # other runs need not load it
+                SimWatch,  # Only runs with an observer need this module.
             )
 
             self.watch = SimWatch(self.world, self._facts.observer, self._names)
@@ -161,7 +161,7 @@ class SimBackend(Backend):
         self._sites = sites_in_turn(network.sites)
         if cluster.zones:
             self.world.network.places.update(cluster.node_places)
-        self._stand(*cluster.node_regions)
+        self._assign_sites(*cluster.node_regions)
         self.world.network.default_link = default_link(network)
         for way, link in links_of(network, cluster.node_places):
             self.world.set_link(way.source, way.target, link, way.transport)
@@ -198,13 +198,13 @@ class SimBackend(Backend):
         return made
 
     def _node_spec(self, name: str, region: str) -> NodeSpec:
-        """What one of the nodes is that the cluster begins with."""
+        """Return the spec of one of the cluster's initial nodes."""
         cluster = self._spec
         expect = cluster.expected_servers(name) if cluster.raft else 0
         return NodeSpec(name, region, cluster.profile, cluster.scale, expect)
 
     async def close(self) -> None:
-        """End what still goes on, and close the journal."""
+        """Cancel pending tasks, publish the last events and close the journal."""
         if self.tasks is not None:
             self.tasks.close()
         if self.watch is not None:
@@ -213,34 +213,34 @@ class SimBackend(Backend):
             self._journal.close()
 
     async def wait_until(self, time: float) -> None:
-        """Run the world."""
+        """Advance the simulation to `time`."""
         if self.tasks is not None:
             await TimePasses(time, is_cut_short=True)
         else:
             await self._run_until(time)
 
     def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Do something in virtual time, beside the caller."""
-        assert self.tasks is not None, "a world that runs for one coroutine has no second one"
+        """Run `action` concurrently with the caller, in virtual time."""
+        assert self.tasks is not None, "concurrent tasks require is_driven=True"
         self.tasks.start(action())
 
     def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Do something in the middle of the world's course."""
+        """Schedule `action`, which must not suspend, to run at `time`."""
         self.world.schedule.at(time, lambda: run_to_end(action()))
 
     async def start(self, name: str, region: str, join: Sequence[str], copy_of: str = "") -> None:
         """Boot a new node."""
         spec = NodeSpec(name, region, self._spec.profile, self._spec.scale)
         self._names[spec.member_name] = name
-        self._stand(name)
+        self._assign_sites(name)
         self.cluster.start(spec, join, copy_of)
 
-    def _stand(self, *names: str) -> None:
-        """Give nodes their sites, if the network has any."""
+    def _assign_sites(self, *names: str) -> None:
+        """Assign the nodes to sites, if the network has any."""
         self.world.network.places.update(zip(names, self._sites, strict=False))
 
     async def announce(self, name: str, count: int) -> None:
-        """Let a machine outside the cluster tell a node of servers that do not exist."""
+        """Announce `count` fake servers to a node from outside the cluster."""
         region = self.cluster.specs[name].region
         self._sender_outside.announce(self.cluster.host(name).address, region, count)
 
@@ -259,7 +259,7 @@ class SimBackend(Backend):
         join: Sequence[str],
         label: str | None = None,
     ) -> None:
-        """Boot a dead node again; the faults at its links died with its process."""
+        """Restart a dead node. Its link faults ended with its previous process."""
         self.world.clear_faults(name)
         if not same_data:
             self._keys.pop(name, None)
@@ -268,7 +268,6 @@ class SimBackend(Backend):
         self.cluster.restart(name, same_data=same_data, new_address=new_address, join=join)
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
-        """Let nodes join others, and wait for the outcome."""
         targets = self.cluster.join_targets(to)
         outcomes = await self._finish(names, lambda operation: Join(operation, targets), "join")
         for name, outcome in zip(names, outcomes, strict=True):
@@ -277,18 +276,18 @@ class SimBackend(Backend):
                 raise OperationError(f"{name} could not join: {reasons}", may_have_happened=False)
 
     async def leave(self, names: Sequence[str]) -> None:
-        """Let nodes leave, then end them as an agent does."""
+        """Make nodes leave gracefully, then stop them as a real agent would."""
         if self.cluster.servers is None:
             await self._finish(names, Leave, "leave")
         else:
             await self._leave_with_votes(names)
         for name in names:
-            # A copied server may have ended by itself meanwhile.
+            # A server with a copied disk may have stopped by itself in the meantime.
             if self.cluster.host(name).is_running:
                 self.cluster.stop(name)
 
     async def _leave_with_votes(self, names: Sequence[str]) -> None:
-        """Let servers leave Raft and the pool, and run the world until all have."""
+        """Make servers leave Raft and the gossip pool, and wait until all have left."""
         left: dict[str, None] = {}
         for name in names:
             self.cluster.leave(name, partial(left.setdefault, name))
@@ -296,38 +295,31 @@ class SimBackend(Backend):
         await self._run_until(limit, lambda: len(left) < len(names))
         for name in names:
             if name not in left:
-                text = f"leave at {name} did not end within {OPERATION_TIMEOUT:g} s"
+                text = f"leave at {name} timed out after {OPERATION_TIMEOUT:g} s"
                 raise OperationError(text, may_have_happened=True)
 
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
-        """Let a node declare another left, or erase it."""
         member = self.cluster.specs[name].member_name
         await self._finish([by], lambda number: ForceLeave(number, member, prune), "force-leave")
 
     async def kill(self, name: str) -> None:
-        """End a node at once."""
         self.cluster.kill(name)
 
     async def pause(self, name: str) -> None:
-        """Stop a node."""
         self.cluster.host(name).pause()
 
     async def resume(self, name: str) -> None:
-        """Let it go on."""
         self.cluster.host(name).resume()
 
     async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
-        """Change a node's tags."""
         tags = {**self._core(name).serf.local_member.tags, **changes}
         kept = tuple((key, value) for key, value in tags.items() if key not in remove)
         await self._finish([name], lambda operation: SetTags(operation, kept), "tags")
 
     async def send_event(self, name: str, event: str, payload: bytes) -> None:
-        """Broadcast a user event."""
         await self._finish([name], lambda number: SendUserEvent(number, event, payload), "event")
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
-        """Ask all nodes a query, and wait until its time is up."""
         await self._finish(
             [name],
             lambda operation: SendQuery(
@@ -337,26 +329,25 @@ class SimBackend(Backend):
         )
 
     async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
-        """Ask all nodes to change their keys."""
         await self._finish([name], lambda number: ChangeKeys(number, action, key), action.value)
 
     async def starve(self, name: str, delay: Latency) -> None:
-        """Let a node read late."""
+        """Delay a node's processing of its input."""
         self.cluster.host(name).starve(delay)
 
     async def limit_cpu(self, name: str, share: float) -> None:
-        """Give a node's process little time, in the rhythm of a control group."""
+        """Throttle a node with the quota and period that a cgroup would use."""
         quota, period = quota_of(share)
         self.cluster.host(name).limit_cpu(quota / 1e6, period / 1e6)
 
     async def feed(self, name: str) -> None:
-        """Let it read in time again."""
+        """End a node's starvation or CPU limit."""
         self.cluster.host(name).feed()
 
     async def skew(
         self, name: str, *, rate: float | None, jump: float, drift: float, every: float
     ) -> None:
-        """Let a node's clock run wrong."""
+        """Apply a jump, rate or drift to a node's clock."""
         host = self.cluster.host(name)
         if jump:
             host.jump_clock(jump)
@@ -366,49 +357,44 @@ class SimBackend(Backend):
             host.drift_clock(drift, every)
 
     async def start_twin(self, name: str, join: Sequence[str]) -> None:
-        """Boot another node of the same name at another address."""
+        """Boot a second node with the same name at a different address."""
         spec = self.cluster.specs[name]
         twin = f"{name}{TWIN_MARK}"
         if (host := self.world.hosts.get(twin)) is None:
-            self._stand(twin)
+            self._assign_sites(twin)
             self.cluster.start(msgspec.structs.replace(spec, name=twin, expect=0), join)
         elif not host.is_running:
             self.cluster.restart(twin, same_data=False, new_address=True, join=join)
         else:
-            raise UsageError(f"there is a second {name} already")
+            raise UsageError(f"a duplicate of {name} is already running")
 
     async def kill_twin(self, name: str) -> None:
-        """End it at once."""
+        """Kill the duplicate of a node."""
         self.cluster.kill(f"{name}{TWIN_MARK}")
 
     async def flood(
         self, name: str, rate: int, size: int, duration: float, rng: random.Random
     ) -> None:
-        """Let a machine outside the cluster send junk."""
+        """Start sending junk packets to a node from outside the cluster."""
         self._sender_outside.flood(self.cluster.host(name).address, rate, size, duration, rng)
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        """Add a fault to a node's links."""
         self.world.set_fault(name, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        """Remove a fault."""
         self.world.clear_faults(name, fault_name)
 
     def host_of(self, name: str) -> str:
-        """A node's IP address."""
         return self.cluster.host(name).address.host
 
     async def checksum(self, name: str) -> str:
-        """Digest of a node's member list."""
         return self._checksums.of(self._core(name).serf.table)
 
     async def health_score(self, name: str) -> int:
-        """A node's local health."""
         return self._core(name).serf.swim.health_score
 
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
-        """What servers say of Raft."""
+        """Return the Raft status of those nodes that are running servers."""
         servers = {name: server for name in names if (server := self.cluster.server(name))}
         if not servers:
             return {}
@@ -427,11 +413,11 @@ class SimBackend(Backend):
         }
 
     def ask(self, name: str, request: TokenRequest, then: Then) -> None:
-        """Let a client ask a node for something."""
+        """Send a client request to a node, and pass the reply to `then`."""
         self._clients.ask(name, request, then)
 
     async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
-        """Give a node's disk faults."""
+        """Replace the faults of a node's disk."""
         disk = self.cluster.disk(name)
         disk.lose_unsynced(crash == "lose")
         disk.tear(crash == "tear")
@@ -439,7 +425,7 @@ class SimBackend(Backend):
         disk.slow(slow)
 
     async def usage(self) -> dict[str, Usage]:
-        """What each node has sent."""
+        """Return the traffic that each node has sent."""
         return {
             name: Usage(
                 host.traffic.datagrams_sent + host.traffic.streams_opened,
@@ -449,29 +435,29 @@ class SimBackend(Backend):
         }
 
     async def total_usage(self) -> Usage | None:
-        """What all nodes have sent."""
+        """Return the total traffic sent by all nodes."""
         usage = (await self.usage()).values()
         return Usage(sum(one.messages or 0 for one in usage), sum(one.bytes for one in usage))
 
     def violations(self) -> Sequence[str]:
-        """Invariants broken so far."""
+        """Return the invariant violations found so far."""
         return [str(one) for one in self.invariants.violations] if self.invariants else ()
 
     def journal_sha256(self) -> str | None:
-        """Hash of the run's journal."""
+        """Return the hash of the run's journal, or None if there is no journal."""
         return self._journal.sha256() if self._journal is not None else None
 
     def _bound(self, nodes: int) -> float:
-        """Seconds within which so many nodes agree once nothing disturbs them, without bad luck."""
+        """Return the expected upper bound, in seconds, for `nodes` nodes to converge."""
         return self._spec.bound(nodes).total
 
     def patience(self, nodes: int) -> float:
-        """Seconds after which so many nodes that do not agree never will."""
+        """Return the seconds after which `nodes` nodes that disagree will never converge."""
         terms = self._spec.bound(nodes)
         return terms.total + (RECONNECT_ROUNDS - 1) * terms.reconnect
 
     def _make_core(self, spec: NodeSpec, rng: random.Random) -> GossipCore:
-        """The stack of a Nomad server with the settings of the scenario."""
+        """Create the protocol stack of a Nomad server with the scenario's settings."""
         cluster, name = self._spec, spec.name.removesuffix(TWIN_MARK)
         config = TunedAgent(
             name=name,
@@ -496,7 +482,7 @@ class SimBackend(Backend):
         )
 
     def _followed(self, make_core: CoreFactory) -> CoreFactory:
-        """A factory that makes the same cores, and has them tell how suspicions end."""
+        """Wrap a core factory so that its cores report diagnostics to this backend."""
 
         def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
             core = make_core(spec, rng)
@@ -526,13 +512,13 @@ class SimBackend(Backend):
     def _core(self, name: str) -> GossipCore:
         core = self.cluster.core(name)
         if core is None:
-            raise UsageError(f"{name} does not run")
+            raise UsageError(f"{name} is not running")
         return core
 
     async def _finish(
         self, names: Sequence[str], make: Callable[[Operation], Value], word: str
     ) -> list[Event]:
-        """Give nodes a command and run the world until all have reported their outcome."""
+        """Send a command to nodes, and run the simulation until all report an outcome."""
         cluster, world = self.cluster, self.world
         operations = [cluster.command(name, make) for name in names]
         outcomes: list[Event] = []
@@ -541,7 +527,7 @@ class SimBackend(Backend):
             await self._run_until(limit, partial(self._is_under_way, operation))
             outcome = cluster.outcome(operation)
             if outcome is None:
-                text = f"{word} at {name} reported nothing for {OPERATION_TIMEOUT:g} s"
+                text = f"{word} at {name} timed out after {OPERATION_TIMEOUT:g} s"
                 raise OperationError(text, may_have_happened=True)
             if isinstance(outcome, Outcome) and outcome.error:
                 text = f"{word} at {name}: {outcome.error}"
@@ -550,7 +536,7 @@ class SimBackend(Backend):
         return outcomes
 
     async def _run_until(self, time: float, condition: Callable[[], bool] | None = None) -> None:
-        """Run the world up to a time, or as long as a condition holds; show each step if wanted."""
+        """Advance the simulation to `time`, stopping early if `condition` becomes false."""
         if self.tasks is not None:
             if condition is None or condition():
                 await TimePasses(time, condition)

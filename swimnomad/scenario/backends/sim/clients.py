@@ -1,8 +1,8 @@
-"""Clients outside of a simulated cluster: they reach every server, whatever links are cut.
+"""Simulated clients outside the cluster, which can reach every server despite link faults.
 
-A server that does not lead names the leader, and the client asks that one; live servers pass a
-request on by themselves, which comes to the same as long as the two can talk to each other. A
-server that stands still, or is dead, answers as its system would: not at all, or by a refusal.
+A follower redirects the client to the leader. Real servers forward the request instead, which is
+equivalent as long as the two servers are connected. A request to a paused server times out, and a
+dead server refuses the connection.
 """
 
 from __future__ import annotations
@@ -28,25 +28,25 @@ NO_LEADER = TokenAnswer(AccessOutcome.NOT_DONE, why="No cluster leader")
 
 
 class OutsideClients:
-    """Carries out what clients ask of a simulated cluster."""
+    """Executes client requests against a simulated cluster."""
 
     def __init__(self, cluster: SimCluster) -> None:
         self._cluster = cluster
         self._rng = random.Random(f"{cluster.world.seed}/clients")
 
     def ask(self, name: str, request: TokenRequest, then: Then) -> None:
-        """Ask a node; `then` receives the answer, within `ANSWER_TIME` or a little more."""
+        """Send a request to a node. `then` receives the reply within about `ANSWER_TIME`."""
         server = self._cluster.server(name)
         if server is None:
             then(TokenAnswer(AccessOutcome.NOT_DONE, why="connection refused"))
             return
-        if not server.leads and not self._stands_still(name):
+        if not server.leads and not self._is_paused(name):
             leader = self._leader_of(server)
             if leader is None:
                 then(NO_LEADER)
                 return
             server = leader
-        if self._stands_still(server.name):
+        if self._is_paused(server.name):
             schedule = self._cluster.world.schedule
             silence = TokenAnswer(AccessOutcome.UNKNOWN, why="no answer")
             schedule.at(schedule.now + ANSWER_TIME, then, silence)
@@ -55,7 +55,7 @@ class OutsideClients:
         else:
             self._write(server, request, then)
 
-    def _stands_still(self, name: str) -> bool:
+    def _is_paused(self, name: str) -> bool:
         return self._cluster.host(name).is_paused
 
     def _leader_of(self, server: SimServer) -> SimServer | None:
@@ -104,5 +104,5 @@ class OutsideClients:
 
 
 def _failed(error: OperationError) -> TokenAnswer:
-    fate = AccessOutcome.UNKNOWN if error.may_have_happened else AccessOutcome.NOT_DONE
-    return TokenAnswer(fate, why=str(error))
+    outcome = AccessOutcome.UNKNOWN if error.may_have_happened else AccessOutcome.NOT_DONE
+    return TokenAnswer(outcome, why=str(error))

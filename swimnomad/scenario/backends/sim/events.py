@@ -1,4 +1,4 @@
-"""Enters the events of simulated nodes into the facts of a run."""
+"""Records the events of simulated nodes in the facts of a run."""
 
 from __future__ import annotations
 
@@ -36,8 +36,8 @@ class SimEvents:
     """Passes each event to the handlers of its class; most events have none.
 
     Args:
-        facts: Of the run.
-        names: Names of members, as the protocol has them, to short ones; it may grow.
+        facts: The facts of the run.
+        names: Scenario node names, by member name. The caller may add entries later.
         host_of: Returns the current IP address of a node.
     """
 
@@ -58,12 +58,12 @@ class SimEvents:
         }
 
     def add_handlers(self, handlers: Mapping[type[Event], Handler]) -> None:
-        """Call these too, after the facts have an event."""
+        """Register additional handlers, which run after the facts are updated."""
         for kind, handler in handlers.items():
             self._handlers[kind] = (*self._handlers.get(kind, ()), handler)
 
     def on_event(self, now: float, node: str, event: Event) -> None:
-        """Take an event, as an observer of the world."""
+        """Dispatch an event from the simulated world to its handlers."""
         for handler in self._handlers.get(type(event), ()):
             handler(now, node, event)
 
@@ -91,7 +91,7 @@ class SimEvents:
         self._facts.saw_error(now, node, text)
 
     def _on_refuted(self, now: float, node: str, event: SelfRefuted) -> None:
-        if event.claim != "alive":  # An outdated `alive` after a restart is no accusation.
+        if event.claim != "alive":  # An outdated `alive` after a restart is not an accusation.
             self._facts.warnings.add("refutation", node)
 
     def _on_queue(self, now: float, node: str, event: QueueTooLong) -> None:

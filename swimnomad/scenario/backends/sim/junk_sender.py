@@ -1,4 +1,4 @@
-"""A machine outside the cluster that sends to it: what a misdirected or hostile sender does."""
+"""A simulated host outside the cluster that acts as a misdirected or hostile sender."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from swimnomad.sim.world import World
 
 
 class JunkSender:
-    """Sends datagrams through a simulated network; nobody listens at its address."""
+    """Sends UDP packets into a simulated network, from an address with no listener."""
 
     def __init__(self, world: World) -> None:
         self.name = "stranger"
@@ -23,17 +23,17 @@ class JunkSender:
         self._invented = 0
 
     def receive_datagram(self, data: bytes, source: Address) -> None:
-        """It is never attached, so nothing arrives."""
+        """Do nothing: this host is not attached to the network, so no packets arrive."""
 
     def announce(self, to: Address, region: str, count: int) -> None:
-        """Tell a node of so many servers that do not exist, each new to the world."""
+        """Announce `count` fake servers to a node, each with a new name and address."""
         for _ in range(count):
             self._invented += 1
             name, at = f"invented-{self._invented}", self._world.new_address()
             self._world.network.send_datagram(self, to, announcement(name, region, at))
 
     def flood(self, to: Address, rate: int, size: int, duration: float, rng: random.Random) -> None:
-        """Send `rate` datagrams of `size` bytes a second, evenly, for `duration` seconds."""
+        """Send `rate` evenly spaced packets of `size` bytes per second for `duration` seconds."""
         self._send(to, 1 / rate, size, self._world.now + duration, rng)
 
     def _send(self, to: Address, spacing: float, size: int, end: float, rng: random.Random) -> None:

@@ -1,8 +1,8 @@
-"""The packets of a simulation that explain what its nodes believed of each other.
+"""Selects the simulated packets that explain suspicions and refutations.
 
-Looking at a packet costs as much as a node that receives it, so few are looked at: those from a
-little before a member is suspected until the news has spread, and around its refutation. Shown are
-the packets of the accused and of its accuser; of the first suspicion in a small cluster, all.
+Decoding a packet costs as much as simulating its receipt, so only short windows are decoded: around
+a member's first suspicion and around its refutation. A window shows the packets of the accused and
+the accuser. For the first suspicion in a small cluster, it shows the packets of all nodes.
 """
 
 from __future__ import annotations
@@ -17,28 +17,28 @@ from swimnomad.sim.packet_log import Way, new_packet_log
 from swimnomad.sim.world import World
 
 SMALL = 12
-"""Nodes of a cluster whose every packet can be shown."""
+"""Largest cluster for which the packets of all nodes are shown."""
 WHOLE_MAX = 1
-"""Moments of a small cluster that are shown whole."""
+"""Maximum number of windows that show the packets of all nodes."""
 PACKETS_MAX = 2_000
-"""Packets reported at one look."""
+"""Maximum number of packets per report."""
 PING_BYTES_MAX = 200
-"""Of what is written to a connection to probe a node. More is the state of many members."""
+"""Maximum size in bytes of a TCP probe. Anything larger is a push/pull."""
 STATE_BYTES_MAX = 2_000
-"""Of a state that is read: a longer one takes more time to unpack than all else here together."""
+"""Largest push/pull to decode, in bytes. Larger ones would dominate the cost of recording."""
 WINDOWS_MAX = 20
-"""Windows that are open at one time: of a crowd that is suspected at once, some are enough."""
+"""Maximum number of open windows. When many nodes are suspected at once, a sample is enough."""
 TEXTS_MAX = 1_000
-"""Datagrams whose texts are remembered: gossip repeats them."""
+"""Size of the cache of packet descriptions. Gossip sends the same packets repeatedly."""
 KEPT = 3.0
-"""Probe intervals that packets are kept for."""
+"""Retention time of logged packets, in probe intervals."""
 
 
 class _Window(Value, frozen=True):
-    """Seconds whose packets explain what is believed of a member.
+    """A time range whose packets explain a suspicion or refutation.
 
-    By the time `settled` it is known what became of them. `accuser` is None if everybody's packets
-    are shown.
+    By `settled`, every packet in it has arrived or been lost. `accuser` is None if the window shows
+    the packets of all nodes.
     """
 
     start: float
@@ -49,16 +49,16 @@ class _Window(Value, frozen=True):
 
 
 class SimMessages:
-    """Chooses packets of one simulated cluster and tells of them.
+    """Selects and publishes packets from one simulated cluster.
 
     Args:
-        world: Where it runs.
+        world: The simulated world.
         observer: Receives the packets.
-        names: Names of members, as the protocol has them, to short ones; it may grow.
-        nodes: The gossip layer of each node, which can read what that node sent; it may grow.
+        names: Scenario node names, by member name. The caller may add entries later.
+        nodes: Each node's SWIM layer, used to decode its packets. The caller may add entries later.
 
     Attributes:
-        interval: Seconds between two probes of a healthy node.
+        interval: Probe interval of a healthy node, in seconds.
     """
 
     def __init__(
@@ -76,20 +76,20 @@ class SimMessages:
         self._log = world.network.log = new_packet_log()
         self._windows: list[_Window] = []
         self._whole = 0
-        """Windows so far that show everybody's packets."""
+        """Number of windows so far that show the packets of all nodes."""
         self._addresses: dict[Address, str] = {}
         self._texts: dict[bytes, tuple[str, ...]] = {}
-        """Datagram to what it says."""
+        """Cached descriptions, by UDP packet."""
         self._parts: dict[bytes, str] = {}
-        """The same of each message in one."""
+        """Cached descriptions, by individual message."""
 
     def explain_suspicion(self, now: float, accused: str, accuser: str, health: int) -> None:
-        """Show what led to a suspicion of an accuser with this health score, and what followed."""
-        # A probe lasts as long as an interval, and longer for a node that doubts itself.
+        """Capture the packets around a suspicion. `health` is the accuser's health score."""
+        # A probe takes one interval, or longer if the accuser's health score is raised.
         self._open_window(now, min(1.2 + health, KEPT), accused, accuser)
 
     def explain_refutation(self, now: float, accused: str, accuser: str) -> None:
-        """Show how a node heard that it is accused, and how it answered."""
+        """Capture the packets in which a node learns of an accusation and refutes it."""
         self._open_window(now, 0.3, accused, accuser)
 
     def _open_window(self, now: float, before: float, accused: str, accuser: str) -> None:
@@ -101,22 +101,22 @@ class SimMessages:
         settled = end + 0.5 * self.interval
         self._windows.append(_Window(start, end, settled, accused, None if is_whole else accuser))
 
-    def tell(self, now: float) -> None:
-        """Tell of the packets of windows that are over, and forget those that nobody will need."""
+    def publish(self, now: float) -> None:
+        """Publish the packets of finished windows, and discard packets no longer needed."""
         over = [window for window in self._windows if window.settled <= now]
         if over:
             self._windows = [window for window in self._windows if window.settled > now]
-            self._tell_windows(over)
+            self._publish_windows(over)
         oldest = self._world.now - KEPT * self.interval
         self._log.forget(min([oldest, *(window.start for window in self._windows)]))
 
     def packets(
         self, start: float, after: int
     ) -> Iterator[tuple[int, float, float | None, str, str, tuple[str, ...]]]:
-        """Everything that has left since `start`, for who wants to see all of it.
+        """Yield every packet sent since `start` whose sequence number is above `after`.
 
-        Yields the packet's number if that is above `after`, when it left, when it arrives (None if
-        it is lost), the names of both machines, and what it says.
+        Each item has the number, send time, arrival time (None if lost), source, target and
+        message descriptions.
         """
         names = self._know_addresses()
         for number, sent, source, to, data, at, way in self._log.between(start, self._world.now):
@@ -125,11 +125,11 @@ class SimMessages:
                 yield number, sent, at, node, names[to], words
 
     def _know_addresses(self) -> Mapping[Address, str]:
-        """The name of the node that has, or had, each address."""
+        """Return node names by address, including addresses that nodes had earlier."""
         self._addresses.update({host.address: name for name, host in self._world.hosts.items()})
         return self._addresses
 
-    def _tell_windows(self, windows: Sequence[_Window]) -> None:
+    def _publish_windows(self, windows: Sequence[_Window]) -> None:
         names, texts = self._know_addresses(), self._texts
         found: list[ShownPacket] = []
         for window in windows:

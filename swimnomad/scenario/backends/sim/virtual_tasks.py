@@ -1,7 +1,7 @@
-"""Coroutines beside each other in one simulated world, which moves on when all of them wait.
+"""Concurrent coroutines in one simulated world, whose time advances when all of them are waiting.
 
-`run_to_end` carries one coroutine through virtual time, and whatever it waits for passes at once.
-Here the world runs as far as somebody wants it to: for people who watch it, and act meanwhile.
+`run_to_end` drives a single coroutine and completes each wait immediately. Here the caller decides
+how far time advances, which lets a user watch the simulation and interact with it.
 """
 
 from __future__ import annotations
@@ -16,10 +16,10 @@ T = TypeVar("T")
 
 
 class TimePasses:
-    """Awaited where a simulation has to go on, up to a time, or as long as a condition holds.
+    """An awaitable that suspends a task until `time`, or until `condition` becomes false.
 
-    With `is_cut_short` it may be over earlier, when something else was begun: who waits looks again
-    at what is due.
+    With `is_cut_short`, it also ends when another task starts, so that the waiting task can check
+    again what is due.
     """
 
     __slots__ = ("condition", "is_cut_short", "time")
@@ -36,32 +36,31 @@ class TimePasses:
         self.is_cut_short = is_cut_short
 
     def __await__(self) -> Generator[TimePasses, None, None]:
-        """Hand itself to what runs the coroutine."""
         yield self
 
 
 class VirtualTasks:
-    """The coroutines that live in one world.
+    """A scheduler for the coroutines of one simulated world.
 
-    What happens depends on the moments at which they were started, and not on how far the world was
-    run at one time. Those that are due together go on in the order in which they were started.
+    The outcome depends on when each task was started, but not on the step sizes passed to
+    `advance`. Tasks that are due at the same time resume in the order in which they were started.
     """
 
     def __init__(self, schedule: Schedule) -> None:
         self._schedule = schedule
         self._started = 0
         self._is_new = False
-        """Whether something was begun that others have not heard of."""
+        """Whether a task has started since the waiting tasks were last woken."""
         self._waiting: dict[int, tuple[TimePasses, Coroutine[Any, Any, None]]] = {}
 
     def start(self, coroutine: Coroutine[Any, Any, None]) -> None:
         """Run a coroutine until it waits for the first time."""
         self._started += 1
         self._is_new = True
-        self._go_on(self._started, coroutine)
+        self._step(self._started, coroutine)
 
     def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        """Run a coroutine to its end, and the world as far as that takes."""
+        """Run a coroutine to completion, advancing the world as far as necessary."""
         results: list[T] = []
 
         async def main() -> None:
@@ -73,16 +72,16 @@ class VirtualTasks:
         return results[0]
 
     def close(self) -> None:
-        """End them all where they wait."""
+        """Close all waiting coroutines."""
         waiting, self._waiting = self._waiting, {}
         for _, coroutine in waiting.values():
             coroutine.close()
 
     def advance(self, until: float, is_enough: Callable[[], bool] = lambda: False) -> bool:
-        """Run the world up to a time, or until there is enough, which is asked again and again.
+        """Advance the world to `until`, stopping early once `is_enough` returns true.
 
         Returns:
-            Whether it is that time, and everything due by then has happened.
+            Whether `until` was reached and everything due by then has run.
         """
         schedule = self._schedule
         while True:
@@ -106,20 +105,20 @@ class VirtualTasks:
                     return True
 
     def _resume(self, is_ready: Callable[[TimePasses], bool]) -> bool:
-        """Let those go on that are ready; whether there was one."""
+        """Resume the tasks that are ready, and return whether there were any."""
         ready = [number for number, (wait, _) in self._waiting.items() if is_ready(wait)]
         for number in sorted(ready):
-            if number in self._waiting:  # else one before it has ended them all
+            if number in self._waiting:  # An earlier task may have closed all tasks.
                 _, coroutine = self._waiting.pop(number)
-                self._go_on(number, coroutine)
+                self._step(number, coroutine)
         return bool(ready)
 
-    def _go_on(self, number: int, coroutine: Coroutine[Any, Any, None]) -> None:
+    def _step(self, number: int, coroutine: Coroutine[Any, Any, None]) -> None:
         try:
             wait = coroutine.send(None)
         except StopIteration:
             return
-        assert isinstance(wait, TimePasses), "a task in virtual time waited for something else"
+        assert isinstance(wait, TimePasses), "a virtual task may only await TimePasses"
         self._waiting[number] = wait, coroutine
 
 

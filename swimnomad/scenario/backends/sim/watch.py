@@ -1,4 +1,4 @@
-"""Tells the observer of a run what goes on inside a simulation: views, refutations, traffic."""
+"""Publishes the views, refutations and traffic of a simulation to the run's observer."""
 
 from __future__ import annotations
 
@@ -28,18 +28,18 @@ from swimnomad.sim.cluster import SimCluster
 from swimnomad.sim.world import World
 
 TICK = 1.0
-"""Seconds between two looks at the traffic."""
+"""Seconds between traffic samples."""
 MESSAGES_INTERVAL = 5.0
-"""Seconds between two reports of packets: many at once take less time than few at a time."""
+"""Seconds between packet reports. Large batches are cheaper than many small ones."""
 
 
 class SimWatch:
     """Watches one simulated cluster.
 
     Args:
-        world: Where it runs.
-        observer: Receives what happens.
-        names: Names of members, as the protocol has them, to short ones; it may grow.
+        world: The simulated world.
+        observer: Receives the events.
+        names: Scenario node names, by member name. The caller may add entries later.
     """
 
     def __init__(self, world: World, observer: RunObserver, names: Mapping[str, str]) -> None:
@@ -47,17 +47,17 @@ class SimWatch:
         self._observer = observer
         self._names = names
         self._nodes: dict[str, SwimNode] = {}
-        """The gossip layer of each node's last process."""
+        """The SWIM layer of each node's most recent process."""
         self.messages = SimMessages(world, observer, names, self._nodes)
         self._messages_due = MESSAGES_INTERVAL
         self._sent = new_sent_counts()
-        """What nodes have sent since the last report."""
+        """Traffic since the previous sample."""
         self._suspected: set[str] = set()
-        """Members whose suspicion was explained already."""
+        """Members whose current suspicion has already been explained with packets."""
         self._health: dict[str, tuple[float, int, int]] = {}
-        """Node to when its health score changed last, from what and to what."""
+        """Time, old value and new value of the last health score change, by node."""
         self._leaders: dict[str, str] = {}
-        """Region to its leader."""
+        """The current leader, by region."""
         self.handlers: dict[type[Event], Handler] = {
             **dict.fromkeys(SEEN, self._on_member),
             NodeSuspected: self._on_suspected,
@@ -65,24 +65,24 @@ class SimWatch:
             SelfRefuted: self._on_refuted,
             HealthChanged: self._on_health,
         }
-        """What to call with time, node and event; other events are of no interest."""
+        """Event handlers by event type. Other events are ignored."""
         world.schedule.at(world.now + TICK, self._tick)
 
     def follow(self, node: str, swim: SwimNode) -> None:
-        """A node boots with this gossip layer."""
+        """Start tracking the SWIM layer of a node that is booting."""
         swim.count_kinds(self._sent)
         self._nodes[node] = swim
         self.messages.interval = swim.config.probe_interval
 
     def follow_servers(self, cluster: SimCluster) -> None:
-        """Servers will boot that may elect leaders."""
+        """Subscribe to the leader elections of the cluster's servers, if it has any."""
         if cluster.servers is not None:
             cluster.servers.observers.append(self._on_raft)
 
     def finish(self) -> None:
-        """The run is over: tell the rest."""
+        """Publish the remaining traffic and packets at the end of the run."""
         self._observer(TrafficSampled(self._world.now, self._sent.take()))
-        self.messages.tell(math.inf)
+        self.messages.publish(math.inf)
 
     # --- events -----------------------------------------------------------------------------------
 
@@ -94,7 +94,7 @@ class SimWatch:
         entry = self._nodes[node].table.get(name)
         incarnation = None if entry is None else entry.incarnation
         seen = SEEN[type(event)]
-        if seen == "alive" and incarnation == 1:  # which says nothing, and there are many
+        if seen == "alive" and incarnation == 1:  # Omit the default, to keep records small.
             incarnation = None
         self._observer(ViewChanged(now, node, subject, seen, incarnation))
 
@@ -103,10 +103,10 @@ class SimWatch:
         self._observer(ViewChanged(now, node, subject, "suspect", event.incarnation, accuser))
         if subject not in self._suspected:
             self._suspected.add(subject)
-            # A node judges itself first: what counts is how it was when it began to probe.
+            # A failed probe raises the node's own score first, so use the score from before it.
             changed, before, after = self._health.get(node, (0.0, 0, 0))
-            doubt = before if changed == now else after
-            self.messages.explain_suspicion(now, subject, accuser, doubt)
+            score = before if changed == now else after
+            self.messages.explain_suspicion(now, subject, accuser, score)
 
     def _on_recovered(self, now: float, node: str, event: NodeRecovered) -> None:
         self._observer(ViewChanged(now, node, self._short(event.name), "alive", event.incarnation))
@@ -115,7 +115,7 @@ class SimWatch:
         accuser = self._short(event.accuser)
         self._observer(ClaimRefuted(now, node, event.claim, accuser, event.incarnation))
         self._suspected.discard(node)
-        if event.claim != "alive":  # which is news of its former life, and no accusation
+        if event.claim != "alive":  # An outdated `alive` after a restart is not an accusation.
             self.messages.explain_refutation(now, node, accuser)
 
     def _on_health(self, now: float, node: str, event: HealthChanged) -> None:
@@ -144,5 +144,5 @@ class SimWatch:
         self._observer(TrafficSampled(now, self._sent.take()))
         if now >= self._messages_due:
             self._messages_due = now + MESSAGES_INTERVAL
-            self.messages.tell(now)
+            self.messages.publish(now)
         schedule.at(now + TICK, self._tick)

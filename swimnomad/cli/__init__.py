@@ -1,7 +1,7 @@
-"""The command line: one file a subcommand, each loaded when it is called.
+"""The command line: one module per subcommand, imported on demand. Start with `root.py`.
 
-Exit status: 0 done (for `run`: every check held), 1 the operation or a check failed or its
-outcome is unknown, 2 bad usage or a bad file. Errors are one sentence on standard error.
+The exit status is 0 on success, 1 if an operation or a check failed or its outcome is unknown,
+and 2 for invalid usage or an invalid file. Errors go to standard error, one line each.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command line and return the exit status.
 
     Args:
-        arguments: Words after the program's name; None takes those of the process.
+        arguments: The arguments after the program name. Defaults to `sys.argv[1:]`.
     """
     from swimnomad.cli.root import root
 
@@ -30,23 +30,23 @@ def main(arguments: Sequence[str] | None = None) -> int:
         outcome = root.main(args=words, prog_name="swimnomad", standalone_mode=False)
         sys.stdout.flush()
     except BrokenPipeError:
-        _drop_output()  # the reader (`| head`) has gone
+        _drop_output()  # The reader, such as `| head`, closed the pipe.
         return OPERATION_FAILED
     except OSError as error:
         if error.errno not in DISK_FULL:
             raise
         _drop_output()
-        click.echo(f"swimnomad: not all could be written: {os.strerror(error.errno)}", err=True)
+        click.echo(f"swimnomad: cannot write the output: {os.strerror(error.errno)}", err=True)
         return OPERATION_FAILED
     except Exception as error:
         if (status := exit_status(error)) is None:
             raise
-        # The words may be those of an agent, or of a member that it names.
+        # The message may quote an agent or a member name, so escape control characters.
         click.echo(printable(describe(error, words), keep="\n\t"), err=True)
         return status
     return outcome if isinstance(outcome, int) else 0
 
 
 def _drop_output() -> None:
-    """Forget what is not written yet: Python would complain once more when it flushes at exit."""
+    """Discard buffered output, so that Python's flush at exit does not fail again."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -1,4 +1,4 @@
-"""The root command: a table of subcommands whose modules are imported when they are called."""
+"""The root command and its table of lazily imported subcommands."""
 
 from __future__ import annotations
 
@@ -15,44 +15,44 @@ if TYPE_CHECKING:
 
 SECTIONS: Mapping[str, Mapping[str, str]] = {
     "simulate": {
-        "run": "Run a scenario file and judge it by its checks.",
-        "scenarios": "List, show and copy the scenarios that come along.",
+        "run": "Run a scenario and evaluate its checks.",
+        "scenarios": "List, show and copy the built-in scenarios.",
         "lab": "Inject faults in the browser and watch the cluster react.",
-        "sweep": "Run a scenario with many settings and see what each does.",
+        "sweep": "Run a scenario with every combination of the given settings.",
         "tune": "Find the best gossip settings for a network.",
-        "compare": "Run one scenario on several backends side by side.",
-        "explore": "Search for a schedule of faults that breaks a promise.",
-        "measure": "Describe a real network, for scenarios and for settings.",
-        "record": "Record what a running cluster goes through.",
-        "report": "Make a page that shows a run from its record.",
-        "replay": "Replay a node from a journal and compare what it does.",
-        "demo": "Watch five agents notice a crash, a leave and a return.",
+        "compare": "Run a scenario on several backends and compare the results.",
+        "explore": "Search random fault schedules for invariant violations.",
+        "measure": "Measure the latency and packet loss of a real network.",
+        "record": "Record the events of a running cluster.",
+        "report": "Generate an HTML report from a recorded run.",
+        "replay": "Replay a node from a journal and verify its effects.",
+        "demo": "Watch five real agents handle a crash, a leave and a rejoin.",
     },
     "agents": {
-        "agent": "Run one agent until it is told to stop.",
-        "cluster": "Start, show and stop a cluster of agents on this machine.",
-        "keygen": "Print a new gossip encryption key.",
-        "tls": "Make an authority and certificates for TLS.",
+        "agent": "Run an agent in the foreground.",
+        "cluster": "Manage a local cluster of agents.",
+        "keygen": "Generate a gossip encryption key.",
+        "tls": "Create a certificate authority and TLS certificates.",
     },
     "operate": {
-        "members": "List the members an agent knows.",
-        "join": "Make an agent join others.",
-        "force-leave": "Move a failed member to left.",
+        "members": "List the members of the gossip pool.",
+        "join": "Join an agent to a cluster.",
+        "force-leave": "Force a failed member into the left state.",
         "server": "Run members, join or force-leave, as in `nomad server`.",
-        "leave": "Make an agent leave its cluster and stop.",
+        "leave": "Gracefully leave the cluster and stop the agent.",
         "rtt": "Estimate round-trip times between members.",
         "event": "Send a user event to all members.",
-        "query": "Ask all members something and show who replies.",
+        "query": "Send a query to all members and show the responses.",
         "info": "Show an agent's statistics.",
-        "health": "Ask an agent whether it is healthy.",
-        "monitor": "Show the log of an agent as it is written.",
+        "health": "Check the health of an agent.",
+        "monitor": "Stream the logs of an agent.",
         "servers": "Show or replace a client agent's list of servers.",
         "faults": "List, set and clear the link faults of an agent.",
         "nodes": "List the client nodes of a region.",
         "node": "Show one client node; `node status` lists all.",
-        "operator": "See to the servers of a region: Raft, autopilot and backups.",
-        "acl": "Keep ACL policies and tokens.",
-        "keyring": "Change the gossip encryption keys of a running cluster.",
+        "operator": "Manage Raft, autopilot and snapshots.",
+        "acl": "Manage ACL policies and tokens.",
+        "keyring": "Manage the gossip encryption keys of a running cluster.",
     },
 }
 """The commands of each subpackage, each with its summary. `force-leave` is the click command
@@ -69,14 +69,14 @@ LINES = {name: line for section in SECTIONS.values() for name, line in section.i
 
 
 class LazyGroup(click.Group):
-    """A group that knows its commands by name and imports one only when it is called."""
+    """A command group that imports each subcommand on first use."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
-        """Every command, in the order of the table."""
+        """Return the command names in the order of `SECTIONS`."""
         return list(LINES)
 
     def get_command(self, ctx: click.Context, name: str) -> click.Command | None:
-        """Import the module of one command; None if there is no such command."""
+        """Import and return the named command, or return None if there is no such command."""
         if name not in LINES:
             return None
         package = next(package for package, commands in SECTIONS.items() if name in commands)
@@ -85,7 +85,7 @@ class LazyGroup(click.Group):
         return command
 
     def shell_complete(self, ctx: click.Context, incomplete: str) -> list[CompletionItem]:
-        """Commands that begin so, and options of this one; imports no command, as Click would."""
+        """Complete command names and root options without importing any command."""
         from click.shell_completion import CompletionItem
 
         found = [
@@ -96,7 +96,7 @@ class LazyGroup(click.Group):
         return [*found, *click.Command.shell_complete(self, ctx, incomplete)]
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        """Write the table of commands from the lines above."""
+        """Write the command summaries, grouped by section."""
         width = max(map(len, LINES))
         for package, commands in SECTIONS.items():
             with formatter.section(HEADINGS[package]):
@@ -106,7 +106,7 @@ class LazyGroup(click.Group):
 @click.group(cls=LazyGroup, context_settings=CONTEXT)
 @click.version_option(__version__, "--version", "-version", message="swimnomad %(version)s")
 def root() -> None:
-    """Clusters of Nomad-shaped agents that gossip for real.
+    """Simulate, run and operate gossip clusters (SWIM, Lifeguard, Serf) with Nomad's API.
 
-    Exit status: 0 done, 1 failed or unknown (the message says which), 2 bad usage.
+    Exit status: 0 on success, 1 on failure or an unknown outcome, 2 for invalid usage.
     """

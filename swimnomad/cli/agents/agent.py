@@ -14,7 +14,7 @@ from swimnomad.cli.agents.nomad_flags import NOMAD_KEYS, nomad_flags
 from swimnomad.cli.common.options import Decorator, option, option_reader, positive_seconds
 
 KEYS = dict(NOMAD_KEYS)
-"""Option -> the key of the configuration file that it sets."""
+"""The configuration key that each option sets."""
 CLIENT_KEYS = {
     "servers": "client.servers",
     "join": "client.servers",
@@ -22,7 +22,7 @@ CLIENT_KEYS = {
     "retry_max": "client.server_join.retry_max",
     "retry_interval": "client.server_join.retry_interval",
 }
-"""What some options set with `--client` alone: a client finds servers, it joins no pool."""
+"""Overrides of `KEYS` for a client-only agent, which contacts servers instead of gossiping."""
 
 
 @option_reader
@@ -39,7 +39,7 @@ def _label(text: str) -> str:
 
 
 def _setting(flag: str, key: str, about: str, **more: Any) -> Decorator:  # noqa: ANN401
-    """An option that sets a key of the configuration file."""
+    """Return an option that sets the configuration key `key`."""
     KEYS[flag.removeprefix("--").replace("-", "_")] = key
     return option(flag, help=about, **more)
 
@@ -56,30 +56,30 @@ _count = partial(_setting, type=click.IntRange(min=0), metavar="N")
     "files",
     multiple=True,
     metavar="FILE|DIR",
-    help="HCL or JSON file, or a directory of them; repeatable, later ones win.",
+    help="HCL or JSON file, or a directory of them; repeatable, later files take precedence.",
 )
-@option("--dev", is_flag=True, help="Both roles on loopback, in memory, with debugging open.")
-@_switch("--server", "server.enabled", "Run the server role.")
-@_switch("--client", "client.enabled", "Run the client role; alone, the agent does not gossip.")
-@_setting("--node", "name", "Name of this node. [default: the host's]", metavar="NAME")
+@option("--dev", is_flag=True, help="Run an in-memory server and client with debugging enabled.")
+@_switch("--server", "server.enabled", "Enable server mode.")
+@_switch("--client", "client.enabled", "Enable client mode. A client-only agent does not gossip.")
+@_setting("--node", "name", "Name of this node. [default: the hostname]", metavar="NAME")
 @_setting("--region", "region", "Region of this agent. [default: global]", metavar="NAME")
 @_setting("--dc", "datacenter", "Datacenter of this agent. [default: dc1]", metavar="NAME")
 @_setting("--bind", "bind_addr", "Address to listen on. [default: 127.0.0.1]", metavar="IP")
-@_port("--http-port", "ports.http", "Port of the HTTP API. [default: 4646]")
-@_port("--rpc-port", "ports.rpc", "Port of RPC. [default: 4647]")
-@_port("--serf-port", "ports.serf", "Port of gossip. [default: 4648]")
+@_port("--http-port", "ports.http", "HTTP API port. [default: 4646]")
+@_port("--rpc-port", "ports.rpc", "RPC port. [default: 4647]")
+@_port("--serf-port", "ports.serf", "Gossip port. [default: 4648]")
 @_setting(
     "--join",
     "server.server_join.start_join",
-    "Agent to join at the start, which fails if none answers; repeatable. For a client as"
-    " --servers.",
+    "Agent to join at startup; repeatable. Startup fails if none responds. On a client, the same"
+    " as --servers.",
     multiple=True,
     metavar="ADDR",
 )
 @_setting(
     "--servers",
     "client.servers",
-    "Servers of a client, by their RPC addresses; repeatable.",
+    "RPC addresses of the servers that a client connects to; repeatable.",
     multiple=True,
     callback=_listed,
     metavar="ADDR,...",
@@ -87,61 +87,59 @@ _count = partial(_setting, type=click.IntRange(min=0), metavar="N")
 @_setting(
     "--retry-join",
     "server.server_join.retry_join",
-    "Agent to join, tried until one answers; repeatable.",
+    "Agent to join, retrying until one responds; repeatable.",
     multiple=True,
     metavar="ADDR",
 )
-@_count("--retry-max", "server.server_join.retry_max", "Retries before giving up; 0 is for ever.")
+@_count("--retry-max", "server.server_join.retry_max", "Maximum join retries; 0 means no limit.")
 @_setting(
     "--retry-interval",
     "server.server_join.retry_interval",
-    "Time between retries, as 500ms or 1m. [default: 30s]",
+    "Time between join retries, such as 500ms or 1m. [default: 30s]",
     callback=positive_seconds,
     metavar="DURATION",
 )
-@_count("--bootstrap-expect", "server.bootstrap_expect", "Number of servers to expect.")
+@_count("--bootstrap-expect", "server.bootstrap_expect", "Servers to wait for before bootstrap.")
 @_setting(
     "--encrypt",
     "server.encrypt",
-    "Gossip key, base64 of 16, 24 or 32 bytes; see keygen.",
+    "Gossip encryption key: 16, 24 or 32 bytes in base64. See `keygen`.",
     metavar="KEY",
 )
 @_setting(
     "--raft-protocol",
     "server.raft_protocol",
-    "How servers name each other in Raft: 2 by address, 3 by id. [default: 2]",
+    "Raft protocol version: 2 identifies servers by address, 3 by ID. [default: 2]",
     type=click.IntRange(2, 3),
     metavar="N",
 )
-@_switch("--acl-enabled", "acl.enabled", "Serve only those whose token allows it.")
+@_switch("--acl-enabled", "acl.enabled", "Enforce ACLs.")
 @_setting(
     "--profile",
     "gossip.profile",
-    "Gossip timings: lan, wan, local, nomad or paper. [default: nomad]",
+    "Gossip timing profile: lan, wan, local, nomad or paper. [default: nomad]",
     metavar="NAME",
 )
 @_setting(
     "--label",
     "gossip.label",
-    "Gossip only with agents of the same label. [default: none]",
+    "Gossip only with agents that have the same label. [default: none]",
     callback=_label,
     metavar="TEXT",
 )
 @_setting(
-    "--data-dir", "data_dir", "Where identity and keys are kept (absolute path).", metavar="DIR"
+    "--data-dir", "data_dir", "Absolute path of the directory for persistent state.", metavar="DIR"
 )
 @_switch("--leave-on-terminate", "leave_on_terminate", "Leave gracefully on SIGTERM.")
 @_switch("--leave-on-interrupt", "leave_on_interrupt", "Leave gracefully on SIGINT.")
-@_switch("--allow-faults", "gossip.allow_faults", "Open fault injection to the HTTP API.")
-@_switch("--fake-jobs", "server.fake_jobs", "Accept jobs and imitate them; nothing runs.")
-@_switch("--allow-any-serf", "gossip.allow_any_serf", "Admit members that are no Nomad servers.")
-@_setting(
-    "--journal", "gossip.journal", "Write all that the protocol does, for `replay`.", metavar="FILE"
-)
+@_switch("--allow-faults", "gossip.allow_faults", "Allow fault injection through the HTTP API.")
+@_switch("--fake-jobs", "server.fake_jobs", "Accept jobs and simulate them without running tasks.")
+@_switch("--allow-any-serf", "gossip.allow_any_serf", "Admit members that are not Nomad servers.")
+@_setting("--journal", "gossip.journal", "Write a protocol journal for `replay`.", metavar="FILE")
 @_setting(
     "--serf-rpc",
     "gossip.serf_rpc",
-    "Answer the `serf` command line there, as 127.0.0.1 (port 7373). [default: nowhere]",
+    "Serve RPC for the `serf` CLI at this address (default port 7373). [default: disabled]",
     metavar="ADDR",
 )
 @_setting(
@@ -150,13 +148,14 @@ _count = partial(_setting, type=click.IntRange(min=0), metavar="N")
     "TRACE, DEBUG, INFO, WARN or ERROR. [default: INFO]",
     metavar="LEVEL",
 )
-@_switch("--log-json", "log_json", "Log JSON, one object a line.")
+@_switch("--log-json", "log_json", "Write logs as JSON, one object per line.")
 @nomad_flags
 def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
-    """Run one agent until it is told to stop.
+    """Run an agent in the foreground.
 
-    Flags win over files. Nomad's spelling with one dash (-node) works too. SIGINT and SIGTERM stop
-    the agent at once with status 1, or with status 0 if it is configured to leave first.
+    Flags override configuration files. Nomad's single-dash spelling (-node) also works. SIGINT and
+    SIGTERM stop the agent immediately with status 1, or with status 0 if it is configured to leave
+    gracefully first.
     """
     from swimnomad.base.inputs import check_outputs
     from swimnomad.nomad.config.load import load_config
@@ -171,7 +170,7 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
         check_outputs([*named, *in_directories], {"the journal": Path(journal)})
     for warning in loaded.warnings:
         click.echo(f"==> {warning}", err=True)
-    # Modules stay. To look for garbage among them would take a twentieth of the start.
+    # Imports create little garbage, and collecting during them would add 5% to the startup time.
     gc.disable()
     from swimnomad.live.agent.program import run_agent
 
@@ -180,12 +179,13 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
 
 
 def flag_settings(given: Mapping[str, object]) -> dict[str, object]:
-    """The options that were given, by key; a switch that is off was not given."""
+    """Return the values of the options that were set, by configuration key."""
     is_client_only = given.get("client") and not given.get("server")
     keys = {**KEYS, **CLIENT_KEYS} if is_client_only else KEYS
     settings: dict[str, object] = {}
     for name, value in given.items():
-        is_off = value is False and name not in NOMAD_KEYS  # theirs can be told to be off
+        # Only the flags in NOMAD_KEYS accept `=false`; for the others, False means absent.
+        is_off = value is False and name not in NOMAD_KEYS
         if value is None or is_off or value == ():
             continue
         others = settings.get(keys[name])

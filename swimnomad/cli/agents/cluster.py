@@ -1,4 +1,4 @@
-"""`swimnomad cluster`: agents as processes on this machine."""
+"""`swimnomad cluster`: manage a cluster of agent processes on this machine."""
 
 from __future__ import annotations
 
@@ -27,10 +27,9 @@ CLIENT_HEADINGS = ("Client", "Process", "State", "HTTP API", "Node status")
 
 @click.group("cluster")
 def command() -> None:
-    """Start, show and stop a cluster of agents on this machine.
+    """Manage a local cluster of agents.
 
-    Several can run side by side. Then --base says which one is meant, by the address of its first
-    agent.
+    Several clusters can run at once. Use --base to select one by the address of its first agent.
     """
 
 
@@ -43,7 +42,7 @@ def _check_profile(name: str) -> str:
     from swimnomad.protocol.swim.config import PROFILES
 
     if name not in PROFILES:
-        raise click.BadParameter(f"unknown profile {name!r}: allowed are {', '.join(PROFILES)}")
+        raise click.BadParameter(f"expected one of {', '.join(PROFILES)}, got {name!r}")
     return name
 
 
@@ -55,7 +54,7 @@ def _check_profile(name: str) -> str:
     default=5,
     show_default=True,
     metavar="N",
-    help=f"How many servers, 1 to {NODES_MAX}.",
+    help=f"Number of servers, 1 to {NODES_MAX}.",
 )
 @option(
     "--clients",
@@ -63,7 +62,7 @@ def _check_profile(name: str) -> str:
     default=0,
     show_default=True,
     metavar="N",
-    help="How many client nodes beside them; their addresses follow.",
+    help="Number of client nodes. They use the addresses after those of the servers.",
 )
 @option(
     "--profile",
@@ -71,14 +70,14 @@ def _check_profile(name: str) -> str:
     show_default=True,
     metavar="NAME",
     callback=_check_profile,
-    help="Gossip timings: lan, wan, local, nomad or paper.",
+    help="Gossip timing profile: lan, wan, local, nomad or paper.",
 )
 @option(
     "--base",
     default="127.0.0.1",
     show_default=True,
     metavar="IP",
-    help="Address of the first agent; the others follow.",
+    help="Address of the first agent. The others use consecutive addresses.",
 )
 @option(
     "--raft-protocol",
@@ -88,18 +87,17 @@ def _check_profile(name: str) -> str:
     metavar="N",
     help="Raft protocol version, 2 or 3. `operator autopilot health` needs 3.",
 )
-@option("--allow-faults", is_flag=True, help="Open fault injection at every server.")
-@option("--serf-rpc", is_flag=True, help="Have every server answer the `serf` command line (7373).")
-@option("--detach", is_flag=True, help="Return when the cluster is ready; leave it running.")
+@option("--allow-faults", is_flag=True, help="Allow fault injection on every server.")
+@option("--serf-rpc", is_flag=True, help="Serve RPC for the `serf` CLI on each server (port 7373).")
+@option("--detach", is_flag=True, help="Exit once the cluster is ready and leave it running.")
 def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> int:  # noqa: ANN401
-    """Start servers s1, s2, ... and let them join and elect a leader.
+    """Start a cluster and wait until it elects a leader.
 
-    The leader keeps failed servers in its region until they are forced out (force-leave).
+    Servers are named s1, s2, ... and client nodes c1, c2, ... The cluster is ready once every
+    client node is. Failed servers remain Raft peers until you remove them with `force-leave`.
 
-    Client nodes are called c1, c2, ...; the cluster is ready when the servers list them as ready.
-
-    Without --detach the cluster lives until Ctrl-C. Another one can run beside it, at a --base from
-    which on its addresses are free, as 127.0.1.1.
+    Without --detach, the cluster runs until you press Ctrl-C. To start a second cluster, choose a
+    free address range with --base, such as 127.0.1.1.
     """
     import trio
 
@@ -107,9 +105,9 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> in
     from swimnomad.live.cluster.spec import ClusterSpec
 
     if nodes + clients > NODES_MAX:
-        text = f"--nodes and --clients: together at most {NODES_MAX}, not {nodes + clients}"
+        text = f"--nodes and --clients must add up to at most {NODES_MAX}, got {nodes + clients}"
         raise click.UsageError(text)
-    plan_places(base, nodes + clients)  # a base that cannot be is bad usage
+    plan_places(base, nodes + clients)  # Report an invalid --base as a usage error.
     spec = ClusterSpec(nodes, base=base, clients=clients, elects=True, **given)
     return trio.run(_up, spec, detach)
 
@@ -118,10 +116,10 @@ def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> in
 @base_option
 @json_option
 def status(*, base: str | None) -> Answers:
-    """Show every agent of a cluster.
+    """Show the status of every agent in a cluster.
 
-    Its process, state and addresses; how many members each server sees alive, and what the servers
-    say of each client node.
+    Lists each agent's process, state and addresses, the number of members that each server
+    considers alive, and the status of each client node.
     """
     import trio
 
@@ -140,10 +138,10 @@ def status(*, base: str | None) -> Answers:
 @command.command("down")
 @base_option
 def down(*, base: str | None) -> None:
-    """End every agent of a cluster and forget it.
+    """Stop every agent in a cluster.
 
-    They stop without leaving; what does not stop within 5 s is killed. Logs and data stay until
-    another cluster starts.
+    Agents stop without leaving, and are killed if they take more than 5 s. Logs and data are kept
+    until another cluster starts.
     """
     import trio
 
@@ -164,19 +162,19 @@ async def _up(spec: ClusterSpec, detach: bool) -> int:
         try:
             cluster = await clusters.bring_up(spec)
         except (OperationError, UsageError) as error:
-            # The command line is right, and it is certain what happened: nothing is left running.
+            # This is neither a usage error nor an unknown outcome: nothing is left running.
             raise clusters.ClusterRefusal(str(error)) from None
         _echo_nodes(await cluster.status())
         click.echo(f"Logs and data: {cluster.directory / 'nodes'}")
-        click.echo("In a browser each HTTP address shows the cluster as that agent sees it")
+        click.echo("Open an agent's HTTP address in a browser to see its view of the cluster")
         if detach:
-            click.echo(f"`swimnomad cluster down --base {spec.base}` takes the cluster down")
+            click.echo(f"Run `swimnomad cluster down --base {spec.base}` to stop the cluster")
         else:
-            click.echo("Ctrl-C takes the cluster down")
+            click.echo("Press Ctrl-C to stop the cluster")
             await cluster.wait_until_forgotten()
     if not interruption.cancelled_caught:
         if not detach:
-            click.echo("Another command took the cluster down")
+            click.echo("The cluster was stopped by another command")
         return 0
     if cluster is None:
         click.echo("swimnomad cluster up: interrupted; nothing is left running", err=True)
@@ -189,7 +187,7 @@ async def _up(spec: ClusterSpec, detach: bool) -> int:
 def _echo_down(cluster: LocalCluster) -> None:
     from swimnomad.live.cluster.registry import size_of
 
-    click.echo(f"Took down {size_of(cluster)}")
+    click.echo(f"Stopped {size_of(cluster)}")
 
 
 def _echo_nodes(nodes: Sequence[NodeStatus]) -> None:

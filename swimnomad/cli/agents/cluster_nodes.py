@@ -1,4 +1,4 @@
-"""`swimnomad cluster start`, `kill`, `pause`, `resume` and `logs`: single agents of a cluster."""
+"""`swimnomad cluster start`, `kill`, `pause`, `resume` and `logs`: control individual agents."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ if TYPE_CHECKING:
 LINES = 20
 FOLLOW_INTERVAL = 0.1
 REGISTRATION_TIME = 5.0
-"""Seconds that a started client may take until the servers call it ready."""
+"""Seconds to wait for the servers to mark a restarted client as ready."""
 
 base_option = option(
     "--base",
     metavar="IP",
-    help="Address of the cluster's first agent, if several clusters are up.",
+    help="Address of the cluster's first agent. Required if several clusters are running.",
 )
 NO_REASONS: Mapping[Condition, str] = {}
 _names = click.argument("names", metavar="NAME...", nargs=-1, required=True)
@@ -32,14 +32,14 @@ _names = click.argument("names", metavar="NAME...", nargs=-1, required=True)
 @_names
 @base_option
 def start(*, names: Sequence[str], base: str | None) -> None:
-    """Start agents that were killed or have stopped.
+    """Restart agents that were killed or have stopped.
 
-    Each has its name, address, data and flags as before. Returns when they answer.
+    Each agent keeps its name, address, data and flags. The command waits until they respond.
     """
     import trio
 
     cluster, chosen = _choose(
-        base, names, {"running": "running already", "paused": "paused: resume it"}
+        base, names, {"running": "already running", "paused": "paused; use `cluster resume`"}
     )
     with _refusals():
         cluster.check_free(chosen)
@@ -52,13 +52,13 @@ def start(*, names: Sequence[str], base: str | None) -> None:
 @_names
 @base_option
 def kill(*, names: Sequence[str], base: str | None) -> None:
-    """Kill agents, as a crash would (SIGKILL).
+    """Kill agents to simulate a crash (SIGKILL).
 
-    The others notice by themselves. `start` brings them back.
+    The other agents have to detect the failure. Use `cluster start` to restart a killed agent.
     """
     import trio
 
-    cluster, chosen = _choose(base, names, {"stopped": "stopped already"})
+    cluster, chosen = _choose(base, names, {"stopped": "already stopped"})
     for name in chosen:
         pid = cluster.pid(name)
         trio.run(cluster.kill, name)
@@ -69,8 +69,8 @@ def kill(*, names: Sequence[str], base: str | None) -> None:
 @_names
 @base_option
 def pause(*, names: Sequence[str], base: str | None) -> None:
-    """Freeze agents: they answer nobody (SIGSTOP)."""
-    cluster, chosen = _choose(base, names, {"stopped": "stopped", "paused": "paused already"})
+    """Pause agents so that they stop responding (SIGSTOP)."""
+    cluster, chosen = _choose(base, names, {"stopped": "stopped", "paused": "already paused"})
     for name in chosen:
         cluster.pause(name)
         click.echo(f"Paused {name} (process {cluster.pid(name)})")
@@ -80,7 +80,7 @@ def pause(*, names: Sequence[str], base: str | None) -> None:
 @_names
 @base_option
 def resume(*, names: Sequence[str], base: str | None) -> None:
-    """Let paused agents go on (SIGCONT)."""
+    """Resume paused agents (SIGCONT)."""
     cluster, chosen = _choose(base, names, {"stopped": "stopped", "running": "not paused"})
     for name in chosen:
         cluster.resume(name)
@@ -89,7 +89,7 @@ def resume(*, names: Sequence[str], base: str | None) -> None:
 
 @click.command("logs")
 @click.argument("names", metavar="[NAME...]", nargs=-1)
-@option("-f", "--follow", is_flag=True, help="Go on with new lines until Ctrl-C.")
+@option("-f", "--follow", is_flag=True, help="Keep printing new lines until Ctrl-C.")
 @option(
     "-n",
     "--lines",
@@ -97,18 +97,18 @@ def resume(*, names: Sequence[str], base: str | None) -> None:
     default=LINES,
     show_default=True,
     metavar="N",
-    help="How many of the last lines to show.",
+    help="Number of lines to show from the end of each log.",
 )
 @base_option
 def logs(*, names: Sequence[str], follow: bool, lines: int, base: str | None) -> None:
-    """Show the end of agents' logs; without a name those of all.
+    """Show the last lines of the agents' logs.
 
-    Also of agents that have stopped: the last lines say why.
+    Without NAME, shows the logs of all agents, including those that have stopped.
     """
     cluster, chosen = _choose(base, names)
     chosen = chosen or list(cluster.nodes)
     width = max(map(len, chosen))
-    with ExitStack() as stack, suppress(KeyboardInterrupt):  # Ctrl-C is how following ends
+    with ExitStack() as stack, suppress(KeyboardInterrupt):  # Ctrl-C is the normal end of -f.
         readers = {}
         for name in chosen:
             prefix = f"{name.ljust(width)} | " if len(chosen) > 1 else ""
@@ -130,7 +130,7 @@ async def _start(cluster: LocalCluster, name: str) -> None:
 
     await cluster.start(name)
     if cluster.nodes[name].role is Role.CLIENT:
-        with suppress(OperationError):  # without a leader nobody can register it now
+        with suppress(OperationError):  # A client cannot register while there is no leader.
             await cluster.wait_registered(REGISTRATION_TIME, [name])
 
 
@@ -153,7 +153,7 @@ def _echo_logs(readers: dict[str, LogReader]) -> None:
 
 
 def _follow(cluster: LocalCluster, readers: dict[str, LogReader]) -> None:
-    """Print what comes until the cluster is taken down."""
+    """Print new log lines until the cluster is stopped."""
     import time
 
     while cluster.is_remembered():
@@ -164,11 +164,11 @@ def _follow(cluster: LocalCluster, readers: dict[str, LogReader]) -> None:
 def _choose(
     base: str | None, names: Sequence[str], reasons: Mapping[Condition, str] = NO_REASONS
 ) -> tuple[LocalCluster, list[str]]:
-    """The cluster, and the nodes that are named, each once; `s3.global` is s3.
+    """Return the cluster and the named nodes without duplicates. `s3.global` means `s3`.
 
     Raises:
         click.UsageError: The cluster has no such node.
-        ClusterRefusal: One is in a condition that has a reason against it; none was touched.
+        ClusterRefusal: A node is in one of the states listed in `reasons`.
     """
     from swimnomad.base.suggestions import did_you_mean
     from swimnomad.live.cluster import registry as clusters
@@ -177,8 +177,8 @@ def _choose(
     chosen = list(dict.fromkeys(name.removesuffix(".global") for name in names))
     for name in chosen:
         if name not in cluster.nodes:
-            hint = did_you_mean(name, cluster.nodes) or f": there are {', '.join(cluster.nodes)}"
-            raise click.UsageError(f"no agent is called {name!r}{hint}")
+            hint = did_you_mean(name, cluster.nodes) or f"; agents: {', '.join(cluster.nodes)}"
+            raise click.UsageError(f"unknown agent {name!r}{hint}")
     conditions = {name: cluster.condition(name) for name in chosen}
     wrong = [f"{name} is {reasons[one]}" for name, one in conditions.items() if one in reasons]
     if wrong:
@@ -188,7 +188,7 @@ def _choose(
 
 @contextmanager
 def _refusals() -> Iterator[None]:
-    """Report failures without a word on the command line or on what may have happened."""
+    """Convert errors to `ClusterRefusal`, which implies neither bad usage nor a partial change."""
     from swimnomad.errors import OperationError, UsageError
     from swimnomad.live.cluster.registry import ClusterRefusal
 

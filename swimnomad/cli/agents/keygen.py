@@ -1,4 +1,4 @@
-"""`swimnomad keygen`: a gossip encryption key."""
+"""`swimnomad keygen`: generate a gossip encryption key."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ import click
 from swimnomad.cli.common.options import json_option
 
 KEY_BYTES = 32
-"""AES-256, as `nomad operator keygen` makes them."""
+"""Key length for AES-256, the same as in `nomad operator keygen`."""
 
 
 @click.command("keygen")
 @json_option
 def command() -> Iterator[dict[str, object]]:
-    """Print a new gossip encryption key.
+    """Generate a gossip encryption key.
 
-    It is the base64 of 32 random bytes: give it to every agent as --encrypt.
+    The key is 32 random bytes in base64. Pass it to every agent with --encrypt.
     """
     key = base64.b64encode(os.urandom(KEY_BYTES)).decode()
     yield {"Key": key}

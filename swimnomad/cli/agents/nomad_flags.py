@@ -1,8 +1,8 @@
-"""Flags that stand for one key of the configuration file each, and need no words of their own.
+"""Agent flags that map directly to one configuration key each.
 
-A command line written for Nomad works as its configuration file does: what means nothing here is
-kept, shown in `/v1/agent/self`, and changes nothing. Such flags stay out of the help text. Those
-about where the log goes do work, and Nomad has them as keys only.
+Most exist so that a command line written for Nomad is accepted. They are hidden from the help,
+appear in `/v1/agent/self`, and have no other effect. The logging flags do take effect; Nomad
+offers those only as configuration keys.
 """
 
 from __future__ import annotations
@@ -54,12 +54,12 @@ _SWITCHES = {
 }
 
 _LOG_KEYS = {
-    "log_file": ("PATH", str, "Write the log to files called after PATH, too; DIR/ for a folder."),
-    "log_rotate_bytes": ("N", int, "Begin another log file from this size on. [default: none]"),
-    "log_rotate_duration": ("DURATION", str, "Begin another after this time. [default: 24h]"),
-    "log_rotate_max_files": ("N", int, "Keep so many older ones. [default: all]"),
-    "enable_syslog": (None, bool, "Write the log to the system's, too."),
-    "syslog_facility": ("NAME", str, "Its part of that log. [default: LOCAL0]"),
+    "log_file": ("PATH", str, "Also log to files named after PATH. End a directory with a slash."),
+    "log_rotate_bytes": ("N", int, "Rotate the log file at this size. [default: no limit]"),
+    "log_rotate_duration": ("DURATION", str, "Rotate the log file at this age. [default: 24h]"),
+    "log_rotate_max_files": ("N", int, "Number of rotated log files to keep. [default: all]"),
+    "enable_syslog": (None, bool, "Also log to syslog."),
+    "syslog_facility": ("NAME", str, "Syslog facility. [default: LOCAL0]"),
 }
 
 NOMAD_KEYS = {
@@ -72,7 +72,7 @@ NOMAD_KEYS = {
         *((key, key) for key in _LOG_KEYS),
     )
 }
-"""Option -> the key of the configuration file that it sets."""
+"""The configuration key that each option sets."""
 
 Command = TypeVar("Command", bound=Callable[..., object])
 
@@ -81,18 +81,16 @@ Command = TypeVar("Command", bound=Callable[..., object])
 def _meta(pairs: tuple[str, ...]) -> dict[str, str] | None:
     for pair in pairs:
         if "=" not in pair:
-            raise click.BadParameter(
-                f"Error parsing Client.Meta value: {pair}; allowed is KEY=VALUE"
-            )
+            raise click.BadParameter(f"Error parsing Client.Meta value: {pair}; expected KEY=VALUE")
     return dict(pair.split("=", 1) for pair in pairs) or None
 
 
-# As in Go: alone it means true, and `-flag=false` is a value, too.
+# As in Go, a bare `-flag` means true, and `-flag=false` is accepted.
 _switch = partial(option, type=bool, is_flag=False, flag_value=True)
 
 
 def nomad_flags(command: Command) -> Command:
-    """Let a command take these flags."""
+    """Add Nomad's compatibility flags and the logging flags to a command."""
     for key, (metavar, kind, text) in reversed(_LOG_KEYS.items()):
         flag = f"--{key.replace('_', '-')}"
         if kind is bool:

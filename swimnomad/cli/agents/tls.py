@@ -1,4 +1,4 @@
-"""`swimnomad tls`: a certificate authority, and certificates for agents."""
+"""`swimnomad tls`: create a certificate authority and certificates for agents."""
 
 from __future__ import annotations
 
@@ -26,41 +26,41 @@ out_option = option(
     type=DIRECTORY,
     default=".",
     metavar="DIR",
-    help="Where the files go; made if it is not there. [default: here]",
+    help="Output directory, created if missing. [default: the current directory]",
 )
-force_option = option("--force", is_flag=True, help="Overwrite files that are there.")
+force_option = option("--force", is_flag=True, help="Overwrite existing files.")
 domain_option = option(
     "--domain",
     default="nomad",
     show_default=True,
     metavar="LABEL",
-    help="Last label of the names. Agents know no other than nomad.",
+    help="Last label of the certificate names. Agents only accept nomad.",
 )
 
 
 @click.group("tls")
 def command() -> None:
-    """Make an authority and certificates for TLS.
+    """Create a certificate authority and TLS certificates.
 
-    First `tls ca create`, once; then `tls cert create` for each role and region. Every agent gets
-    the authority's certificate as tls.ca_file, and its own as tls.cert_file and tls.key_file. The
-    authority's key stays with the person who makes certificates.
+    Run `tls ca create` once, then `tls cert create` for each role and region. On every agent, set
+    tls.ca_file to the CA certificate, and tls.cert_file and tls.key_file to the agent's own
+    certificate and key. Do not copy the CA key to the agents.
     """
 
 
 @command.group("ca")
 def authority() -> None:
-    """Make a certificate authority."""
+    """Manage the certificate authority."""
 
 
 @command.group("cert")
 def certificate() -> None:
-    """Make certificates."""
+    """Manage certificates."""
 
 
 @authority.command("create")
-@option("--common-name", default="", metavar="NAME", help="Name of the authority.")
-@option("--days", type=DAYS, default=1825, show_default=True, help="How long it is valid.")
+@option("--common-name", default="", metavar="NAME", help="Common name of the CA.")
+@option("--days", type=DAYS, default=1825, show_default=True, help="Validity period in days.")
 @domain_option
 @out_option
 @force_option
@@ -68,9 +68,9 @@ def certificate() -> None:
 def create_authority(
     *, common_name: str, days: int, domain: str, out: Path, force: bool
 ) -> Answers:
-    """Make a certificate authority.
+    """Create a certificate authority.
 
-    Writes <domain>-agent-ca.pem and <domain>-agent-ca-key.pem. Anyone who has the key can make
+    Writes `<domain>-agent-ca.pem` and `<domain>-agent-ca-key.pem`. Anyone with the key can issue
     certificates that all agents trust.
     """
     from swimnomad.live.tls import authority
@@ -82,16 +82,16 @@ def create_authority(
 
 
 @certificate.command("create")
-@option("--server", "roles", flag_value="server", multiple=True, help="For a server.")
-@option("--client", "roles", flag_value="client", multiple=True, help="For a client agent.")
-@option("--cli", "roles", flag_value="cli", multiple=True, help="For commands and browsers.")
-@option("--region", default="global", show_default=True, metavar="NAME", help="Its region.")
+@option("--server", "roles", flag_value="server", multiple=True, help="Certificate for a server.")
+@option("--client", "roles", flag_value="client", multiple=True, help="Certificate for a client.")
+@option("--cli", "roles", flag_value="cli", multiple=True, help="Certificate for CLIs or browsers.")
+@option("--region", default="global", show_default=True, metavar="NAME", help="Region name.")
 @domain_option
-@option("--ca", type=FILE, metavar="FILE", help="The authority. [default: in --out, of --domain]")
-@option("--key", type=FILE, metavar="FILE", help="Its key. [default: in --out, of --domain]")
-@option("--additional-dnsname", "names", multiple=True, metavar="NAME", help="One more DNS name.")
-@option("--additional-ipaddress", "addresses", multiple=True, metavar="IP", help="One more IP.")
-@option("--days", type=DAYS, default=365, show_default=True, help="How long it is valid.")
+@option("--ca", type=FILE, metavar="FILE", help="CA certificate. [default: the one in --out]")
+@option("--key", type=FILE, metavar="FILE", help="CA private key. [default: the one in --out]")
+@option("--additional-dnsname", "names", multiple=True, metavar="NAME", help="Add a DNS name.")
+@option("--additional-ipaddress", "addresses", multiple=True, metavar="IP", help="Add an IP.")
+@option("--days", type=DAYS, default=365, show_default=True, help="Validity period in days.")
 @out_option
 @force_option
 @json_option
@@ -108,16 +108,16 @@ def create_certificate(
     out: Path,
     force: bool,
 ) -> Answers:
-    """Make a certificate for an agent or its users.
+    """Create a certificate for a server, a client or the CLI.
 
-    One of --server, --client and --cli says who will use it. Writes <region>-<role>-<domain>.pem
-    and <region>-<role>-<domain>-key.pem. It is good for the names <role>.<region>.<domain> and
-    localhost and for 127.0.0.1; a server's lets its holder take part in the cluster as a server.
+    Specify exactly one of --server, --client and --cli. Writes `<region>-<role>-<domain>.pem` and
+    `<region>-<role>-<domain>-key.pem`. The certificate is valid for `<role>.<region>.<domain>`,
+    localhost and 127.0.0.1. Anyone with a server certificate and its key can join as a server.
     """
     from swimnomad.live.tls import authority
 
     if len(roles) != 1:
-        raise click.UsageError("exactly one of --server, --client and --cli is needed")
+        raise click.UsageError("exactly one of --server, --client and --cli is required")
     stem = f"{_file_part('--region', region)}-{roles[0]}-{_file_part('--domain', domain)}"
     signer = authority.KeyPair(
         _read("--ca", ca or out / f"{domain}-agent-ca.pem"),
@@ -137,7 +137,7 @@ def create_certificate(
 
 
 class Saved(NamedTuple):
-    """Where a certificate and its key are."""
+    """The paths of a saved certificate and its key."""
 
     certificate: Path
     key: Path
@@ -150,9 +150,9 @@ def _validity(days: int) -> Validity:
 
 
 def _file_part(name: str, value: str) -> str:
-    """A value that becomes part of a file's name."""
+    """Return the value of option `name` after checking that it is safe in a file name."""
     if not value or set(value) & set("/\0") or value.startswith("."):
-        raise click.UsageError(f"{name}: {value!r} cannot be part of a file's name")
+        raise click.UsageError(f"{name}: {value!r} cannot be used in a file name")
     return value
 
 
@@ -161,15 +161,16 @@ def _read(name: str, path: Path) -> bytes:
         return path.read_bytes()
     except OSError as error:
         why = error_text(error)
-        raise UsageError(f"{name} cannot be read: {path}: {why}; see `tls ca create`") from None
+        raise UsageError(f"{name}: cannot read {path}: {why}; see `tls ca create`") from None
 
 
 def _save(directory: Path, stem: str, pair: KeyPair, *, force: bool) -> Saved:
-    """Write both files, or none."""
+    """Write the certificate and its key, or neither."""
     saved = Saved(directory / f"{stem}.pem", directory / f"{stem}-key.pem")
-    there = [str(path) for path in saved if os.path.lexists(path)]
-    if there and not force:
-        raise UsageError(f"{' and '.join(there)}: already there; --force overwrites")
+    existing = [str(path) for path in saved if os.path.lexists(path)]
+    if existing and not force:
+        verb = "exists" if len(existing) == 1 else "exist"
+        raise UsageError(f"{' and '.join(existing)} already {verb}; use --force to overwrite")
     path = directory
     try:
         directory.mkdir(parents=True, exist_ok=True)
@@ -186,8 +187,8 @@ def _save(directory: Path, stem: str, pair: KeyPair, *, force: bool) -> Saved:
 
 
 def _write(path: Path, data: bytes, mode: int, *, force: bool) -> None:
-    """Make a file that has its mode from the first moment on; replace one only by force."""
-    # A file that is there is replaced as a whole: its mode may be wrong, an agent may read it now.
+    """Create a file with the given mode, replacing an existing one only if `force` is set."""
+    # Replace by renaming: the old file may have the wrong mode, or an agent may be reading it.
     target = path.with_name(f".{path.name}.new") if force else path
     if force:
         target.unlink(missing_ok=True)

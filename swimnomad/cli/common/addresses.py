@@ -1,4 +1,4 @@
-"""Addresses of agents as people write them."""
+"""Parsing of agent addresses given on the command line."""
 
 from __future__ import annotations
 
@@ -12,30 +12,30 @@ if TYPE_CHECKING:
 
 
 def read_agent_url(value: str) -> str:
-    """The address of an agent's HTTP API, without a slash at its end.
+    """Validate the URL of an agent's HTTP API and return it without a trailing slash.
 
     Raises:
-        UsageError: If it is none.
+        UsageError: If the URL is invalid.
     """
-    allowed = "allowed is http://HOST:PORT or https://HOST:PORT"
+    problem = f"expected http://HOST:PORT or https://HOST:PORT, got {value!r}"
     try:
         parts = urlsplit(value)
         port = parts.port
-        (parts.hostname or "").encode("idna")  # as resolvers want it: `a..b` is no name
+        (parts.hostname or "").encode("idna")  # Reject names such as `a..b`, as the resolver would.
     except ValueError:
-        raise UsageError(f"{value!r} is not the address of an agent: {allowed}") from None
+        raise UsageError(problem) from None
     beyond = parts.path.strip("/") or parts.query or parts.fragment or parts.username
     is_url = parts.scheme in ("http", "https") and parts.hostname and value == value.strip()
     if not is_url or port == 0 or beyond:
-        raise UsageError(f"{value!r} is not the address of an agent: {allowed}")
+        raise UsageError(problem)
     return value.rstrip("/")
 
 
 def read_serf_address(value: str) -> Address:
-    """`host:port` of a real Serf agent's RPC; the port may be missing.
+    """Parse the RPC address of a Serf agent, given as `host` or `host:port`.
 
     Raises:
-        UsageError: If it is none.
+        UsageError: If the address is invalid.
     """
     from swimnomad.base.names import Address
     from swimnomad.tools.report.serf_source import PORT
@@ -46,6 +46,6 @@ def read_serf_address(value: str) -> Address:
     except ValueError:
         host, port = None, None
     if not host or parts.netloc != value or parts.username or port == 0:
-        text = f"{value!r} is not the address of a Serf agent: allowed is HOST or HOST:PORT"
+        text = f"expected the HOST or HOST:PORT of a Serf agent, got {value!r}"
         raise UsageError(text)
     return Address(host, port or PORT)

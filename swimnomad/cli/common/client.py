@@ -1,4 +1,4 @@
-"""A blocking HTTP client of one agent; every failure says whether anything can have changed."""
+"""A blocking HTTP client for one agent, whose errors say whether a change may have been applied."""
 
 from __future__ import annotations
 
@@ -11,9 +11,9 @@ from typing import NamedTuple, TypeVar
 import httpx
 import msgspec
 
-from swimnomad.cli.common.failures import QuestionFailed
+from swimnomad.cli.common.failures import ReadFailed
 from swimnomad.cli.common.https import Trust, explain, make_context
-from swimnomad.cli.common.output import harmless_json
+from swimnomad.cli.common.output import escape_json
 from swimnomad.errors import OperationError, SwimnomadError
 from swimnomad.live.tls.failures import is_refusal, tls_error_in
 from swimnomad.nomad.api.reading import LogFrames, read_answer
@@ -21,9 +21,9 @@ from swimnomad.nomad.api.reading import LogFrames, read_answer
 BY_DEFAULT = Trust()
 CONNECT_TIMEOUT = 5.0
 ANSWER_TIMEOUT = 60.0
-"""Seconds. Above the longest wait of an agent: a join may try many addresses in turn."""
+"""Response timeout in seconds, long enough for a join that tries many addresses in turn."""
 SILENCE_MAX = 15.0
-"""Seconds without a byte of a log, which has a sign of life every second."""
+"""Read timeout in seconds for a log stream. Agents send a heartbeat every second."""
 ERROR_CHARACTERS_MAX = 500
 CERTAIN = (
     "No cluster leader",
@@ -32,25 +32,25 @@ CERTAIN = (
     "was not found in the Raft configuration",
     "the state was not replaced",
 )
-"""Parts of texts with status 500 that are said before anything is done."""
+"""Fragments of HTTP 500 errors that agents return before making any change."""
 
 Params = Iterable[tuple[str, str]]
 T = TypeVar("T")
 
 
 class AgentAnswer(NamedTuple):
-    """What the agent at `origin` said to a question or an order."""
+    """The body of a successful response, with the URL it came from."""
 
     origin: str
     content: bytes
-    to_order: bool
+    is_write: bool
 
     def read(self, kind: type[T]) -> T:
-        """The answer as a value of `kind`; see `read_answer`.
+        """Decode the response as `kind`; see `read_answer`.
 
         Raises:
-            QuestionFailed: If it is not one; for the answer to an order an `OperationError`, since
-                that may have been carried out.
+            ReadFailed: If the response to a read is invalid.
+            OperationError: If the response to a write is invalid; the write may have been applied.
         """
         try:
             return read_answer(self.content, kind)
@@ -58,54 +58,54 @@ class AgentAnswer(NamedTuple):
             raise self._misunderstood(str(error)) from None
 
     def text(self) -> str:
-        """The JSON, indented by four blanks, otherwise as it came; an empty answer is `{}`.
+        """Return the JSON body indented by four spaces, or `{}` if the body is empty.
 
         Raises:
-            QuestionFailed, OperationError: As `read`, if it is not JSON.
+            ReadFailed, OperationError: If the body is not JSON; see `read`.
         """
         try:
-            return harmless_json(msgspec.json.format(self.content or b"{}", indent=4).decode())
+            return escape_json(msgspec.json.format(self.content or b"{}", indent=4).decode())
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise self._misunderstood(str(error)) from None
 
     def _misunderstood(self, why: str) -> SwimnomadError:
-        text = f"{self.origin} answered what no agent does ({why}): is it one?"
+        text = f"{self.origin}: unexpected response ({why}); is this the address of an agent?"
         failed = OperationError(text, may_have_happened=True)
-        return failed if self.to_order else QuestionFailed(text)
+        return failed if self.is_write else ReadFailed(text)
 
 
 Answers = Iterator[AgentAnswer | dict[str, object]]
-"""What a command yields; see `json_option`."""
+"""The return type of a command that yields its JSON output; see `json_option`."""
 
 
 class AgentClient:
-    """One agent's HTTP API.
+    """A client for one agent's HTTP API.
 
-    `ask` is for questions (they raise `QuestionFailed`), `order` for what changes something: its
-    `OperationError` knows whether the change may have happened all the same.
+    `get` reads, and raises `ReadFailed`. `write` makes a change, and raises `OperationError`,
+    which records whether the change may have been applied despite the error.
     """
 
     def __init__(
         self, address: str, *, token: str = "", region: str = "", trust: Trust = BY_DEFAULT
     ) -> None:
-        """Nothing is asked yet.
+        """Create the client without connecting.
 
         Args:
             address: `http://host:port` or `https://host:port`.
-            token: For the header X-Nomad-Token.
-            region: Where requests are passed on to.
-            trust: How to speak TLS; counts for https only.
+            token: The ACL token for the X-Nomad-Token header.
+            region: The region that requests are forwarded to.
+            trust: TLS settings, used only for https.
 
         Raises:
-            UsageError: Files of `trust` cannot be used.
+            UsageError: If a file named in `trust` cannot be used.
         """
         self.address = address
         url = httpx.URL(address)
         self._name = trust.server_name or url.host
-        # What certificate is asked for; httpx knows no other way to name another than the host.
+        # This extension is the only way to make httpx verify a name other than the URL's host.
         self._extensions = {"sni_hostname": trust.server_name} if trust.server_name else {}
         self._verify = make_context(trust) if url.scheme == "https" else False
-        # No proxy from the environment: an agent is asked directly, most of all on loopback.
+        # Ignore proxy settings in the environment: agents, often on loopback, are reached directly.
         self._http = httpx.Client(
             base_url=address,
             params={"region": region} if region else {},
@@ -120,10 +120,10 @@ class AgentClient:
         self._http.close()
 
     def for_many(self, timeout: float) -> httpx.AsyncClient:
-        """A client for tasks that ask any number of agents as this one is asked.
+        """Return an async client with the same token and TLS settings, for use with any agent.
 
         Args:
-            timeout: Seconds for an answer.
+            timeout: Response timeout in seconds.
         """
 
         async def name_host(request: httpx.Request) -> None:
@@ -138,7 +138,7 @@ class AgentClient:
             event_hooks={"request": [name_host]},
         )
 
-    def ask(
+    def get(
         self,
         path: str,
         params: Params = (),
@@ -146,33 +146,31 @@ class AgentClient:
         accept: Collection[int] = (),
         timeout: float = ANSWER_TIMEOUT,
     ) -> AgentAnswer:
-        """GET `path`, from the root, as `/v1/agent/members`.
+        """Send a GET request and return the response.
 
         Args:
-            path: Without the address.
+            path: An absolute path, such as `/v1/agent/members`.
             params: Query parameters, in order; names may repeat.
-            accept: Statuses beside 200 whose body is an answer too.
-            timeout: Seconds for the agent to answer.
+            accept: Status codes to treat as success, in addition to 200.
+            timeout: Response timeout in seconds.
 
         Raises:
-            QuestionFailed: If there was no answer, or an error.
+            ReadFailed: If the agent is unreachable or returns an error.
         """
         answer = self._get(path, params, accept, timeout)
-        return AgentAnswer(f"{self.address}{path}", answer.content, to_order=False)
+        return AgentAnswer(f"{self.address}{path}", answer.content, is_write=False)
 
     def download(self, path: str, params: Params = ()) -> bytes:
-        """GET a file whose checksum stands in the header `Digest`.
+        """Download a file and verify it against the `Digest` header.
 
         Raises:
-            QuestionFailed: If there was no answer, an error, or a file that is not whole.
+            ReadFailed: If the request fails or the checksum does not match.
         """
         answer = self._get(path, params)
         digest = base64.b64encode(hashlib.sha256(answer.content).digest()).decode()
         if answer.headers.get("Digest") != f"sha-256={digest}":
-            why = (
-                "its checksum does not match" if "Digest" in answer.headers else "it has no Digest"
-            )
-            raise QuestionFailed(f"{self.address}{path}: the answer is damaged: {why}")
+            why = "checksum mismatch" if "Digest" in answer.headers else "no Digest header"
+            raise ReadFailed(f"{self.address}{path}: corrupt download: {why}")
         return answer.content
 
     def _get(
@@ -190,16 +188,16 @@ class AgentClient:
                 timeout=httpx.Timeout(timeout, connect=CONNECT_TIMEOUT),
             )
         except httpx.HTTPError as error:
-            raise QuestionFailed(self._unreachable(error)) from error
+            raise ReadFailed(self._unreachable(error)) from error
         if answer.status_code != 200 and answer.status_code not in accept:
-            raise QuestionFailed(self._refusal("GET", path, answer))
+            raise ReadFailed(self._refusal("GET", path, answer))
         return answer
 
     def log(self, path: str, params: Params) -> Iterator[bytes]:
-        """GET a stream of log frames from `path`; their text as it comes, until the agent ends it.
+        """Yield the text of a log stream as it arrives, until the agent closes the stream.
 
         Raises:
-            QuestionFailed: If there is no log, or the agent fell silent.
+            ReadFailed: If the request fails or the stream times out.
         """
         timeout = httpx.Timeout(SILENCE_MAX, connect=CONNECT_TIMEOUT)
         try:
@@ -211,12 +209,12 @@ class AgentClient:
             ) as answer:
                 if answer.status_code != 200:
                     answer.read()
-                    raise QuestionFailed(self._refusal("GET", path, answer))
+                    raise ReadFailed(self._refusal("GET", path, answer))
                 yield from _log_texts(answer.iter_bytes(), f"{self.address}{path}")
         except httpx.HTTPError as error:
-            raise QuestionFailed(self._unreachable(error)) from error
+            raise ReadFailed(self._unreachable(error)) from error
 
-    def order(
+    def write(
         self,
         path: str,
         params: Params = (),
@@ -225,17 +223,17 @@ class AgentClient:
         body: object = None,
         timeout: float = ANSWER_TIMEOUT,
     ) -> AgentAnswer:
-        """PUT or DELETE `path`.
+        """Send a PUT or DELETE request and return the response.
 
         Args:
-            path: Without the address.
+            path: An absolute path, such as `/v1/agent/join`.
             params: Query parameters, in order; names may repeat.
             method: PUT or DELETE.
-            body: What is sent: bytes as they are, anything else as JSON; None sends nothing.
-            timeout: Seconds for the agent to answer.
+            body: Bytes to send unchanged, a value to send as JSON, or None for no body.
+            timeout: Response timeout in seconds.
 
         Raises:
-            OperationError: If the agent did not say that it is done.
+            OperationError: If the agent does not confirm the change.
         """
         try:
             answer = self._http.request(
@@ -249,67 +247,67 @@ class AgentClient:
         except (httpx.ConnectError, httpx.ConnectTimeout) as error:
             raise OperationError(self._unreachable(error), may_have_happened=False) from error
         except httpx.HTTPError as error:
-            # The request may have arrived, unless the agent did not even want to speak TLS with us.
+            # The request may have arrived, unless the agent rejected the TLS handshake.
             unknown = not is_refusal(error)
             raise OperationError(self._unreachable(error), may_have_happened=unknown) from error
         if answer.status_code != 200:
-            # 4xx and 501 are said before anything is done; other 5xx somewhere on the way.
+            # Agents return 4xx and 501 before making a change; other 5xx errors can come midway.
             unknown = answer.status_code >= 500 and answer.status_code != 501
             refusal = self._refusal(method, path, answer)
             if unknown and any(text in answer.text for text in CERTAIN):
                 unknown = False
-                refusal += "; nothing was changed"  # which a 500 alone does not tell
+                refusal += "; nothing was changed"  # The status code alone does not imply this.
             raise OperationError(refusal, may_have_happened=unknown)
-        return AgentAnswer(f"{self.address}{path}", answer.content, to_order=True)
+        return AgentAnswer(f"{self.address}{path}", answer.content, is_write=True)
 
     def _unreachable(self, error: httpx.HTTPError) -> str:
-        """Why there is no answer, in words."""
+        """Return the error message for a request that got no response."""
         if tls_error_in(error):
-            return f"agent at {self.address}: no TLS: {explain(error, self._name)}"
+            return f"agent at {self.address}: TLS failed: {explain(error, self._name)}"
         match error:
             case httpx.ConnectTimeout():
-                why = f"no connection within {CONNECT_TIMEOUT:g} s"
+                why = f"connection timed out after {CONNECT_TIMEOUT:g} s"
             case httpx.TimeoutException():
-                why = f"no answer within {ANSWER_TIMEOUT:g} s"
+                why = f"no response within {ANSWER_TIMEOUT:g} s"
             case httpx.ConnectError():
-                why = f"no connection ({error})"
+                why = f"cannot connect ({error})"
             case _:
-                why = f"the connection broke ({one_line(str(error)) or type(error).__name__})"
+                why = f"connection lost ({one_line(str(error)) or type(error).__name__})"
         return f"agent at {self.address}: {why}; is it running? (set --address or NOMAD_ADDR)"
 
     def _refusal(self, method: str, path: str, answer: httpx.Response) -> str:
         text = one_line(answer.text)[:ERROR_CHARACTERS_MAX] or answer.reason_phrase
-        if answer.headers.get("Content-Type", "").startswith("text/html"):  # agents refuse in words
-            text = f"{answer.reason_phrase} by a web page: is it an agent?"
-        if answer.status_code == 501:  # Nomad has the same two words for a wrong method
-            text += ": this agent does not run the role (server or client) that it takes"
+        if answer.headers.get("Content-Type", "").startswith("text/html"):  # Agents use plain text.
+            text = f"{answer.reason_phrase} as an HTML page; is this the address of an agent?"
+        if answer.status_code == 501:  # Nomad uses the same text for a wrong HTTP method.
+            text += ": this agent is not running in the required mode (server or client)"
         if answer.status_code == 403 and "allow_faults" in text:
             text += ", or with --allow-faults"
         where = f"agent at {self.address}: {method} {path}"
-        return f"{where} was answered {answer.status_code} {text}"
+        return f"{where} returned {answer.status_code} {text}"
 
 
 def _log_texts(chunks: Iterable[bytes], origin: str) -> Iterator[bytes]:
-    """The texts of a log's frames."""
-    frames, has_begun = LogFrames(), False
+    """Yield the text of each frame in a log stream."""
+    frames, has_data = LogFrames(), False
     for chunk in chunks:
-        has_begun = True
+        has_data = True
         try:
             yield from filter(None, frames.feed(chunk))
         except msgspec.DecodeError as error:
-            why = f"{origin} answered what no agent does ({error}): is it one?"
-            raise QuestionFailed(why) from None
-    if frames.rest:  # what went wrong on the way is written behind the frames
+            why = f"{origin}: unexpected response ({error}); is this the address of an agent?"
+            raise ReadFailed(why) from None
+    if frames.rest:  # Agents append a mid-stream error as plain text after the last frame.
         why = one_line(frames.rest.decode(errors="replace"))
-        raise QuestionFailed(f"{origin} ended the log: {why}")
-    if not has_begun:  # nor was there a sign of life: so servers refuse a token that they lack
-        raise QuestionFailed(f"{origin} has no log for us: is the token a known one?")
+        raise ReadFailed(f"{origin} closed the log stream: {why}")
+    if not has_data:  # Servers reject an unknown token by closing without even a heartbeat.
+        raise ReadFailed(f"{origin} returned an empty log stream; is the token valid?")
 
 
 def one_line(text: str) -> str:
-    """A multi-line error of an agent as one line.
+    """Collapse an agent's multi-line error message into one line.
 
-    Nomad lists several causes as `2 errors occurred:` and one line each, marked with TAB and `*`.
+    Nomad formats multiple errors as `2 errors occurred:`, followed by a bulleted line for each.
     """
     items = re.findall(r"^\t\* (.*)", text, re.MULTILINE)
     return "; ".join(items) or " ".join(text.split())

@@ -1,4 +1,4 @@
-"""What went wrong, as one sentence and an exit status."""
+"""Conversion of errors to one-line messages and exit statuses."""
 
 from __future__ import annotations
 
@@ -17,25 +17,21 @@ BAD_USAGE = 2
 STDOUT = Path("-")
 
 
-class QuestionFailed(SwimnomadError):
-    """An agent could not be asked, or refused to answer. Questions change nothing."""
+class ReadFailed(SwimnomadError):
+    """A read request to an agent failed. Nothing was changed."""
 
 
 class CheckFailed(SwimnomadError):
-    """The command did its work, and what it was to make sure of is not so."""
+    """The command ran, but the condition that it checks is false."""
 
 
 class FileNotWritten(SwimnomadError):
-    """The command did its work, and what came out could not be written where it was wanted."""
+    """The command ran, but an output file could not be written."""
 
 
 @contextmanager
 def writing(path: Path) -> Iterator[None]:
-    """Say which file could not be written, and why.
-
-    Raises:
-        FileNotWritten: In place of an `OSError`.
-    """
+    """Convert an `OSError` in the block to a `FileNotWritten` that names `path`."""
     try:
         yield
     except OSError as error:
@@ -71,10 +67,10 @@ class Unwritten:
 
 
 def write_json(data: bytes, path: Path) -> None:
-    """Write JSON to a file; `-` prints it.
+    """Write JSON to a file, or to standard output if `path` is `-`.
 
     Raises:
-        FileNotWritten: As `writing`.
+        FileNotWritten: If the file cannot be written.
     """
     if path == STDOUT:
         click.echo(data)
@@ -84,11 +80,11 @@ def write_json(data: bytes, path: Path) -> None:
 
 
 def exit_status(error: Exception) -> int | None:
-    """The exit status that `error` stands for; None for our own mistakes (let them be seen)."""
+    """Return the exit status for `error`, or None for a bug that should show a traceback."""
     match error:
         case click.UsageError() | click.FileError() | UsageError():
             return BAD_USAGE
-        case UnicodeEncodeError(reason="surrogates not allowed"):  # as Python keeps such bytes
+        case UnicodeEncodeError(reason="surrogates not allowed"):  # An argument is not valid UTF-8.
             return BAD_USAGE
         case click.ClickException() | click.Abort() | SwimnomadError():
             return OPERATION_FAILED
@@ -97,11 +93,11 @@ def exit_status(error: Exception) -> int | None:
 
 
 def describe(error: Exception, words: Sequence[str] = ()) -> str:
-    """One sentence for standard error: which command, what was wrong, what is allowed.
+    """Return the message to print for an error.
 
     Args:
-        error: One that has an exit status.
-        words: The command line, for what Click has cut out of it.
+        error: An error for which `exit_status` returns a status.
+        words: The command-line arguments, used to recover options that Click split up.
     """
     match error:
         case click.exceptions.NoArgsIsHelpError():
@@ -114,17 +110,17 @@ def describe(error: Exception, words: Sequence[str] = ()) -> str:
         case UnicodeEncodeError():
             return f"swimnomad: {error.object!r} is not UTF-8 text"
         case click.Abort():
-            return "swimnomad: interrupted; what was under way may or may not have happened"
+            return "swimnomad: interrupted; the operation in progress may or may not have completed"
         case OperationError(may_have_happened=True):
-            return f"swimnomad: {error} (outcome unknown: it may have happened)"
+            return f"swimnomad: {error} (outcome unknown: the change may have been applied)"
         case UsageError() if "\n" in str(error):  # one line per error of a file
             return "\n".join(f"swimnomad: {line}" for line in str(error).split("\n"))
-        case _:  # what is refused has not happened, and needs no remark
+        case _:  # The operation had no effect, so the message needs no caveat.
             return f"swimnomad: {error}"
 
 
 def _usage_text(error: click.UsageError, words: Sequence[str]) -> str:
-    """Click's words, with what is allowed where Click does not name it, as one line."""
+    """Return Click's usage error as one line, adding the valid choices where Click omits them."""
     match error:
         case click.NoSuchOption(ctx=click.Context() as ctx):
             known = _options_of(ctx, hidden=True)
@@ -132,11 +128,12 @@ def _usage_text(error: click.UsageError, words: Sequence[str]) -> str:
             named = next((w for w in words if w.startswith(error.option_name)), error.option_name)
             close = did_you_mean(named.partition("=")[0], known)
             allowed = ", ".join(_options_of(ctx, hidden=False))
-            text = f"unknown option {named}: allowed are {allowed}{close}"
+            text = f"unknown option {named}: expected one of {allowed}{close}"
         case click.NoSuchCommand(ctx=click.Context(command=click.Group() as group) as ctx):
             known = group.list_commands(ctx)
             close = did_you_mean(error.command_name, known)
-            text = f"unknown command {error.command_name!r}: allowed are {', '.join(known)}{close}"
+            allowed = ", ".join(known)
+            text = f"unknown command {error.command_name!r}: expected one of {allowed}{close}"
         case click.MissingParameter(param=click.Argument() as argument):
             text = f"{argument.make_metavar(error.ctx or _BARE)} is missing"
         case click.MissingParameter(param=click.Option() as option):
@@ -145,7 +142,7 @@ def _usage_text(error: click.UsageError, words: Sequence[str]) -> str:
             is_option = isinstance(parameter, click.Option)
             name = max(parameter.opts, key=len) if is_option else parameter.name
             message = error.message.removesuffix(".")
-            # Click names its type: 'x' is not a valid integer range.
+            # Click's message exposes its type name: 'x' is not a valid integer range.
             message = re.sub(r"is not a valid integer( range)?$", "is not an integer", message)
             text = f"{name}: {message}{_close_choice(parameter, message)}"
         case click.BadParameter(param_hint=str(name)):
@@ -159,7 +156,7 @@ def _usage_text(error: click.UsageError, words: Sequence[str]) -> str:
 
 
 def _options_of(ctx: click.Context, *, hidden: bool) -> list[str]:
-    """The options of a command in their long spelling, with those that no help shows or without."""
+    """Return the long option names of a command, including hidden ones if `hidden` is set."""
     shown = [
         parameter
         for parameter in ctx.command.get_params(ctx)
@@ -169,7 +166,7 @@ def _options_of(ctx: click.Context, *, hidden: bool) -> list[str]:
 
 
 def _close_choice(parameter: click.Parameter, message: str) -> str:
-    """The word that was meant, where Click says `'outt' is not one of 'in', 'out'`."""
+    """Return a spelling suggestion for an error such as `'outt' is not one of 'in', 'out'`."""
     found = re.match(r"'(.*?)' is not one of ", message)
     if found is None or not isinstance(parameter.type, click.Choice):
         return ""

@@ -1,4 +1,4 @@
-"""How a command speaks TLS to an agent, and what to do when that fails."""
+"""TLS settings for connections to an agent, and hints for TLS errors."""
 
 from __future__ import annotations
 
@@ -11,10 +11,10 @@ from swimnomad.live.tls.failures import NOT_TLS, describe_failure
 
 
 class Trust(NamedTuple):
-    """The options about TLS. Empty texts are not set.
+    """The TLS options of a command. An empty string means that the option is not set.
 
-    Without `ca_cert` the system's authorities are trusted. `server_name` is asked for (and must
-    be in the certificate) in place of the host in the address. `skip_verify` believes anyone.
+    Without `ca_cert`, the system's CAs are trusted. `server_name` replaces the URL's host for SNI
+    and certificate verification. `skip_verify` disables verification.
     """
 
     ca_cert: str = ""
@@ -25,7 +25,7 @@ class Trust(NamedTuple):
 
 
 def make_context(trust: Trust) -> ssl.SSLContext:
-    """A context of the standard library that does as `trust` says.
+    """Return an `SSLContext` configured from `trust`.
 
     Raises:
         UsageError: A file cannot be used, or only one of certificate and key is given.
@@ -43,54 +43,54 @@ def make_context(trust: Trust) -> ssl.SSLContext:
         given, missing = "--client-cert", "--client-key"
         if trust.client_key:
             given, missing = missing, given
-        raise UsageError(f"{given} is given without {missing}: both are needed, or none")
+        raise UsageError(f"{given} requires {missing}")
     if trust.client_cert:
-        _show(context, trust.client_cert, trust.client_key)
+        _load_client_certificate(context, trust.client_cert, trust.client_key)
     return context
 
 
 def _trust_only(context: ssl.SSLContext, path: str) -> None:
     _check_readable("--ca-cert", path)
-    # As agents do: whatever is in the file is trusted, roots or not.
+    # Like agents, trust every certificate in the file, even if it is not a root.
     context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
     try:
         context.load_verify_locations(cafile=path)
     except OSError:
-        text = f"--ca-cert cannot be used: {path} holds no certificate in PEM form"
+        text = f"--ca-cert: {path} contains no PEM certificate"
         raise UsageError(text) from None
 
 
-def _show(context: ssl.SSLContext, certificate: str, key: str) -> None:
+def _load_client_certificate(context: ssl.SSLContext, certificate: str, key: str) -> None:
     _check_readable("--client-cert", certificate)
     _check_readable("--client-key", key)
     try:
-        # The password is there so that OpenSSL never asks for one.
+        # Pass an empty password so that OpenSSL never prompts for one.
         context.load_cert_chain(certificate, key, password=lambda: "")
     except (OSError, ValueError) as error:
         if isinstance(error, ssl.SSLError) and error.reason == "KEY_VALUES_MISMATCH":
-            why = "the key is not that of the certificate"
+            why = "the key does not match the certificate"
         else:
-            why = "no certificate and key in PEM form, the key without a password"
+            why = "expected a PEM certificate and an unencrypted PEM key"
         raise UsageError(
             f"--client-cert {certificate} and --client-key {key} cannot be used: {why}"
         ) from None
 
 
 def _check_readable(option: str, path: str) -> None:
-    """Refuse a file that is not there: OpenSSL does not say which of two it was."""
+    """Raise `UsageError` for an unreadable file, because OpenSSL's errors omit the file name."""
     try:
         with Path(path).open("rb"):
             pass
     except OSError as error:
-        raise UsageError(f"{option} cannot be read: {path}: {error_text(error)}") from None
+        raise UsageError(f"{option}: cannot read {path}: {error_text(error)}") from None
 
 
 def explain(error: BaseException, host: str) -> str:
-    """Why TLS with an agent failed, and which option may help.
+    """Return the cause of a TLS failure, with a hint about the option that may fix it.
 
     Args:
-        error: One in which `tls_error_in` finds something.
-        host: The name that the agent's certificate must have.
+        error: An error that `tls_error_in` recognizes.
+        host: The name expected in the agent's certificate.
     """
     why = describe_failure(error, name=host)
     hint = next((hint for words, hint in _HINTS if words in why), "")
@@ -98,9 +98,9 @@ def explain(error: BaseException, host: str) -> str:
 
 
 _HINTS = (
-    ("signed by", "set --ca-cert or NOMAD_CACERT to the file of its authority"),
-    ("not valid for the name", "set --tls-server-name or NOMAD_TLS_SERVER_NAME to a name it has"),
+    ("signed by", "set --ca-cert or NOMAD_CACERT to the agent's CA certificate"),
+    ("not valid for the name", "set --tls-server-name or NOMAD_TLS_SERVER_NAME to a valid name"),
     ("wants a certificate", "set --client-cert and --client-key"),
-    ("does not know the authority", "is --client-cert of its authority?"),
-    (NOT_TLS, "is its address http://?"),
+    ("does not know the authority", "is --client-cert signed by the agent's CA?"),
+    (NOT_TLS, "should the address start with http://?"),
 )

@@ -1,4 +1,4 @@
-"""Signals that end a command which has processes to take down first."""
+"""Signal handling for commands that must stop their child processes before they exit."""
 
 from __future__ import annotations
 
@@ -15,20 +15,20 @@ ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 @asynccontextmanager
 async def cancelled_by_signals() -> AsyncIterator[trio.CancelScope]:
-    """Cancel the block when the first ending signal comes; further ones change nothing.
+    """Cancel the block on the first SIGINT, SIGTERM or SIGHUP, and ignore later ones.
 
-    The block's own clean-up must be bounded in time, since no second Ctrl-C cuts it short. The
-    scope tells afterwards whether it was: `cancelled_caught`.
+    Cleanup in the block must be time-limited, because a second Ctrl-C does not interrupt it. Check
+    `cancelled_caught` on the yielded scope to find out whether a signal arrived.
     """
     scope = trio.CancelScope()
     with trio.open_signal_receiver(*ENDING) as signals:
 
-        async def heed() -> None:
+        async def cancel_on_signal() -> None:
             async for _ in signals:
                 scope.cancel()
 
         async with plain_nursery() as nursery:
-            nursery.start_soon(heed)
+            nursery.start_soon(cancel_on_signal)
             with scope:
                 yield scope
             nursery.cancel_scope.cancel()
@@ -36,17 +36,15 @@ async def cancelled_by_signals() -> AsyncIterator[trio.CancelScope]:
 
 @contextmanager
 def endings_as_interrupts() -> Iterator[None]:
-    """Let SIGTERM and SIGHUP do what Ctrl-C does: for code that cleans up after that one only.
-
-    A shell lets the jobs that a script starts in the background ignore SIGINT. Not here: what is
-    ignored could not be raised either, and nothing but SIGKILL would end the command.
-    """
+    """Make SIGTERM and SIGHUP act like Ctrl-C, for code that cleans up on `KeyboardInterrupt`."""
 
     def interrupt(*_: object) -> None:
         signal.raise_signal(signal.SIGINT)
 
     others = (signal.SIGTERM, signal.SIGHUP)
     previous = {number: signal.signal(number, interrupt) for number in others}
+    # Background jobs of a shell script start with SIGINT ignored. Restore it, or the forwarded
+    # signals would be ignored too and only SIGKILL could stop the command.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:
         previous[signal.SIGINT] = signal.signal(signal.SIGINT, signal.default_int_handler)
     try:

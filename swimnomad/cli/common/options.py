@@ -1,4 +1,4 @@
-"""Options as all commands share them: Nomad's single-dash spelling, and how to reach an agent."""
+"""Shared options: Nomad's single-dash spelling, --json, and the agent connection options."""
 
 from __future__ import annotations
 
@@ -27,9 +27,9 @@ Decorator = Callable[[Callable[..., object]], Callable[..., object]]
 
 
 class NomadOption(click.Option):
-    """An option that also answers to one dash (`-node` beside `--node`), as Nomad's flags do.
+    """An option that also accepts Nomad's single-dash spelling: `-node` as well as `--node`.
 
-    The single-dash form stays out of help texts: one spelling is enough to learn.
+    The help shows only the double-dash form.
     """
 
     def add_to_parser(self, parser: _OptionParser, ctx: click.Context) -> None:
@@ -46,9 +46,9 @@ option = functools.partial(click.option, cls=NomadOption)
 
 
 def option_reader(read: Callable[[Given], Read]) -> Callable[..., Read | None]:
-    """Make a `callback` for an option out of what reads its value, if it is given.
+    """Turn a parsing function into a Click callback that skips absent values.
 
-    A `UsageError` becomes one that names the option.
+    A `UsageError` from the function is reported with the option's name.
     """
 
     def callback(_ctx: click.Context, _param: click.Parameter, value: Given | None) -> Read | None:
@@ -68,7 +68,7 @@ def option_seconds(text: str) -> float:
     if advice := comma_advice(text):
         raise UsageError(f"a number cannot contain a comma, got {text!r}; {advice}")
     seconds = duration_seconds(text)
-    # Go's parser applies its upper limit and words the error.
+    # Go's parser enforces the upper limit and supplies the error message.
     return parse_duration(text if seconds is None else f"{seconds:.9f}s")
 
 
@@ -82,9 +82,9 @@ def go_duration(text: str) -> str:
 
 @option_reader
 def positive_seconds(text: str) -> float:
-    """A duration above 0."""
+    """Return the seconds in a duration, which must be greater than zero."""
     if (seconds := option_seconds(text)) <= 0:
-        raise UsageError(f"{text!r} must be above 0, as 30s")
+        raise UsageError(f"must be greater than 0s, got {text}")
     return seconds
 
 
@@ -92,21 +92,21 @@ def positive_seconds(text: str) -> float:
 def _check_token(value: str) -> str:
     if not (value.isascii() and (value.isprintable() or not value)):
         # The value itself stays out of the message: it may be a secret with a stray newline.
-        raise click.BadParameter("a token is printable ASCII text (a UUID of 36 characters)")
-    return value.strip()  # blanks around it are no part of a header, and `nomad` drops them, too
+        raise click.BadParameter("a token must be printable ASCII (a 36-character UUID)")
+    return value.strip()  # Headers cannot have surrounding spaces; `nomad` strips them too.
 
 
 @option_reader
 def _check_server_name(value: str) -> str:
     labels = value.removesuffix(".").split(".")
     if value and not (value.isascii() and all(0 < len(label) < 64 for label in labels)):
-        raise click.BadParameter(f"{value!r} is not a name such as server.global.nomad")
+        raise click.BadParameter(f"expected a name such as server.global.nomad, got {value!r}")
     return value
 
 
 def _shared(flag: str, variable: str, about: str, otherwise: str = "", **more: Any) -> Decorator:  # noqa: ANN401
-    """An option that an environment variable of Nomad sets, too; `otherwise` is for people."""
-    text = f"{about}; also {variable}." + (f" [default: {otherwise}]" if otherwise else "")
+    """Return an option backed by an environment variable; `otherwise` describes its default."""
+    text = f"{about}. [env: {variable}]" + (f" [default: {otherwise}]" if otherwise else "")
     return option(flag, envvar=variable, help=text, **{"default": "", **more})
 
 
@@ -114,54 +114,55 @@ _AGENT_OPTIONS: tuple[Decorator, ...] = (
     _shared(
         "--address",
         "NOMAD_ADDR",
-        "HTTP API of the agent to ask",
+        "Address of the agent's HTTP API",
         default=DEFAULT_ADDRESS,
         show_default=True,
         metavar="URL",
         callback=option_reader(read_agent_url),
     ),
-    _shared("--token", "NOMAD_TOKEN", "ACL token to send", metavar="UUID", callback=_check_token),
+    _shared("--token", "NOMAD_TOKEN", "ACL token", metavar="UUID", callback=_check_token),
     _shared(
         "--region",
         "NOMAD_REGION",
-        "Region to pass the request on to",
-        "the agent's",
+        "Region to forward the request to",
+        "the agent's region",
         metavar="NAME",
     ),
     _shared(
         "--ca-cert",
         "NOMAD_CACERT",
-        "Authorities to trust for https",
-        "the system's",
+        "CA certificates for verifying the agent",
+        "the system CAs",
         metavar="FILE",
     ),
-    _shared("--client-cert", "NOMAD_CLIENT_CERT", "Certificate to show for https", metavar="FILE"),
-    _shared("--client-key", "NOMAD_CLIENT_KEY", "Key of that certificate", metavar="FILE"),
+    _shared("--client-cert", "NOMAD_CLIENT_CERT", "TLS client certificate", metavar="FILE"),
+    _shared("--client-key", "NOMAD_CLIENT_KEY", "Private key for --client-cert", metavar="FILE"),
     _shared(
         "--tls-server-name",
         "NOMAD_TLS_SERVER_NAME",
-        "Name in the agent's certificate",
-        "the host",
+        "Name to expect in the agent's certificate",
+        "the host in --address",
         metavar="NAME",
         callback=_check_server_name,
     ),
     _shared(
         "--tls-skip-verify",
         "NOMAD_SKIP_VERIFY",
-        "Believe any certificate",
+        "Skip TLS verification (insecure)",
         is_flag=True,
         default=False,
     ),
 )
 
-stale_option = option("--stale", is_flag=True, help="Any server may answer, leader or not.")
+stale_option = option("--stale", is_flag=True, help="Allow a stale read from any server.")
 
 
 def json_option(command: Callable[..., Any]) -> Callable[..., object]:
-    """Give a command --json; the function gets it as `as_json`.
+    """Add --json to a command, passed to the function as `as_json`.
 
-    If it yields an agent's answer, or a dictionary, it gets no `as_json`: with --json that is
-    printed and the function ends there, so what follows the `yield` prints text.
+    A generator function does not receive `as_json`. Instead it yields an agent's response or a
+    dictionary. With --json, that value is printed and the generator is not resumed, so the code
+    after the `yield` produces the text output.
     """
     run = _printing(command) if inspect.isgeneratorfunction(command) else command
     return option("--json", "as_json", is_flag=True, help="Print JSON instead of text.")(run)
@@ -181,13 +182,13 @@ def _printing(command: Callable[..., Iterator[Any]]) -> Callable[..., None]:
 
 
 def agent_options(command: Callable[..., object]) -> Callable[..., object]:
-    """Give a command --address, --token, --region, the options for TLS, and --json.
+    """Add --address, --token, --region, the TLS options and --json to a command.
 
-    The function gets them as `agent` (an open `AgentClient`, closed afterwards) and `as_json`, or
-    yields what --json prints; see `json_option`.
+    The function receives `agent`, an `AgentClient` that is closed afterwards. See `json_option`
+    for --json.
 
-    A group with these options does its own work if none of its commands is named; else they are
-    for that command, as if they stood behind its name.
+    The function of a group runs only if no subcommand is given. Otherwise the group's options
+    apply to the subcommand.
     """
     run = _printing(command) if inspect.isgeneratorfunction(command) else command
 
@@ -219,7 +220,7 @@ def agent_options(command: Callable[..., object]) -> Callable[..., object]:
 
 
 def _as_given_to_group(command: Callable[..., object]) -> Callable[..., object]:
-    """Let options count that stand before a command's name: `faults --address URL clear`."""
+    """Apply options given before the subcommand's name, as in `faults --address URL clear`."""
 
     @functools.wraps(command)
     def merged(**given: object) -> object:

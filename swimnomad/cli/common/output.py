@@ -28,30 +28,30 @@ STATUS_STYLES: Mapping[str, str] = {
     "down": "bold red",
 }
 PIPE_WIDTH = 10_000
-"""Columns assumed where nothing shall be folded or cut, as for programs."""
+"""Line width used to disable wrapping and truncation, such as in pipes."""
 TEXT_WIDTH = 80
 """Columns at which the text of results is wrapped."""
 _SPACE_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|k?B/s)\b)")
 
 
 _UNSEEN = re.compile("[\x7f-\x9f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]")
-"""What a terminal may obey and JSON need not escape; there it only stands in texts."""
+"""Control and invisible characters that JSON leaves unescaped. They occur only inside strings."""
 
 
-def harmless_json(text: str) -> str:
-    """The same JSON with further characters as escapes."""
+def escape_json(text: str) -> str:
+    """Return equivalent JSON with control and invisible characters escaped."""
     return _UNSEEN.sub(lambda found: f"\\u{ord(found[0]):04x}", text)
 
 
 def json_text(value: object) -> str:
-    """A value as JSON, indented as an agent's answers are."""
+    """Return a value as JSON, indented like an agent's responses."""
     import msgspec
 
-    return harmless_json(msgspec.json.format(msgspec.json.encode(value), indent=4).decode())
+    return escape_json(msgspec.json.format(msgspec.json.encode(value), indent=4).decode())
 
 
 def echo_line(text: str, *, err: bool = False) -> None:
-    """Print a line that holds words of others; control characters are escaped."""
+    """Print a line of untrusted text with control characters escaped."""
     click.echo(printable(text), err=err)
 
 
@@ -74,14 +74,14 @@ def echo_wrapped(text: str, *, indent: str = "") -> None:
 
 
 def console() -> Console:
-    """A rich console on standard output; colour is off in pipes and where NO_COLOR is set."""
+    """Return a Rich console for standard output, without colour in pipes or if NO_COLOR is set."""
     from rich.console import Console
 
     return Console(width=None if sys.stdout.isatty() else PIPE_WIDTH, highlight=False)
 
 
 def styled(status: str) -> Text:
-    """A status word in its colour."""
+    """Return a member or node status as coloured text."""
     from rich.text import Text
 
     return Text(printable(status), style=STATUS_STYLES.get(status, ""))
@@ -90,10 +90,10 @@ def styled(status: str) -> Text:
 def echo_table(
     headings: Sequence[str], rows: Iterable[Sequence[str | Text]], *, folds: bool = False
 ) -> None:
-    """Print aligned columns; control characters are escaped.
+    """Print a table with aligned columns, escaping control characters.
 
-    Lines that are too long for a terminal are left to it, as `nomad` does: an id in two halves, one
-    below the other, cannot be copied. With `folds` columns get narrower instead: for prose.
+    As in `nomad`, long rows are left for the terminal to wrap, because an ID wrapped inside its
+    column cannot be copied. Set `folds` to wrap inside the columns instead, which suits prose.
     """
     from rich.table import Table
     from rich.text import Text
@@ -110,14 +110,14 @@ def echo_table(
 
 
 def echo_pairs(pairs: Iterable[tuple[str, object]]) -> None:
-    """Print one `Name = value` a line, the signs aligned; an empty text is `<none>`."""
+    """Print aligned `Name = value` lines, with `<none>` for an empty value."""
     listed = list(pairs)
     width = max(len(name) for name, _ in listed)
     for name, value in listed:
-        text = printable(go_text(value), keep="\n\t")  # rules of policies have several lines
+        text = printable(go_text(value), keep="\n\t")  # Policy rules span several lines.
         click.echo(f"{name.ljust(width)} = {text or '<none>'}")
 
 
 def go_text(value: object) -> str:
-    """A value as Nomad's commands print it: `true`, not `True`."""
+    """Format a value the way Nomad's CLI does: `true`, not `True`."""
     return str(value).lower() if isinstance(value, bool) else str(value)

@@ -1,6 +1,6 @@
-"""What is shown on a terminal while runs go on: how many are done, and what the present one is at.
+"""Progress bars that show the number of finished runs and the status of the current one.
 
-It is drawn on standard error, and only if that is a terminal: logs and pipes get results alone.
+A bar is drawn on standard error, and only if that is a terminal.
 """
 
 from __future__ import annotations
@@ -18,29 +18,29 @@ if TYPE_CHECKING:
     from rich.progress import Progress, ProgressColumn, TaskID
 
 ONE_WIDTH, MANY_WIDTH = 12, 64
-"""Columns of the figures about one run, and about many."""
+"""Columns taken by the fixed part of the display, for a single run and for several runs."""
 
 
 class RunProgress:
-    """Called after every run; silent unless it is given a bar."""
+    """A handle for updating a progress bar. Without a bar, its methods display nothing."""
 
     def __init__(
-        self, bar: Progress | None = None, task: TaskID | None = None, room: int = 0
+        self, bar: Progress | None = None, task: TaskID | None = None, text_width: int = 0
     ) -> None:
         self._bar = bar
         self._task = task
-        self._room = room
-        """Characters that fit beside the figures: rich would cut those as well."""
+        self._text_width = text_width
+        """Columns left for the status text. With longer text, Rich would truncate the counters."""
         self._failed = 0
 
-    def is_at(self, text: str) -> None:
-        """Show what the present run does or waits for."""
+    def set_status(self, text: str) -> None:
+        """Show the status of the current run."""
         if self._bar is not None and self._task is not None:
-            fits = len(text) <= self._room
-            self._bar.update(self._task, at=text if fits else f"{text[: self._room - 1]}…")
+            fits = len(text) <= self._text_width
+            self._bar.update(self._task, at=text if fits else f"{text[: self._text_width - 1]}…")
 
     def finish(self, passed: bool) -> None:
-        """Count one more run."""
+        """Count a finished run."""
         self._failed += not passed
         if self._bar is not None and self._task is not None:
             self._bar.update(self._task, advance=1, failed=f"{self._failed} failed", at="")
@@ -81,7 +81,7 @@ class _AboveBar(io.TextIOBase):
 
 @contextmanager
 def progress_bar(*columns: ProgressColumn) -> Iterator[Progress]:
-    """Show a bar on standard error, a terminal; lines printed meanwhile appear above it."""
+    """Show a progress bar on standard error. Lines printed in the block appear above it."""
     from rich.console import Console
     from rich.progress import Progress
 
@@ -124,7 +124,7 @@ def run_progress(total: int, *, prints_results: bool = False) -> Iterator[RunPro
     )
 
     many: tuple[ProgressColumn, ...] = (
-        BarColumn(bar_width=20),  # leaves room for what a run is at
+        BarColumn(bar_width=20),  # Leave space for the status text.
         MofNCompleteColumn(),
         TextColumn("{task.fields[failed]}", markup=False),
         TimeElapsedColumn(),
@@ -134,5 +134,5 @@ def run_progress(total: int, *, prints_results: bool = False) -> Iterator[RunPro
     one: tuple[ProgressColumn, ...] = (SpinnerColumn("line"), TimeElapsedColumn())
     at = TextColumn("{task.fields[at]}", markup=False)
     with progress_bar(*(many if total > 1 else one), at) as bar:
-        room = max(bar.console.width - (MANY_WIDTH if total > 1 else ONE_WIDTH), 1)
-        yield RunProgress(bar, bar.add_task("", total=total, failed="0 failed", at=""), room)
+        text_width = max(bar.console.width - (MANY_WIDTH if total > 1 else ONE_WIDTH), 1)
+        yield RunProgress(bar, bar.add_task("", total=total, failed="0 failed", at=""), text_width)

@@ -1,4 +1,4 @@
-"""`swimnomad acl`: policies and tokens that the servers of a region keep."""
+"""`swimnomad acl`: manage the ACL policies and tokens of a region."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ if TYPE_CHECKING:
 
 @click.group("acl")
 def command() -> None:
-    """Keep ACL policies and tokens.
+    """Manage ACL policies and tokens.
 
-    With `acl { enabled = true }` an agent serves a request only if its token allows that. Every
-    command takes a token by `--token` or NOMAD_TOKEN. Without one a client may do what the policy
-    named `anonymous` allows, if there is one.
+    With `acl { enabled = true }`, an agent serves a request only if its token permits it. Pass a
+    token with `--token` or NOMAD_TOKEN. Requests without a token use the policy named `anonymous`,
+    if it exists.
     """
 
 
 @command.command("bootstrap")
 @agent_options
 def bootstrap(*, agent: AgentClient) -> Answers:
-    """Make the first token, once.
+    """Create the initial management token.
 
-    It is of type management and may do everything. Its secret is shown here and to itself.
+    This works only once. The token has every permission, so store its secret ID safely.
     """
-    yield from acl_token.show(agent.order("/v1/acl/bootstrap"))
+    yield from acl_token.show(agent.write("/v1/acl/bootstrap"))
 
 
 command.add_command(acl_policy.group)

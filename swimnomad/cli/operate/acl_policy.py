@@ -1,4 +1,4 @@
-"""`swimnomad acl policy`: rules under a name."""
+"""`swimnomad acl policy`: manage ACL policies."""
 
 from __future__ import annotations
 
@@ -15,30 +15,30 @@ if TYPE_CHECKING:
 
 @click.group("policy")
 def group() -> None:
-    """Keep policies: rules under a name."""
+    """Manage ACL policies."""
 
 
 def _path(name: str) -> str:
     if not name:
-        raise click.UsageError("NAME is empty: allowed are letters, digits and -")
+        raise click.UsageError("NAME is empty: expected letters, digits and hyphens")
     return f"/v1/acl/policy/{quote(name, safe='')}"
 
 
 @group.command("apply")
 @click.argument("name")
 @click.argument("rules", metavar="FILE", type=click.File("rb"))
-@option("--description", default="", metavar="TEXT", help="What it is for.")
+@option("--description", default="", metavar="TEXT", help="Description of the policy.")
 @agent_options
 def apply(*, agent: AgentClient, name: str, rules: IO[bytes], description: str) -> Answers:
-    """Write a policy, new or in place of the one of this name.
+    """Create or update a policy.
 
-    FILE holds its rules in HCL or JSON; `-` reads them from standard input.
+    FILE contains the rules in HCL or JSON. Use `-` to read them from standard input.
     """
     from swimnomad.base.texts import decode_text
 
     text = decode_text(rules.read(), getattr(rules, "name", "FILE"))
     body = {"Name": name, "Description": description, "Rules": text}
-    yield agent.order(_path(name), body=body)
+    yield agent.write(_path(name), body=body)
     click.echo(f"Wrote policy {name}")
 
 
@@ -49,7 +49,7 @@ def list_all(*, agent: AgentClient) -> Answers:
     from swimnomad.cli.common.output import echo_table
     from swimnomad.nomad.api.acl import ListedPolicy
 
-    answer = agent.ask("/v1/acl/policies")
+    answer = agent.get("/v1/acl/policies")
     yield answer
     rows = [(policy.name, policy.description) for policy in answer.read(tuple[ListedPolicy, ...])]
     if rows:
@@ -66,7 +66,7 @@ def info(*, agent: AgentClient, name: str) -> Answers:
     from swimnomad.cli.common.output import echo_pairs
     from swimnomad.nomad.api.acl import Policy
 
-    answer = agent.ask(_path(name))
+    answer = agent.get(_path(name))
     yield answer
     policy = answer.read(Policy)
     echo_pairs(
@@ -84,6 +84,6 @@ def info(*, agent: AgentClient, name: str) -> Answers:
 @click.argument("name")
 @agent_options
 def delete(*, agent: AgentClient, name: str) -> Answers:
-    """Delete a policy. Agents answer in the same way if there is none of this name."""
-    yield agent.order(_path(name), method="DELETE")
+    """Delete a policy. Succeeds even if the policy does not exist."""
+    yield agent.write(_path(name), method="DELETE")
     click.echo(f"Deleted policy {name}")

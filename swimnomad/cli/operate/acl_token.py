@@ -1,4 +1,4 @@
-"""`swimnomad acl token`: secrets, and the policies each stands for."""
+"""`swimnomad acl token`: manage ACL tokens."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 @click.group("token")
 def group() -> None:
-    """Keep tokens: secrets that stand for policies."""
+    """Manage ACL tokens."""
 
 
 def _path(accessor_id: str) -> str:
     if not accessor_id:
-        raise click.UsageError("ACCESSOR is empty: it is a token's id, a UUID of 36 characters")
+        raise click.UsageError("ACCESSOR is empty: expected an accessor ID (a 36-character UUID)")
     return f"/v1/acl/token/{quote(accessor_id, safe='')}"
 
 
@@ -31,7 +31,7 @@ def show(answer: AgentAnswer) -> Answers:
 
     yield answer
     token = answer.read(Token)
-    may_do_all = token.type == "management"
+    is_management = token.type == "management"
     echo_pairs(
         [
             ("Accessor ID", token.accessor_id),
@@ -39,7 +39,7 @@ def show(answer: AgentAnswer) -> Answers:
             ("Name", token.name),
             ("Type", token.type),
             ("Global", token.is_global),
-            ("Policies", "n/a" if may_do_all else f"[{' '.join(token.policies or ())}]"),
+            ("Policies", "n/a" if is_management else f"[{' '.join(token.policies or ())}]"),
             ("Create Time", token.create_time_ns),
             *([("Expiry Time", token.expiration_time_ns)] if token.expiration_time_ns else []),
             ("Create Index", token.create_index),
@@ -58,17 +58,17 @@ def _check_ttl(value: str) -> str:
 
 
 @group.command("create")
-@option("--name", default="", metavar="TEXT", help="What it is for.")
+@option("--name", default="", metavar="TEXT", help="Human-readable name of the token.")
 @option(
     "--type",
     "kind",
     type=click.Choice(["client", "management"]),
     default="client",
     show_default=True,
-    help="A client may do what its policies say, management everything.",
+    help="A client token is limited to its policies; a management token is unrestricted.",
 )
-@option("--policy", "policies", multiple=True, metavar="NAME", help="One of its policies.")
-@option("--global", "is_global", is_flag=True, help="For all regions.")
+@option("--policy", "policies", multiple=True, metavar="NAME", help="Attach a policy; repeatable.")
+@option("--global", "is_global", is_flag=True, help="Make the token valid in all regions.")
 @option(
     "--ttl",
     default="",
@@ -86,15 +86,15 @@ def create(
     is_global: bool,
     ttl: str,
 ) -> Answers:
-    """Make a token."""
+    """Create a token."""
     if kind == "client" and not policies:
-        raise click.UsageError("a client token needs --policy NAME, once or several times")
+        raise click.UsageError("a client token needs at least one --policy NAME")
     if kind == "management" and policies:
-        raise click.UsageError("--policy is for client tokens: management may do everything")
+        raise click.UsageError("--policy is for client tokens; a management token is unrestricted")
     body = {"Name": name, "Type": kind, "Policies": policies or None, "Global": is_global}
     if ttl:
         body["ExpirationTTL"] = ttl
-    yield from show(agent.order("/v1/acl/token", body=body))
+    yield from show(agent.write("/v1/acl/token", body=body))
 
 
 @group.command("list")
@@ -104,7 +104,7 @@ def list_all(*, agent: AgentClient) -> Answers:
     from swimnomad.cli.common.output import echo_table, go_text
     from swimnomad.nomad.api.acl import ListedToken
 
-    answer = agent.ask("/v1/acl/tokens")
+    answer = agent.get("/v1/acl/tokens")
     yield answer
     rows = [
         (token.name, token.type, go_text(token.is_global), token.accessor_id)
@@ -121,16 +121,16 @@ def list_all(*, agent: AgentClient) -> Answers:
 @agent_options
 def info(*, agent: AgentClient, accessor_id: str) -> Answers:
     """Show one token with its secret."""
-    yield from show(agent.ask(_path(accessor_id)))
+    yield from show(agent.get(_path(accessor_id)))
 
 
 @group.command("self")
 @agent_options
 def own(*, agent: AgentClient) -> Answers:
-    """Show the token that --token or NOMAD_TOKEN is the secret of."""
+    """Show the token given by --token or NOMAD_TOKEN."""
     if not click.get_current_context().params["token"]:
-        raise click.UsageError("--token or NOMAD_TOKEN is needed: whose token is to be shown?")
-    yield from show(agent.ask("/v1/acl/token/self"))
+        raise click.UsageError("no token given; set --token or NOMAD_TOKEN")
+    yield from show(agent.get("/v1/acl/token/self"))
 
 
 @group.command("delete")
@@ -138,5 +138,5 @@ def own(*, agent: AgentClient) -> Answers:
 @agent_options
 def delete(*, agent: AgentClient, accessor_id: str) -> Answers:
     """Delete a token."""
-    yield agent.order(_path(accessor_id), method="DELETE")
+    yield agent.write(_path(accessor_id), method="DELETE")
     click.echo(f"Deleted token {accessor_id}")

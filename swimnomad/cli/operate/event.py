@@ -1,4 +1,4 @@
-"""`swimnomad event`: a user event for all members."""
+"""`swimnomad event`: send a user event to all members."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ if TYPE_CHECKING:
 @click.command("event")
 @click.argument("name")
 @click.argument("payload", default="")
-@option("--coalesce", is_flag=True, help="Serf agents may keep only the newest of this name.")
+@option("--coalesce", is_flag=True, help="Let Serf agents drop older events with the same name.")
 @agent_options
 def command(*, agent: AgentClient, name: str, payload: str, coalesce: bool) -> Answers:
     """Send a user event to all members.
 
-    NAME and PAYLOAD have at most 512 bytes together. Nobody confirms an event; to know who has
-    heard something, ask a query.
+    NAME and PAYLOAD together are limited to 512 bytes. Events are not acknowledged; use `query` if
+    you need to know which members received a message.
     """
     from swimnomad.cli.common.output import echo_line
 
     parameters = [("name", name), *([("coalesce", "1")] if coalesce else [])]
-    yield agent.order("/v1/swimnomad/event", parameters, body=os.fsencode(payload))
+    yield agent.write("/v1/swimnomad/event", parameters, body=os.fsencode(payload))
     echo_line(f"Sent event {name}")

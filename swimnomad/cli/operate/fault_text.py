@@ -1,4 +1,4 @@
-"""Link faults in words, with units as in scenario files."""
+"""Human-readable descriptions of link faults, with the units of scenario files."""
 
 from __future__ import annotations
 
@@ -8,18 +8,18 @@ from swimnomad.base.faults import Burst, Latency, LinkFault
 from swimnomad.scenario.spec.units import write_bytes, write_duration, write_share
 
 HOSTS_SHOWN = 3
-"""Addresses that are named; of more it is said how many there are."""
+"""Number of addresses to list before summarizing the rest as a count."""
 
 
 def effects_of(fault: LinkFault) -> str:
-    """What a fault does to the traffic that it concerns: `loss 20%, delay 50ms`."""
+    """Describe the effects of a fault, such as `loss 20%, delay 50ms`."""
     return ", ".join(_effects(fault)) or "none"
 
 
 def hosts_of(fault: LinkFault) -> str:
-    """The other end of the links."""
+    """Describe the remote hosts that a fault applies to."""
     if not fault.hosts:
-        return "everybody"
+        return "all hosts"
     more = len(fault.hosts) - HOSTS_SHOWN
     return ", ".join(fault.hosts[:HOSTS_SHOWN]) + (f" and {more} more" if more > 0 else "")
 
@@ -36,21 +36,21 @@ def _effects(fault: LinkFault) -> Iterator[str]:
     if fault.latency is not None:
         yield f"delay {_latency(fault.latency)}"
     for word in ("duplicate", "corrupt"):
-        if share := getattr(fault, word):
-            yield f"{word} {write_share(share)}"
+        if rate := getattr(fault, word):
+            yield f"{word} {write_share(rate)}"
     if fault.reorder:
         yield f"reorder {write_share(fault.reorder)} by up to {write_duration(fault.reorder_delay)}"
     if fault.bandwidth is not None:
-        yield f"bandwidth {write_bytes(fault.bandwidth.rate)} a second"
+        yield f"bandwidth {write_bytes(fault.bandwidth.rate)}/s"
     if fault.mtu:
         yield f"mtu {fault.mtu}"
 
 
 def _burst(burst: Burst) -> str:
     turns = burst.enter + burst.leave
-    share = (burst.enter * burst.loss + burst.leave * burst.loss_good) / turns if turns else 0.0
-    length = f"of {1 / burst.leave:.3g}" if burst.leave else "without end"
-    return f"loss {write_share(round(share, 4))} in bursts {length}"
+    rate = (burst.enter * burst.loss + burst.leave * burst.loss_good) / turns if turns else 0.0
+    length = f"of {1 / burst.leave:.3g}" if burst.leave else "that never end"
+    return f"loss {write_share(round(rate, 4))} in bursts {length}"
 
 
 def _latency(latency: Latency) -> str:
@@ -62,9 +62,9 @@ def _latency(latency: Latency) -> str:
         case "normal":
             return f"normal {write_duration(latency.a)}, {write_duration(latency.b)}"
         case "trace":
-            return f"from a trace of {len(latency.values)}"
+            return f"from a trace of length {len(latency.values)}"
         case "quantiles":
-            low, half, high = (write_duration(latency.quantile(share)) for share in (0.0, 0.5, 1.0))
-            return f"{low} to {high}, half up to {half}"
+            low, half, high = (write_duration(latency.quantile(rate)) for rate in (0.0, 0.5, 1.0))
+            return f"{low} to {high}, median {half}"
         case _:
             return f"{latency.kind} {write_duration(latency.a)}, {latency.b:g}"

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 PATH = "/v1/swimnomad/faults"
 EXAMPLE = "swimnomad faults set slow --loss 20% --delay 50ms --to 127.0.0.2"
-SHARES = ("loss", "duplicate", "reorder", "corrupt")
+RATES = ("loss", "duplicate", "reorder", "corrupt")
 HEADINGS = ("Name", "Links to", "Direction", "Transport", "Effect")
 
 
@@ -26,15 +26,15 @@ HEADINGS = ("Name", "Links to", "Direction", "Transport", "Effect")
 def command(*, agent: AgentClient) -> Answers:
     """List, set and clear the link faults of an agent.
 
-    Without a command they are listed. A fault loses, delays or damages what the agent sends to
-    others or receives from them, for tests of a live cluster. The agent must run with
+    Without a subcommand, lists the faults. A fault drops, delays or corrupts the traffic that the
+    agent sends or receives, so that you can test a live cluster. The agent must be started with
     --allow-faults.
     """
     from swimnomad.base.faults import LinkFault
     from swimnomad.cli.common.output import echo_table
     from swimnomad.cli.operate.fault_text import effects_of, hosts_of
 
-    answer = agent.ask(PATH)
+    answer = agent.get(PATH)
     yield answer
     rows = [
         (name, hosts_of(fault), fault.direction, fault.transport, effects_of(fault))
@@ -47,7 +47,7 @@ def command(*, agent: AgentClient) -> Answers:
 
 
 @option_reader
-def _read_share(text: str) -> float:
+def _read_rate(text: str) -> float:
     from swimnomad.scenario.spec.units import parse_share
 
     return parse_share(text)
@@ -60,43 +60,41 @@ def _read_duration(text: str) -> float:
     return parse_duration(text)
 
 
-_share = partial(option, metavar="SHARE", callback=_read_share)
+_rate = partial(option, metavar="RATE", callback=_read_rate)
 _duration = partial(option, metavar="DURATION", callback=_read_duration)
 
 
 @command.command("set")
 @click.argument("name")
-@option("--block", is_flag=True, help="Let nothing through.")
-@_share("--loss", help="Lose so many datagrams, as 20%.")
-@_duration("--delay", help="Delay everything, as 50ms.")
-@_duration("--jitter", help="Delay by up to so much more or less than --delay.")
-@_share("--duplicate", help="Deliver so many datagrams twice.")
-@_share(
-    "--reorder", help="Hold so many datagrams back by up to 50ms, so that others overtake them."
-)
-@_share("--corrupt", help="Flip a bit in so many datagrams.")
+@option("--block", is_flag=True, help="Drop all traffic.")
+@_rate("--loss", help="Fraction of UDP packets to drop, such as 20%.")
+@_duration("--delay", help="Latency to add, such as 50ms.")
+@_duration("--jitter", help="Maximum random deviation from --delay, in either direction.")
+@_rate("--duplicate", help="Fraction of UDP packets to deliver twice.")
+@_rate("--reorder", help="Fraction of UDP packets to reorder by delaying them up to 50ms.")
+@_rate("--corrupt", help="Fraction of UDP packets in which to flip a bit.")
 @option(
     "--to",
     "others",
     multiple=True,
     metavar="IP|MEMBER",
-    help="Only on links to this one; repeatable. [default: everybody]",
+    help="Affect only the link to this host; repeatable. [default: all hosts]",
 )
 @option(
     "--direction",
     type=click.Choice(["in", "out", "both"]),
     default="both",
     show_default=True,
-    help="Only what the agent receives, or sends.",
+    help="Affect incoming traffic, outgoing traffic or both.",
 )
 @option(
     "--transport",
     type=click.Choice(["udp", "tcp", "both"]),
     default="both",
     show_default=True,
-    help="TCP can be blocked and delayed; the rest is about datagrams.",
+    help="Protocol to affect. TCP supports only --block, --delay and --jitter.",
 )
-@option("--file", type=click.File("rb"), help="Read all of it from JSON, as the HTTP API takes it.")
+@option("--file", type=click.File("rb"), help="Read the fault from JSON in the HTTP API's format.")
 @agent_options
 def set_fault(
     *,
@@ -105,7 +103,7 @@ def set_fault(
     file: IO[bytes] | None,
     **given: Any,  # noqa: ANN401
 ) -> Answers:
-    """Add a fault, or replace the one of this name.
+    """Add a fault, or replace the fault with the same name.
 
     For example: swimnomad faults set slow --loss 20% --delay 50ms --to 127.0.0.2
     """
@@ -116,10 +114,10 @@ def set_fault(
     if file is None:
         fault = _from_options(agent, given)
     elif any(value not in (None, False, (), "both") for value in given.values()):
-        raise click.UsageError("--file says all about a fault: allowed are no other options of it")
+        raise click.UsageError("--file cannot be combined with other fault options")
     else:
         fault = _from_file(file)
-    yield agent.order(path, body=fault_to_json(fault))
+    yield agent.write(path, body=fault_to_json(fault))
     click.echo(f"Set fault {name}: {effects_of(fault)}, on links to {hosts_of(fault)}")
 
 
@@ -127,29 +125,29 @@ def set_fault(
 @click.argument("names", metavar="[NAME...]", nargs=-1)
 @agent_options
 def clear(*, agent: AgentClient, names: tuple[str, ...]) -> Answers:
-    """Remove the faults of these names, or all."""
+    """Remove the named faults, or all faults if no name is given."""
     from swimnomad.base.suggestions import did_you_mean
     from swimnomad.errors import OperationError
     from swimnomad.nomad.api.answers import Removed
 
     paths = [_path(name) for name in dict.fromkeys(names)] or [PATH]
     if names:
-        known = agent.ask(PATH).read(dict[str, Any])
+        known = agent.get(PATH).read(dict[str, Any])
         for name in names:
             if name not in known:
                 listed = ", ".join(map(repr, known)) or "none"
-                text = f"faults clear: no fault is named {name!r}: there are {listed}"
+                text = f"faults clear: no fault is named {name!r}; active faults: {listed}"
                 raise OperationError(text + did_you_mean(name, known), may_have_happened=False)
-    answers = [agent.order(path, method="DELETE").read(Removed) for path in paths]
+    answers = [agent.write(path, method="DELETE").read(Removed) for path in paths]
     removed = sum(answer.removed for answer in answers)
     yield {"removed": removed}
     click.echo(f"Cleared {removed} fault{'s' * (removed != 1)}")
 
 
 def _path(name: str) -> str:
-    # A dot would be taken for a part of the path: `clear .` would clear all.
+    # URL normalization removes dot segments, so `clear .` would clear every fault.
     if name in ("", ".", "..") or "/" in name:
-        raise click.UsageError(f"NAME is {name!r}; allowed are 1 to 128 characters without /")
+        raise click.UsageError(f"NAME: expected 1 to 128 characters without a slash, got {name!r}")
     return f"{PATH}/{quote(name, safe='')}"
 
 
@@ -169,20 +167,19 @@ def _from_options(agent: AgentClient, given: Mapping[str, Any]) -> LinkFault:
     from swimnomad.base.faults import LinkFault
 
     latency = _latency(given["delay"], given["jitter"])
-    of_datagrams = {word: share for word in SHARES if (share := given[word])}
-    if not (given["block"] or latency or of_datagrams):
-        raise click.UsageError(f"what the fault does is missing; for example {EXAMPLE}")
-    if of_datagrams and given["transport"] == "tcp":
-        first = next(iter(of_datagrams))
-        text = f"--{first} is about datagrams: allowed are --transport udp and both"
-        raise click.UsageError(text)
+    udp_rates = {word: rate for word in RATES if (rate := given[word])}
+    if not (given["block"] or latency or udp_rates):
+        raise click.UsageError(f"the fault has no effect; for example, try: {EXAMPLE}")
+    if udp_rates and given["transport"] == "tcp":
+        first = next(iter(udp_rates))
+        raise click.UsageError(f"--{first} applies only to UDP; use --transport udp or both")
     return LinkFault(
         hosts=tuple(_addresses(agent, given["others"])),
         direction=given["direction"],
         transport=given["transport"],
         blocked=given["block"],
         latency=latency,
-        **of_datagrams,
+        **udp_rates,
     )
 
 
@@ -192,12 +189,12 @@ def _latency(delay: float | None, jitter: float | None) -> Latency | None:
     if not jitter:
         return Latency("constant", delay) if delay else None
     if delay is None or jitter > delay:
-        raise click.UsageError("--jitter is more than --delay: allowed is up to as much")
+        raise click.UsageError("--jitter must not exceed --delay")
     return Latency("uniform", round(delay - jitter, 9), round(delay + jitter, 9))
 
 
 def _addresses(agent: AgentClient, others: Sequence[str]) -> Iterator[str]:
-    """The IP address of each; members are looked up at the agent, `s2` for `s2.global`, too."""
+    """Yield the IP address for each --to value, resolving names such as `s2` or `s2.global`."""
     from swimnomad.base.names import ip_of_host
     from swimnomad.base.suggestions import did_you_mean
     from swimnomad.errors import UsageError
@@ -207,7 +204,7 @@ def _addresses(agent: AgentClient, others: Sequence[str]) -> Iterator[str]:
         try:
             ip_of_host(other)
         except UsageError:
-            members = agent.ask("/v1/agent/members").read(Members).members
+            members = agent.get("/v1/agent/members").read(Members).members
             found = {
                 str(member.addr or "")
                 for member in members
@@ -215,7 +212,7 @@ def _addresses(agent: AgentClient, others: Sequence[str]) -> Iterator[str]:
             }
             if len(found) != 1 or "" in found:
                 known = [member.name for member in members]
-                text = f"--to: {other!r} is neither an IP address nor one member; the agent knows"
+                text = f"--to: {other!r} is not an IP address or a unique member name; members:"
                 close = did_you_mean(other, known)
                 raise click.UsageError(f"{text} {', '.join(known)}{close}") from None
             yield from found

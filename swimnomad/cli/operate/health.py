@@ -1,4 +1,4 @@
-"""`swimnomad health`: is an agent healthy?"""
+"""`swimnomad health`: check the health of an agent."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ if TYPE_CHECKING:
 @click.command("health")
 @agent_options
 def command(*, agent: AgentClient, as_json: bool) -> None:
-    """Ask an agent whether it is healthy.
+    """Check the health of an agent.
 
-    Exit status 0 if every role it runs is, 1 if one is not.
+    Exit status: 0 if every enabled role (server, client) is healthy, 1 otherwise.
     """
     from rich.text import Text
 
@@ -25,7 +25,7 @@ def command(*, agent: AgentClient, as_json: bool) -> None:
     from swimnomad.cli.common.output import echo_table
     from swimnomad.nomad.api.answers import RoleHealth
 
-    answer = agent.ask("/v1/agent/health", accept=(500,))
+    answer = agent.get("/v1/agent/health", accept=(500,))
     roles = sorted(answer.read(dict[str, RoleHealth]).items())
     if as_json:
         click.echo(answer.text())
@@ -33,6 +33,6 @@ def command(*, agent: AgentClient, as_json: bool) -> None:
         words = {True: Text("healthy", "green"), False: Text("unhealthy", "bold red")}
         rows = [(role, words[part.ok], part.message) for role, part in roles]
         echo_table(("Role", "Health", "Message"), rows)
-    sick = [f"{role}: {part.message}" for role, part in roles if not part.ok]
-    if sick:
-        raise CheckFailed(f"agent at {agent.address} is not healthy: {'; '.join(sick)}")
+    unhealthy = [f"{role}: {part.message}" for role, part in roles if not part.ok]
+    if unhealthy:
+        raise CheckFailed(f"agent at {agent.address} is not healthy: {'; '.join(unhealthy)}")

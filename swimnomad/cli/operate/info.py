@@ -1,4 +1,4 @@
-"""`swimnomad info`: an agent's statistics."""
+"""`swimnomad info`: show an agent's statistics."""
 
 from __future__ import annotations
 
@@ -17,8 +17,7 @@ if TYPE_CHECKING:
 def command(*, agent: AgentClient) -> Answers:
     """Show an agent's statistics.
 
-    With --json the whole answer of the agent: its configuration, its own member record and its
-    statistics.
+    With --json, prints the agent's full response: its configuration, member record and statistics.
     """
     from rich.text import Text
 
@@ -26,11 +25,11 @@ def command(*, agent: AgentClient) -> Answers:
     from swimnomad.cli.common.output import console, echo_line
     from swimnomad.nomad.api.answers import Self
 
-    answer = agent.ask("/v1/agent/self")
+    answer = agent.get("/v1/agent/self")
     yield answer
     screen = console()
     for block, numbers in sorted(answer.read(Self).stats.items()):
         screen.print(Text(printable(block), "bold"))
         for key, value in sorted(numbers.items()):
-            # Not by rich, which would fold it, and take `:a:` in an address for a picture.
+            # Bypass Rich, which would wrap the line and turn `:a:` in an address into an emoji.
             echo_line(f"  {key} = {value}")

@@ -1,4 +1,4 @@
-"""`swimnomad join`: make an agent join others."""
+"""`swimnomad join`: join an agent to a cluster."""
 
 from __future__ import annotations
 
@@ -19,26 +19,26 @@ NOT_REACHED = (
     "no route to host",
     "after Leave or Shutdown",
 )
-"""Parts of an agent's texts for a contact that certainly did not happen. With any other cause (a
-deadline, a refusal by the other side) our agent's own record may have arrived there."""
+"""Error fragments which prove that no contact was made. After any other error, such as a timeout
+or a rejection, the remote agent may already have learned of the joining one."""
 
 
 @click.command("join")
 @click.argument("addresses", metavar="ADDR...", nargs=-1, required=True)
 @agent_options
 def command(*, agent: AgentClient, as_json: bool, addresses: tuple[str, ...]) -> None:
-    """Make an agent join others.
+    """Join an agent to a cluster.
 
-    ADDR is HOST, HOST:PORT or [IPV6]:PORT of a gossip port (4648 if none is given). One that
-    answers is enough.
+    ADDR is the gossip address of another agent: HOST, HOST:PORT or [IPV6]:PORT (default port 4648).
+    The join succeeds if at least one address responds.
     """
     from swimnomad.cli.common.client import one_line
     from swimnomad.errors import OperationError
     from swimnomad.nomad.api.answers import Joined
 
     if "" in addresses:
-        raise click.UsageError("ADDR is empty: allowed are HOST, HOST:PORT and [IPV6]:PORT")
-    answer = agent.order("/v1/agent/join", [("address", address) for address in addresses])
+        raise click.UsageError("ADDR is empty: expected HOST, HOST:PORT or [IPV6]:PORT")
+    answer = agent.write("/v1/agent/join", [("address", address) for address in addresses])
     result = answer.read(Joined)
     if as_json:
         click.echo(answer.text())
@@ -51,13 +51,13 @@ def command(*, agent: AgentClient, as_json: bool, addresses: tuple[str, ...]) ->
 
 
 def _is_certain(error: str) -> bool:
-    """Whether no address was reached at all, so that nobody can have heard of the agent."""
+    """Return whether the error proves that none of the addresses was reached."""
     causes = [line for line in error.splitlines() if line.startswith("\t* ")] or [error]
     return all(any(words in cause for words in NOT_REACHED) for cause in causes)
 
 
 def _summary(joined: int, asked: int) -> str:
-    """The agent counts contacts: a name with several addresses is several of them."""
+    """Summarize a join. A hostname counts as one contact for each address it resolves to."""
     contacts = f"{joined} contact{'' if joined == 1 else 's'} answered"
     if joined < asked:
         return f"Joined: {contacts}; {asked - joined} of the {asked} addresses did not"

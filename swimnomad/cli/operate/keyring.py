@@ -1,4 +1,4 @@
-"""`swimnomad keyring`: gossip keys of a running cluster."""
+"""`swimnomad keyring`: manage the gossip encryption keys of a running cluster."""
 
 from __future__ import annotations
 
@@ -13,24 +13,24 @@ if TYPE_CHECKING:
     from swimnomad.cli.common.client import AgentAnswer, AgentClient, Answers
 
 PATH = "/v1/agent/keyring"
-NOBODY = re.compile(r"\b(\d+)/\1 nodes reported failure")
-"""All members refused: nothing has changed. With any other failure some may have obeyed."""
-WHY_NOBODY = {
-    "list": "is gossip encrypted? Without --encrypt agents have no keys",
-    "install": "is gossip encrypted? Without --encrypt agents take no keys",
+ALL_FAILED = re.compile(r"\b(\d+)/\1 nodes reported failure")
+"""Matches an error from every member, after which no keyring can have changed."""
+LIKELY_CAUSES = {
+    "list": "is gossip encryption enabled? Agents started without --encrypt have no keyring",
+    "install": "is gossip encryption enabled? Agents started without --encrypt have no keyring",
     "use": "a key must be installed before it is used",
-    "remove": "a key that is in use cannot be removed",
+    "remove": "the primary key cannot be removed",
 }
-"""What to look at first then: agents give no reason."""
+"""The most likely cause when an operation fails on every member, since agents give no reason."""
 
 
 @click.group("keyring")
 def command() -> None:
-    """Change the gossip encryption keys of a running cluster.
+    """Manage the gossip encryption keys of a running cluster.
 
-    A new key is installed, then used, then the old one is removed. Each step reaches all members of
-    all regions, and must have succeeded before the next: who lacks a key cannot read what others
-    send with it.
+    To rotate keys, install the new key, use it, then remove the old one. Each step applies to all
+    members in all regions and must succeed before the next, because a member cannot decrypt
+    messages without the key.
     """
 
 
@@ -38,15 +38,15 @@ def command() -> None:
 @agent_options
 def list_keys(*, agent: AgentClient) -> Answers:
     """List the keys and how many members have each."""
-    from swimnomad.cli.common.failures import QuestionFailed
+    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.cli.common.output import echo_line, echo_table
     from swimnomad.nomad.api.answers import Keys
 
     try:
-        answer = agent.ask(f"{PATH}/list")
-    except QuestionFailed as error:
-        if NOBODY.search(str(error)):
-            raise QuestionFailed(f"{error}: {WHY_NOBODY['list']}") from None
+        answer = agent.get(f"{PATH}/list")
+    except ReadFailed as error:
+        if ALL_FAILED.search(str(error)):
+            raise ReadFailed(f"{error}: {LIKELY_CAUSES['list']}") from None
         raise
     yield answer
     found = answer.read(Keys)
@@ -60,7 +60,7 @@ def list_keys(*, agent: AgentClient) -> Answers:
 @click.argument("key")
 @agent_options
 def install(*, agent: AgentClient, key: str) -> Answers:
-    """Give KEY to all members; nobody encrypts with it yet."""
+    """Install KEY on all members without using it for encryption yet."""
     yield _change(agent, "install", key)
     click.echo("All members have the key")
 
@@ -69,7 +69,7 @@ def install(*, agent: AgentClient, key: str) -> Answers:
 @click.argument("key")
 @agent_options
 def use(*, agent: AgentClient, key: str) -> Answers:
-    """Have all members encrypt with KEY, which they must have."""
+    """Make KEY the primary key on all members. It must already be installed."""
     yield _change(agent, "use", key)
     click.echo("All members encrypt with the key")
 
@@ -78,9 +78,9 @@ def use(*, agent: AgentClient, key: str) -> Answers:
 @click.argument("key")
 @agent_options
 def remove(*, agent: AgentClient, key: str) -> Answers:
-    """Have all members forget KEY, which nobody may encrypt with."""
+    """Remove KEY from all members. The primary key cannot be removed."""
     yield _change(agent, "remove", key)
-    click.echo("No member has the key any more")
+    click.echo("Removed the key from all members")
 
 
 def _change(agent: AgentClient, operation: str, key: str) -> AgentAnswer:
@@ -90,12 +90,12 @@ def _change(agent: AgentClient, operation: str, key: str) -> AgentAnswer:
     try:
         decode_key(key)
     except KeyringError:
-        allowed = "allowed is base64 of 16, 24 or 32 bytes, as `swimnomad keygen` prints it"
-        raise click.UsageError(f"KEY is no gossip key: {allowed}") from None
+        expected = "expected 16, 24 or 32 bytes in base64, as printed by `swimnomad keygen`"
+        raise click.UsageError(f"KEY is not a valid gossip key: {expected}") from None
     try:
-        return agent.order(f"{PATH}/{operation}", body={"Key": key})
+        return agent.write(f"{PATH}/{operation}", body={"Key": key})
     except OperationError as error:
-        if NOBODY.search(str(error)):
-            text = f"{error}: {WHY_NOBODY[operation]}"
+        if ALL_FAILED.search(str(error)):
+            text = f"{error}: {LIKELY_CAUSES[operation]}"
             raise OperationError(text, may_have_happened=False) from None
         raise

@@ -1,4 +1,4 @@
-"""`swimnomad leave`: make an agent leave its cluster and stop."""
+"""`swimnomad leave`: gracefully leave the cluster and stop the agent."""
 
 from __future__ import annotations
 
@@ -15,22 +15,22 @@ if TYPE_CHECKING:
 @click.command("leave")
 @agent_options
 def command(*, agent: AgentClient, as_json: bool) -> None:
-    """Make an agent leave its cluster and stop.
+    """Gracefully leave the cluster and stop the agent.
 
-    The others see it as left, not as failed. Real Nomad agents do not offer this over HTTP.
+    Other members mark the agent as left rather than failed. Nomad's HTTP API has no equivalent.
     """
     from swimnomad.errors import OperationError
     from swimnomad.nomad.api.answers import Left
 
-    answer = agent.order("/v1/swimnomad/leave")
+    answer = agent.write("/v1/swimnomad/leave")
     heard = answer.read(Left).heard
     if as_json:
         click.echo(answer.text())
     if not heard:
         raise OperationError(
-            f"leave: agent at {agent.address} has left, but its broadcast was not out in time: the"
-            " others may see it as failed",
+            f"leave: agent at {agent.address} has left, but its leave broadcast timed out; other"
+            " members may mark it as failed",
             may_have_happened=True,
         )
     if not as_json:
-        click.echo(f"Agent at {agent.address} has left and stops")
+        click.echo(f"Agent at {agent.address} has left and is shutting down")

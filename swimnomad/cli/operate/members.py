@@ -1,4 +1,4 @@
-"""`swimnomad members`: who an agent knows."""
+"""`swimnomad members`: list the members of the gossip pool."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ LEADER_TIMEOUT = 3.0
 @click.command("members")
 @agent_options
 def command(*, agent: AgentClient) -> Answers:
-    """List the members an agent knows.
+    """List the members of the gossip pool.
 
     Sorted by region, datacenter and name. Members that failed or left are listed until they are
     reaped. The last column marks the leader of each region.
@@ -41,7 +41,7 @@ def command(*, agent: AgentClient) -> Answers:
     from swimnomad.cli.common.output import echo_table
     from swimnomad.nomad.api.status import Members
 
-    answer = agent.ask("/v1/agent/members")
+    answer = agent.get("/v1/agent/members")
     yield answer
     members = sorted(answer.read(Members).members, key=_order)
     regions = {_tag(member, "region") for member in members if member.status == "alive"} - {""}
@@ -51,13 +51,13 @@ def command(*, agent: AgentClient) -> Answers:
 
 def _leader_of(agent: AgentClient, region: str) -> str | None:
     """Return the Raft address of a region's leader: empty if there is none, None if unknown."""
-    from swimnomad.cli.common.failures import QuestionFailed
+    from swimnomad.cli.common.failures import ReadFailed
 
     # Without `stale`, a region that has no leader would hold the request for seconds.
     params = [("region", region), ("stale", "")]
     try:
-        return agent.ask("/v1/status/leader", params, timeout=LEADER_TIMEOUT).read(str)
-    except QuestionFailed:
+        return agent.get("/v1/status/leader", params, timeout=LEADER_TIMEOUT).read(str)
+    except ReadFailed:
         return None
 
 
@@ -67,7 +67,7 @@ def _leader_cell(member: MemberRecord, leaders: Mapping[str, str | None]) -> str
         return "unknown"
     host, _, port = leader.rpartition(":")
     is_there = (host.strip("[]"), port) == (str(member.addr), _tag(member, "port"))
-    # A member that is gone may have had the address that the leader has now.
+    # The leader may have reused the address of a member that failed or left.
     return "true" if is_there and member.status in ("alive", "leaving") else "false"
 
 

@@ -1,4 +1,4 @@
-"""`swimnomad monitor`: the log of an agent as it is written."""
+"""`swimnomad monitor`: stream the logs of an agent."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.options import agent_options, option
-from swimnomad.cli.operate.node import whole_id
+from swimnomad.cli.operate.node import resolve_node_id
 
 if TYPE_CHECKING:
     from swimnomad.cli.common.client import AgentClient
@@ -25,29 +25,29 @@ LEVELS = ("trace", "debug", "info", "warn", "error")
     type=click.Choice(LEVELS, case_sensitive=False),
     default="info",
     show_default=True,
-    help="Least important lines to show, whatever the agent itself logs.",
+    help="Minimum log level to show, independent of the agent's own level.",
 )
-@option("--server-id", default="", metavar="ID", help="A server: its name, its id, or `leader`.")
+@option("--server-id", default="", metavar="ID", help="Server to monitor: name, ID or `leader`.")
 @option(
     "--node-id",
     default="",
     metavar="ID",
-    help="A client node by its name, its id, or how that begins.",
+    help="Client node to monitor: name, ID or ID prefix.",
 )
 @agent_options
 def command(*, agent: AgentClient, as_json: bool, level: str, server_id: str, node_id: str) -> None:
-    """Show the log of an agent as it is written.
+    """Stream the logs of an agent.
 
-    It goes on until Ctrl-C. With --json each line is an object. Where the agent wrote more than
-    this reader took, a line says how much is missing.
+    Runs until you press Ctrl-C. With --json, each line is a JSON object. If the agent logs faster
+    than the output is read, a line reports how much was dropped.
     """
     from swimnomad.base.texts import printable
-    from swimnomad.cli.common.output import harmless_json
+    from swimnomad.cli.common.output import escape_json
 
     if server_id and node_id:
-        raise click.UsageError("--server-id and --node-id name two agents: give one of them")
+        raise click.UsageError("--server-id and --node-id cannot be combined")
     if node_id and len(node_id) < ID_CHARACTERS:
-        node_id = whole_id(agent, node_id)
+        node_id = resolve_node_id(agent, node_id)
     given = {
         "log_level": level,
         "log_json": "true" if as_json else "",
@@ -59,7 +59,7 @@ def command(*, agent: AgentClient, as_json: bool, level: str, server_id: str, no
         decode = codecs.getincrementaldecoder("utf-8")("replace").decode
         for data in agent.log("/v1/agent/monitor", params):
             text = decode(data)
-            text = harmless_json(text) if as_json else text
+            text = escape_json(text) if as_json else text
             click.echo(printable(text, keep="\n\t"), nl=False)
     except KeyboardInterrupt:
-        return  # how it is meant to end
+        return  # Ctrl-C is the normal way to stop.

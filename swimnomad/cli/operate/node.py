@@ -1,4 +1,4 @@
-"""`swimnomad node`: one client node."""
+"""`swimnomad node`: show one client node."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 CANDIDATES_MAX = 10
-"""Nodes that are listed where several can be meant."""
+"""Maximum number of nodes to list when a name or prefix is ambiguous."""
 
 
 @click.command("node")
@@ -43,7 +43,7 @@ def command(*, agent: AgentClient, words: tuple[str, ...], verbose: bool, stale:
     if extra:
         raise click.UsageError(f"expected NODE or status [NODE], got {' '.join(words)}")
     params = [("stale", "")] if stale else []
-    answer = agent.ask(f"/v1/node/{whole_id(agent, given, params)}", params)
+    answer = agent.get(f"/v1/node/{resolve_node_id(agent, given, params)}", params)
     yield answer
     node = answer.read(Node)
     _describe(node)
@@ -53,59 +53,59 @@ def command(*, agent: AgentClient, words: tuple[str, ...], verbose: bool, stale:
         echo_table(("Time", "Subsystem", "Message"), reversed(rows))
 
 
-def whole_id(agent: AgentClient, given: str, params: Params = ()) -> str:
-    """The id of the one node that has this id or this name, or whose id begins so.
+def resolve_node_id(agent: AgentClient, given: str, params: Params = ()) -> str:
+    """Resolve a node's ID, name or ID prefix to its full ID.
 
-    What comes first here wins: with hundreds of nodes, some id begins with `c1`. Of several nodes
-    of one name the one that is not down is meant; a line on standard error says so.
+    If several nodes have the name and only one of them is not down, choose that one and print a
+    note on standard error.
 
     Raises:
-        QuestionFailed: There is none, or there are several.
-        click.UsageError: Nothing is given.
+        ReadFailed: No node matches, or the match is ambiguous.
+        click.UsageError: `given` is empty.
     """
     from swimnomad.base.suggestions import did_you_mean
-    from swimnomad.cli.common.failures import QuestionFailed
+    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.nomad.api.nodes import NodeStub
 
     if not given:
         raise click.UsageError("NODE is empty")
-    nodes = agent.ask("/v1/nodes", params).read(tuple[NodeStub, ...])
-    beginning = given.lower()
-    if any(node.id == beginning for node in nodes):
-        return beginning
+    nodes = agent.get("/v1/nodes", params).read(tuple[NodeStub, ...])
+    prefix = given.lower()
+    if any(node.id == prefix for node in nodes):
+        return prefix
+    # Try names before prefixes: with hundreds of nodes, some ID will start with `c1`.
     if named := [node for node in nodes if node.name == given]:
         return _one_of_name(given, named)
-    found = [node for node in nodes if node.id.startswith(beginning)]
-    if found and len(beginning) < 2:
-        raise QuestionFailed(f"no node is called {given!r}; of an id give two characters or more")
+    found = [node for node in nodes if node.id.startswith(prefix)]
+    if found and len(prefix) < 2:
+        raise ReadFailed(f"no node is named {given!r}; an ID prefix needs 2 or more characters")
     if not found:
         hint = did_you_mean(given, (node.name for node in nodes))
-        raise QuestionFailed(
-            f"agent at {agent.address} knows no node with the name {given!r}, and no id that begins"
-            f" so{hint}"
+        raise ReadFailed(
+            f"agent at {agent.address} has no node with the name or ID prefix {given!r}{hint}"
         )
     if len(found) > 1:
-        raise QuestionFailed(f"several ids begin with {given!r}: {_listed(found)}")
+        raise ReadFailed(f"prefix {given!r} matches several nodes: {_listed(found)}")
     return found[0].id
 
 
 def _one_of_name(name: str, nodes: Sequence[NodeStub]) -> str:
-    from swimnomad.cli.common.failures import QuestionFailed
+    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.cli.common.output import echo_line
 
-    living = [node for node in nodes if node.status != "down"]
-    if len(nodes) > 1 and len(living) != 1:
-        raise QuestionFailed(f"several nodes are called {name!r}: {_listed(nodes)}")
+    live = [node for node in nodes if node.status != "down"]
+    if len(nodes) > 1 and len(live) != 1:
+        raise ReadFailed(f"several nodes are named {name!r}: {_listed(nodes)}")
     if len(nodes) == 1:
         return nodes[0].id
     others = [node for node in nodes if node.status == "down"]
-    text = f"{len(nodes)} nodes are called {name!r}: this one is {living[0].status}, not shown: "
+    text = f"{len(nodes)} nodes are named {name!r}: this one is {live[0].status}, not shown: "
     echo_line(text + _listed(others), err=True)
-    return living[0].id
+    return live[0].id
 
 
 def _listed(nodes: Sequence[NodeStub]) -> str:
-    """Nodes with what tells them apart, as one line."""
+    """Format nodes on one line, each with its ID, name and status."""
     shown = [f"{node.id} ({node.name!r}, {node.status})" for node in nodes[:CANDIDATES_MAX]]
     more = len(nodes) - len(shown)
     return ", ".join(shown) + (f" and {more} more" if more else "")

@@ -1,4 +1,4 @@
-"""`swimnomad nodes`: the client nodes of a region."""
+"""`swimnomad nodes`: list the client nodes of a region."""
 
 from __future__ import annotations
 
@@ -15,17 +15,17 @@ if TYPE_CHECKING:
     from swimnomad.nomad.api.nodes import NodeStub
 
 SHORT_ID = 8
-"""Characters of an id that lists show; enough to name a node by."""
+"""Length of the abbreviated node IDs in listings."""
 
 
 @click.command("nodes")
-@option("--verbose", is_flag=True, help="Whole ids, addresses and versions too.")
+@option("--verbose", is_flag=True, help="List full IDs, addresses and versions.")
 @stale_option
 @agent_options
 def command(*, agent: AgentClient, verbose: bool, stale: bool) -> Answers:
     """List the client nodes of a region.
 
-    What its servers keep of them: a node is ready while its heartbeats arrive, and down after.
+    A node is ready while the servers receive its heartbeats, and is marked down when they stop.
     """
     yield from list_nodes(agent, verbose=verbose, stale=stale)
 
@@ -35,7 +35,7 @@ def list_nodes(agent: AgentClient, *, verbose: bool, stale: bool) -> Answers:
     from swimnomad.cli.common.output import echo_table
     from swimnomad.nomad.api.nodes import NodeStub
 
-    answer = agent.ask("/v1/nodes", [("stale", "")] if stale else ())
+    answer = agent.get("/v1/nodes", [("stale", "")] if stale else ())
     yield answer
     more = ("Address", "Version") if verbose else ()
     headings = ("ID", "DC", "Name", "Class", *more, "Drain", "Eligibility", "Status")

@@ -1,4 +1,4 @@
-"""`swimnomad operator`: commands for the operator of a region's servers."""
+"""`swimnomad operator`: manage Raft, autopilot and snapshots."""
 
 from __future__ import annotations
 
@@ -9,9 +9,9 @@ from swimnomad.cli.operate import operator_autopilot, operator_raft, operator_sn
 
 @click.group("operator")
 def command() -> None:
-    """See to the servers of a region: Raft, autopilot and backups.
+    """Manage Raft, autopilot and snapshots.
 
-    Any agent of the region may be asked; the leader answers.
+    You can address any agent in the region; requests are forwarded to the leader.
     """
 
 

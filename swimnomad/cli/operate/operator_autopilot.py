@@ -1,4 +1,4 @@
-"""`swimnomad operator autopilot`: how the leader looks after the servers."""
+"""`swimnomad operator autopilot`: configure autopilot and check server health."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ HEALTH_HEADINGS = (
 
 @click.group("autopilot")
 def group() -> None:
-    """Show and change how the leader looks after the servers."""
+    """Configure autopilot and check server health."""
 
 
 @group.command("get-config")
@@ -37,7 +37,7 @@ def get_config(*, agent: AgentClient) -> Answers:
     """Show autopilot's configuration."""
     from swimnomad.cli.common.output import go_text
 
-    answer = agent.ask(CONFIGURATION)
+    answer = agent.get(CONFIGURATION)
     yield answer
     for name, value in answer.read(dict[str, Any]).items():
         if name not in INDEXES:
@@ -45,7 +45,7 @@ def get_config(*, agent: AgentClient) -> Answers:
 
 
 def _switch(name: str, about: str) -> Decorator:
-    """An option that is true, false, or not given; alone it is true, as Go's flags are."""
+    """Return an optional boolean option. As in Go, the bare flag means true."""
     words = click.Choice(["true", "false"], case_sensitive=False)
     return option(name, type=words, is_flag=False, flag_value="true", help=about)
 
@@ -59,33 +59,33 @@ def _count(name: str, about: str) -> Decorator:
 
 
 @group.command("set-config")
-@_switch("--cleanup-dead-servers", "Force out failed servers, never below the quorum.")
-@_text("--last-contact-threshold", "Longest silence of a healthy server, as 200ms.")
-@_count("--max-trailing-logs", "Log entries that a healthy server may be behind.")
-@_count("--min-quorum", "Servers below which no dead one is removed.")
-@_text("--server-stabilization-time", "How long a server is healthy before it votes, as 10s.")
-@_switch("--enable-redundancy-zones", "Kept, without effect: of Nomad Enterprise.")
-@_switch("--disable-upgrade-migration", "Kept, without effect: of Nomad Enterprise.")
-@_switch("--enable-custom-upgrades", "Kept, without effect: of Nomad Enterprise.")
+@_switch("--cleanup-dead-servers", "Remove failed servers automatically if quorum allows.")
+@_text("--last-contact-threshold", "Time without leader contact before a server is unhealthy.")
+@_count("--max-trailing-logs", "Maximum number of log entries that a healthy server may lag by.")
+@_count("--min-quorum", "Minimum number of servers to keep when removing dead ones.")
+@_text("--server-stabilization-time", "Time a server must be healthy before it becomes a voter.")
+@_switch("--enable-redundancy-zones", "Nomad Enterprise setting; stored but has no effect.")
+@_switch("--disable-upgrade-migration", "Nomad Enterprise setting; stored but has no effect.")
+@_switch("--enable-custom-upgrades", "Nomad Enterprise setting; stored but has no effect.")
 @agent_options
 def set_config(*, agent: AgentClient, as_json: bool, **given: str | int | None) -> None:
     """Change autopilot's configuration.
 
-    What is not given stays. If somebody else changes it at the same time, nothing is done.
+    Omitted settings keep their values. The update fails if the configuration changes concurrently.
     """
     from swimnomad.errors import OperationError
 
     changes = {_key(name): _value(value) for name, value in given.items() if value is not None}
     if not changes:
-        raise click.UsageError("nothing to change is given: at least one of the options is needed")
-    config = agent.ask(CONFIGURATION).read(dict[str, Any]) | changes
+        raise click.UsageError("nothing to change; specify at least one setting")
+    config = agent.get(CONFIGURATION).read(dict[str, Any]) | changes
     index = str(config.get("ModifyIndex", 0))
-    answer = agent.order(CONFIGURATION, [("cas", index)], body=config)
+    answer = agent.write(CONFIGURATION, [("cas", index)], body=config)
     if as_json:
         click.echo(answer.text())
     if not answer.read(bool):
         raise OperationError(
-            "set-config: the configuration was changed by somebody else meanwhile: try again",
+            "set-config: the configuration was modified concurrently; try again",
             may_have_happened=False,
         )
     if not as_json:
@@ -93,7 +93,7 @@ def set_config(*, agent: AgentClient, as_json: bool, **given: str | int | None) 
 
 
 def _key(name: str) -> str:
-    """`min_quorum` as the agent spells it: `MinQuorum`."""
+    """Convert an option name to its API key, such as `min_quorum` to `MinQuorum`."""
     return name.title().replace("_", "")
 
 
@@ -104,28 +104,28 @@ def _value(value: str | int) -> str | bool | int:
 @group.command("health")
 @agent_options
 def health(*, agent: AgentClient, as_json: bool) -> None:
-    """Show how the servers are, as the leader sees them.
+    """Show the health of each server, as reported by the leader.
 
     Exit status 0 if all are healthy, 1 if one is not. Every server must use Raft protocol 3: pass
     `--raft-protocol 3` to `agent` or `cluster up`, or set `raft_protocol` in the `server` block.
     """
-    from swimnomad.cli.common.failures import CheckFailed, QuestionFailed
+    from swimnomad.cli.common.failures import CheckFailed, ReadFailed
     from swimnomad.nomad.api.operators import RegionHealth
 
     try:
-        answer = agent.ask("/v1/operator/autopilot/health", accept=(429,))
-    except QuestionFailed as error:
+        answer = agent.get("/v1/operator/autopilot/health", accept=(429,))
+    except ReadFailed as error:
         if "raft_protocol set to 3" not in str(error):
             raise
-        raise QuestionFailed(f"{error}; {PROTOCOL_3_REMEDY}") from None
+        raise ReadFailed(f"{error}; {PROTOCOL_3_REMEDY}") from None
     region = answer.read(RegionHealth)
     if as_json:
         click.echo(answer.text())
     else:
         _describe(region)
     if not region.healthy:
-        sick = [server.name for server in region.servers or () if not server.healthy]
-        raise CheckFailed(f"health: not healthy: {', '.join(sick) or 'the region'}")
+        unhealthy = [server.name for server in region.servers or () if not server.healthy]
+        raise CheckFailed(f"health: not healthy: {', '.join(unhealthy) or 'the region'}")
 
 
 def _describe(region: RegionHealth) -> None:

@@ -1,4 +1,4 @@
-"""`swimnomad operator raft`: the servers that keep a region's state together."""
+"""`swimnomad operator raft`: manage Raft peers and leadership."""
 
 from __future__ import annotations
 
@@ -17,18 +17,18 @@ CONFIGURATION = "/v1/operator/raft/configuration"
 
 @click.group("raft")
 def group() -> None:
-    """Show and change who takes part in Raft, and who leads."""
+    """Manage Raft peers and leadership."""
 
 
 @group.command("list-peers")
 @stale_option
 @agent_options
 def list_peers(*, agent: AgentClient, stale: bool) -> Answers:
-    """List the servers in Raft's configuration."""
+    """List the servers in the Raft configuration."""
     from swimnomad.cli.common.output import echo_table, go_text
     from swimnomad.nomad.api.operators import RaftConfiguration
 
-    answer = agent.ask(CONFIGURATION, [("stale", "")] if stale else ())
+    answer = agent.get(CONFIGURATION, [("stale", "")] if stale else ())
     yield answer
     rows = [
         (
@@ -45,19 +45,19 @@ def list_peers(*, agent: AgentClient, stale: bool) -> Answers:
 
 
 @group.command("remove-peer")
-@option("--peer-address", default="", metavar="IP:PORT", help="The server with this address.")
-@option("--peer-id", default="", metavar="ID", help="The server with this id.")
+@option("--peer-address", default="", metavar="IP:PORT", help="Address of the server to remove.")
+@option("--peer-id", default="", metavar="ID", help="ID of the server to remove.")
 @agent_options
 def remove_peer(*, agent: AgentClient, peer_address: str, peer_id: str) -> Answers:
-    """Take a server out of Raft's configuration.
+    """Remove a server from the Raft configuration.
 
-    For one that is gone and that the leader did not remove by itself, as it does with servers that
-    left, were forced out or are long dead. One that is alive in gossip is added again.
+    The leader normally removes servers that left, were forced to leave, or failed long ago. Use
+    this command when it did not. A server that is still alive in the gossip pool is added back.
     """
     if bool(peer_address) == bool(peer_id):
-        raise click.UsageError("exactly one of --peer-address and --peer-id is needed")
+        raise click.UsageError("exactly one of --peer-address and --peer-id is required")
     what, value = ("id", peer_id) if peer_id else ("address", peer_address)
-    yield agent.order("/v1/operator/raft/peer", [(what, value)], method="DELETE")
+    yield agent.write("/v1/operator/raft/peer", [(what, value)], method="DELETE")
     click.echo(f"Removed peer with {what} {value}")
 
 
@@ -65,15 +65,15 @@ def remove_peer(*, agent: AgentClient, peer_address: str, peer_id: str) -> Answe
 @click.argument("peer", metavar="[ID]", default="")
 @agent_options
 def transfer_leadership(*, agent: AgentClient, peer: str) -> Answers:
-    """Let another server lead.
+    """Transfer leadership to another server.
 
-    ID is a server's id or address, as `list-peers` shows them; without it, the first voter that is
-    alive and does not lead already.
+    ID is a server ID or address from `list-peers`. The default is the first live voter other than
+    the current leader.
     """
     peer = peer or _successor(agent)
     what = "address" if ":" in peer else "id"
-    yield agent.order("/v1/operator/raft/transfer-leadership", [(what, peer)])
-    click.echo(f"Leadership is handed over to {peer}")
+    yield agent.write("/v1/operator/raft/transfer-leadership", [(what, peer)])
+    click.echo(f"Transferred leadership to {peer}")
 
 
 def _successor(agent: AgentClient) -> str:
@@ -84,13 +84,13 @@ def _successor(agent: AgentClient) -> str:
     def is_fit(server: ConfiguredServer) -> bool:
         return server.voter and not server.leader and server.node in alive
 
-    members = agent.ask("/v1/agent/members").read(Members).members
+    members = agent.get("/v1/agent/members").read(Members).members
     alive = {member.name for member in members if member.status == "alive"}
-    servers = agent.ask(CONFIGURATION).read(RaftConfiguration).servers or ()
+    servers = agent.get(CONFIGURATION).read(RaftConfiguration).servers or ()
     successor = next(filter(is_fit, servers), None)
     if successor is None:
         raise OperationError(
-            "transfer-leadership: no other voter is alive, so nobody could lead",
+            "transfer-leadership: no other voter is alive",
             may_have_happened=False,
         )
     return successor.id

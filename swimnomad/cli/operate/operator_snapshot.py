@@ -1,4 +1,4 @@
-"""`swimnomad operator snapshot`: backups of what the servers of a region keep together."""
+"""`swimnomad operator snapshot`: back up and restore the replicated state of a region."""
 
 from __future__ import annotations
 
@@ -17,12 +17,12 @@ if TYPE_CHECKING:
 
 SNAPSHOT = "/v1/operator/snapshot"
 RESTORE_TIMEOUT = 330.0
-"""Seconds. Above what the leader takes at most."""
+"""Response timeout in seconds for a restore, longer than the leader's own limit."""
 
 
 @click.group("snapshot")
 def group() -> None:
-    """Save, show and restore the state of the servers: nodes, ACLs and autopilot."""
+    """Save, inspect and restore snapshots of the server state."""
 
 
 @group.command("save")
@@ -30,10 +30,10 @@ def group() -> None:
 @stale_option
 @agent_options
 def save(*, agent: AgentClient, stale: bool, file: Path | None) -> Answers:
-    """Write a snapshot to FILE, which must not exist yet.
+    """Save a snapshot of the nodes, ACLs and autopilot settings.
 
-    Without FILE it is called nomad-state-DATE-SECONDS.snap. It holds the secrets of all tokens, and
-    only its owner may read it.
+    FILE must not exist, and defaults to nomad-state-DATE-SECONDS.snap. It contains the secrets of
+    all tokens, so it is readable only by its owner.
     """
     from swimnomad.cli.common.failures import writing
     from swimnomad.errors import UsageError
@@ -41,9 +41,9 @@ def save(*, agent: AgentClient, stale: bool, file: Path | None) -> Answers:
 
     path = file or Path(time.strftime(f"nomad-state-%Y%m%d-{int(time.time())}.snap"))
     if os.path.lexists(path):
-        raise UsageError(f"{path} exists already: name a new file")
+        raise UsageError(f"{path} already exists; choose another file name")
     data = agent.download(SNAPSHOT, [("stale", "")] if stale else ())
-    _read(data, "the answer")
+    _read(data, "the downloaded snapshot")
     with writing(path):
         write_whole(path, data)
     yield {"File": str(path), "Bytes": len(data)}
@@ -54,7 +54,7 @@ def save(*, agent: AgentClient, stale: bool, file: Path | None) -> Answers:
 @click.argument("file", type=click.Path(path_type=Path))
 @json_option
 def inspect(*, file: Path) -> Answers:
-    """Check a snapshot and show what it holds; no agent is asked."""
+    """Verify a snapshot file and summarize its contents."""
     from swimnomad.cli.common.failures import CheckFailed
     from swimnomad.cli.common.output import echo_pairs
     from swimnomad.nomad.state.snapshot import DamagedSnapshot, read_image
@@ -82,25 +82,24 @@ def inspect(*, file: Path) -> Answers:
 @click.argument("file", type=click.Path(path_type=Path))
 @agent_options
 def restore(*, agent: AgentClient, file: Path) -> Answers:
-    """Let a snapshot replace the state of all servers of the region.
+    """Restore the state of all servers in the region from a snapshot.
 
-    Whatever was written since it was saved is lost, tokens included. The servers themselves, and
-    who takes part in Raft, stay as they are.
+    All changes since the snapshot are lost, including tokens. The Raft configuration is unchanged.
     """
     data = _bytes_of(file)
     _read(data, file)
-    yield agent.order(SNAPSHOT, body=data, timeout=RESTORE_TIMEOUT)
+    yield agent.write(SNAPSHOT, body=data, timeout=RESTORE_TIMEOUT)
     click.echo("Snapshot restored")
 
 
 def _bytes_of(path: Path) -> bytes:
-    """The contents of a file that is no longer than a snapshot may be."""
+    """Read a snapshot file, stopping one byte past the maximum snapshot size."""
     from swimnomad.errors import UsageError, error_text
     from swimnomad.nomad.state.archive import ARCHIVE_BYTES_MAX
 
     try:
-        if path.exists() and not path.is_file():  # a pipe might never end
-            raise UsageError(f"{path} is no file")
+        if path.exists() and not path.is_file():  # Reading a pipe could block forever.
+            raise UsageError(f"{path} is not a regular file")
         with path.open("rb") as file:
             return file.read(ARCHIVE_BYTES_MAX + 1)
     except OSError as error:
@@ -108,7 +107,7 @@ def _bytes_of(path: Path) -> bytes:
 
 
 def _read(data: bytes, source: object) -> Backup:
-    """The snapshot in these bytes, which came from `source`."""
+    """Unpack a snapshot archive, naming `source` in any error."""
     from swimnomad.cli.common.failures import CheckFailed
     from swimnomad.nomad.state.archive import BadArchive, unpack
 

@@ -1,4 +1,4 @@
-"""`swimnomad query`: a question to all members, and who replies."""
+"""`swimnomad query`: send a query to all members and show the responses."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ if TYPE_CHECKING:
     from swimnomad.cli.common.client import AgentClient, Answers
 
 TIMEOUT_MAX = 50.0
-"""Seconds; the command itself waits for the agent a little longer."""
+"""Maximum query timeout in seconds, a little shorter than the HTTP client's timeout."""
 
 
 @option_reader
@@ -28,27 +28,27 @@ def _check_timeout(value: str) -> str:
 @click.command("query")
 @click.argument("name")
 @click.argument("payload", default="")
-@option("--node", "nodes", multiple=True, metavar="NAME", help="Ask only this member; repeatable.")
+@option("--node", "nodes", multiple=True, metavar="NAME", help="Query this member; repeatable.")
 @option(
     "--tag",
     "tags",
     multiple=True,
     metavar="TAG=RE2",
-    help="Ask only members whose tag matches the expression; repeatable.",
+    help="Query only members whose tag matches the regular expression; repeatable.",
 )
 @option(
     "--relay",
     type=click.IntRange(0, 255),
     default=0,
     metavar="N",
-    help="Have replies sent through N other members, too.",
+    help="Also relay each response through N other members.",
 )
 @option(
     "--timeout",
     default="",
     metavar="TIME",
     callback=_check_timeout,
-    help="How long replies are awaited, as 2s. [default: by the size of the cluster]",
+    help="Time to wait for responses, such as 2s. [default: depends on the cluster size]",
 )
 @agent_options
 def command(
@@ -61,11 +61,11 @@ def command(
     relay: int,
     timeout: str,
 ) -> Answers:
-    """Ask all members something and show who replies.
+    """Send a query to all members and show the responses.
 
-    Every member that is asked acknowledges the query. A program that listens to its events may
-    answer it; `serf agent` answers by its event handlers. _serf_ping asks for acknowledgements
-    only.
+    Every targeted member acknowledges the query. Programs subscribed to a member's events can also
+    respond, as `serf agent` does through its event handlers. The query `_serf_ping` collects only
+    acknowledgements.
     """
     from swimnomad.cli.common.output import echo_table
     from swimnomad.nomad.api.answers import QueryReplies
@@ -74,7 +74,7 @@ def command(
     parameters += [("tag", tag) for tag in tags]
     parameters += [("relay", str(relay))] if relay else []
     parameters += [("timeout", timeout)] if timeout else []
-    answer = agent.order("/v1/swimnomad/query", parameters, body=os.fsencode(payload))
+    answer = agent.write("/v1/swimnomad/query", parameters, body=os.fsencode(payload))
     yield answer
     replies = answer.read(QueryReplies)
     said = {one.node: one.payload.decode(errors="replace") for one in replies.answers}

@@ -1,4 +1,4 @@
-"""`swimnomad rtt`: estimated round trips between members."""
+"""`swimnomad rtt`: estimate round-trip times from network coordinates."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ if TYPE_CHECKING:
 def command(*, agent: AgentClient, node: str) -> Answers:
     """Estimate round-trip times between members.
 
-    They are from NODE (the agent itself if absent) to every member it has a coordinate of. Agents
-    keep coordinates unless `coordinates = false` stands in their `gossip` block; estimates get
-    better with every probe.
+    Shows the estimate from NODE (by default, the agent itself) to every member with a known network
+    coordinate. Estimates improve with every probe. Agents maintain coordinates unless their
+    `gossip` block sets `coordinates = false`.
     """
     from swimnomad.cli.common.output import echo_table
     from swimnomad.nomad.api.answers import RoundTrips
 
-    answer = agent.ask("/v1/swimnomad/rtt", [("node", node)] if node else [])
+    answer = agent.get("/v1/swimnomad/rtt", [("node", node)] if node else [])
     yield answer
     found = answer.read(RoundTrips)
     nearest = sorted(found.rtt_ms.items(), key=lambda item: (item[1], item[0]))

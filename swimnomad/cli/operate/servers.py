@@ -1,4 +1,4 @@
-"""`swimnomad servers`: the servers a client agent talks to."""
+"""`swimnomad servers`: show or replace a client agent's list of servers."""
 
 from __future__ import annotations
 
@@ -15,24 +15,24 @@ PATH = "/v1/agent/servers"
 
 
 @click.command("servers")
-@option("--set", "replace", is_flag=True, help="Replace the list by the addresses given.")
+@option("--set", "replace", is_flag=True, help="Replace the list with the given addresses.")
 @click.argument("addresses", metavar="[ADDR...]", nargs=-1)
 @agent_options
 def command(*, agent: AgentClient, replace: bool, addresses: tuple[str, ...]) -> Answers:
     """Show or replace a client agent's list of servers.
 
-    ADDR is HOST or HOST:PORT of an RPC port (4647 if none is given). The agent keeps those that
-    answer; if none does, its old list stays. Agents that run no client have no such list.
+    ADDR is a server's RPC address: HOST or HOST:PORT (default port 4647). The agent keeps the
+    servers that respond, or its old list if none does. Only client agents have a server list.
     """
     from swimnomad.cli.common.output import echo_line
 
     if replace and not addresses:
         raise click.UsageError("--set needs at least one ADDR: HOST or HOST:PORT of a server")
     if addresses and not replace:
-        raise click.UsageError(f"{addresses[0]} is given without --set: only --set takes addresses")
+        raise click.UsageError(f"unexpected argument {addresses[0]}; use --set to replace the list")
     if replace:
-        agent.order(PATH, [("address", address) for address in addresses])
-    answer = agent.ask(PATH)
+        agent.write(PATH, [("address", address) for address in addresses])
+    answer = agent.get(PATH)
     yield answer
     for server in answer.read(tuple[str, ...]):
         echo_line(server)

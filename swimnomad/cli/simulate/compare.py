@@ -38,7 +38,7 @@ def _listed(text: str) -> tuple[str, ...]:
     show_default=True,
     callback=_listed,
     metavar="BACKEND,...",
-    help="Where to run it; sim is always one of them.",
+    help="Backends to compare. Must include sim.",
 )
 @option(
     "--runs",
@@ -46,7 +46,7 @@ def _listed(text: str) -> tuple[str, ...]:
     default=1,
     show_default=True,
     metavar="N",
-    help="Runs on every backend but sim.",
+    help="Number of runs on each backend other than sim.",
 )
 @option(
     "--sim-runs",
@@ -54,7 +54,7 @@ def _listed(text: str) -> tuple[str, ...]:
     default=100,
     show_default=True,
     metavar="N",
-    help="Runs on sim, whose values make the span that others must lie in.",
+    help="Number of runs on sim, which determine the expected range.",
 )
 @option(
     "--seed",
@@ -62,12 +62,12 @@ def _listed(text: str) -> tuple[str, ...]:
     default=1,
     show_default=True,
     metavar="N",
-    help="Seed of the first run on every backend; the others count on from it.",
+    help="Random seed of the first run on each backend. Later runs use consecutive seeds.",
 )
 @option(
     "--where-possible",
     is_flag=True,
-    help="Leave out backends that cannot run the file, rather than run nothing.",
+    help="Skip backends that cannot run the scenario instead of failing.",
 )
 @option(
     "--json",
@@ -75,7 +75,7 @@ def _listed(text: str) -> tuple[str, ...]:
     type=FILE,
     metavar="FILE",
     callback=check_parent,
-    help="Write the table as one JSON object; - prints it instead.",
+    help="Write the table to FILE as JSON; use - for standard output.",
 )
 def command(
     *,
@@ -87,13 +87,14 @@ def command(
     where_possible: bool,
     json_path: Path | None,
 ) -> int:
-    """Run one scenario on several backends side by side.
+    """Run a scenario on several backends and compare the results.
 
-    The simulator runs it with many seeds. What a real run measures must lie in the span of their
-    values, but for what a real machine adds (half a second, a twentieth of the traffic).
+    The simulator runs the scenario with many seeds. Each measurement from a real run must fall
+    within the simulated range, with a tolerance for real-machine overhead of 0.5 s for times and
+    5% for traffic.
 
-    Exit status: 0 nothing differs and every real run held its checks, 1 not so, 2 the file or the
-    usage is wrong, or a backend cannot run it.
+    Exit status: 0 if the backends agree and every real run passes its checks, 1 otherwise, 2 for
+    invalid usage, an invalid file, or a backend that cannot run the scenario.
     """
     import msgspec
 
@@ -104,11 +105,11 @@ def command(
     check_outputs(inputs, {"--json": json_path})
     for why in left_out.values():
         if not where_possible:
-            raise click.UsageError(f"{why}; --where-possible leaves that backend out")
-        click.echo(f"swimnomad compare: {why}: left out", err=True)
+            raise click.UsageError(f"{why}; use --where-possible to skip that backend")
+        click.echo(f"swimnomad compare: {why}; skipped", err=True)
     real = [one for one in backends if one != YARDSTICK and one not in left_out]
     if not real:
-        raise click.UsageError("there is nothing to compare: no backend but sim can run this")
+        raise click.UsageError("nothing to compare: only sim can run this scenario")
     comparison, results = _measure(scenario, real, range(seed, seed + runs), sim_runs, left_out)
     if json_path != STDOUT:
         _show(comparison, results)
@@ -119,10 +120,10 @@ def command(
 
 
 def compare_file(path: Path, backend: str, sim_runs: int, seed: int) -> bool:
-    """Run a file once on a backend of real agents and often on sim; print both side by side.
+    """Compare one run on real agents with `sim_runs` simulated runs, and print the table.
 
-    Returns whether anything differs. Checks that do not hold are no difference if the simulator
-    expects that.
+    Return whether any measurement differs. A failed check does not count as a difference if the
+    simulator predicts it.
     """
     scenario, left_out = load(path, ("sim", backend))
     for why in left_out.values():
@@ -140,7 +141,7 @@ def _measure(
     sim_runs: int,
     left_out: Mapping[str, str],
 ) -> tuple[Comparison, dict[str, list[Result]]]:
-    """Run everything; `seeds` are for real agents, the simulator has more from the first on."""
+    """Run `seeds` on each real backend, and `sim_runs` seeds from the same start on sim."""
     from swimnomad.tools.batch.compare import TRIAL_RUNS, YARDSTICK, compare, lasting, standing
 
     seed = seeds[0]
@@ -152,7 +153,7 @@ def _measure(
 
 
 def load(path: Path, backends: Sequence[str]) -> tuple[Scenario, dict[str, str]]:
-    """The scenario, and the backends that cannot run it, with the reason."""
+    """Return the scenario, and the reason for each backend that cannot run it."""
     from swimnomad.errors import ConfigError, UsageError
     from swimnomad.scenario.files.loader import check_backend, load_scenario
     from swimnomad.scenario.run import check_machine
@@ -160,12 +161,12 @@ def load(path: Path, backends: Sequence[str]) -> tuple[Scenario, dict[str, str]]
 
     if YARDSTICK not in backends or len(backends) < 2:
         raise click.BadParameter(
-            f"found {','.join(backends)}; allowed are sim and at least one other",
+            f"expected sim and at least one other backend, got {','.join(backends)}",
             param_hint="--on",
         )
     for backend in backends:
         check_backend(backend)
-    scenario = load_scenario(path, YARDSTICK)  # the file itself may be wrong
+    scenario = load_scenario(path, YARDSTICK)  # Errors in the file itself are always fatal.
     left_out: dict[str, str] = {}
     for backend in backends:
         if backend == YARDSTICK:
@@ -179,7 +180,7 @@ def load(path: Path, backends: Sequence[str]) -> tuple[Scenario, dict[str, str]]
 
 
 def simulate(scenario: Scenario, seeds: range) -> list[Result]:
-    """Run every seed in the simulator, over all cores."""
+    """Run every seed in the simulator, using all cores."""
     from swimnomad.cli.common.progress import run_progress
     from swimnomad.tools.batch.compare import aged
     from swimnomad.tools.batch.many import Job, run_jobs
@@ -207,7 +208,9 @@ def _run(scenario: Scenario, backend: str, seeds: range) -> list[Result]:
     results = []
     with endings_as_interrupts(), run_progress(len(seeds)) as progress:
         for seed in seeds:
-            results.append(run_scenario(scenario, seed, on=backend, on_progress=progress.is_at))
+            results.append(
+                run_scenario(scenario, seed, on=backend, on_progress=progress.set_status)
+            )
             progress.finish(results[-1].passed)
     return results
 

@@ -1,4 +1,4 @@
-"""`swimnomad demo`: the scenario `demo` on five real agents, explained while it runs."""
+"""`swimnomad demo`: run and narrate the `demo` scenario on five real agents."""
 
 from __future__ import annotations
 
@@ -8,19 +8,20 @@ from swimnomad.cli.common.options import option
 
 AGENTS = 5
 BASES = ("127.0.0.1", "127.0.90.1", "127.0.91.1", "127.0.92.1")
-"""Where the agents may listen; the first block with every port free is taken."""
+"""Candidate base addresses. The first one whose ports are all free is used."""
 
 
 @click.command("demo")
-@option("--base", metavar="IP", help="First of five neighbouring addresses. [default: one free]")
+@option("--base", metavar="IP", help="First of five consecutive addresses. [default: any free]")
 def command(*, base: str | None) -> int:
-    """Watch five agents notice a crash, a leave and a return.
+    """Watch five real agents handle a crash, a leave and a rejoin.
 
-    Five agents start as processes on loopback and elect a leader. One is killed, then forced out;
-    another leaves; the killed one comes back. Every step must be seen by every live agent, and
-    there must be a leader after each: exit status 0 if so, 1 if not. Takes about 20 s, and
-    leaves nothing running. It is the scenario `demo`: `swimnomad run demo --narrate` runs it in
-    virtual time.
+    Five agents start on loopback and elect a leader. One is killed and forced to leave, another
+    leaves gracefully, and then the killed one rejoins. The demo takes about 20 s and leaves nothing
+    running. To run it in simulated time instead, use `swimnomad run demo --narrate`.
+
+    Exit status: 0 if every live agent sees every step and there is a leader after each, 1
+    otherwise.
     """
     from swimnomad.cli.common.failures import OPERATION_FAILED
     from swimnomad.cli.simulate.run import Runs
@@ -28,7 +29,7 @@ def command(*, base: str | None) -> int:
     from swimnomad.scenario.files.shipped import library_folder
 
     file = ScenarioFile("demo", library_folder() / "demo.yaml")
-    runs = Runs([file], "live", is_told=True, base=_free_base(base))
+    runs = Runs([file], "live", narrate=True, base=_free_base(base))
     try:
         status = runs.run_one(1)
     except KeyboardInterrupt:
@@ -39,11 +40,11 @@ def command(*, base: str | None) -> int:
 
 
 def _free_base(wanted: str | None) -> str:
-    """The first address from which on all agents can listen.
+    """Return the first base address at which all agents can listen.
 
     Raises:
-        UsageError: If `wanted` is no address.
-        OperationError: If there is none; says what stands in the way at the first.
+        UsageError: If `wanted` is not a valid address.
+        OperationError: If no base is free. The message describes the first conflict.
     """
     from swimnomad.errors import OperationError, UsageError
     from swimnomad.live.cluster.agent_addresses import check_free, plan_places

@@ -1,4 +1,4 @@
-"""Where many runs happen: the options `--jobs` and `--cluster`, alike in all commands."""
+"""The shared options `--jobs` and `--cluster`, which select where runs execute."""
 
 from __future__ import annotations
 
@@ -24,25 +24,25 @@ def _check_address(text: str) -> str:
 
 
 def engine_options(command: Callable[..., object]) -> Callable[..., object]:
-    """Give a command `--jobs` and `--cluster`; the function gets them as `jobs` and `cluster`."""
+    """Add `--jobs` and `--cluster` to a command."""
     jobs = option(
         "--jobs",
         type=click.IntRange(1, JOBS_MAX),
         metavar="N",
-        help="Runs at one time on this machine; results do not depend on it. [default: one a core]",
+        help="Number of parallel runs. Does not affect the results. [default: one per core]",
     )
     cluster = option(
         "--cluster",
         metavar="URL",
         callback=_check_address,
-        help="Run on the Dask cluster whose scheduler is there, as tcp://HOST:8786.",
+        help="Run on the Dask cluster with this scheduler address, such as tcp://HOST:8786.",
     )
     return jobs(cluster(command))
 
 
 @contextmanager
 def opened_engine(jobs: int | None, cluster: str | None) -> Iterator[Engine]:
-    """The engine that the options ask for, for the length of the block.
+    """Open the engine that `--jobs` or `--cluster` selects, and close it after the block.
 
     Raises:
         click.UsageError: If both are given.
@@ -50,11 +50,11 @@ def opened_engine(jobs: int | None, cluster: str | None) -> Iterator[Engine]:
     from swimnomad.tools.engines import open_engine
 
     if jobs is not None and cluster is not None:
-        text = "--jobs and --cluster were both given: a cluster has as many as it has workers"
+        text = "--jobs and --cluster cannot be combined: the cluster's workers set the parallelism"
         raise click.UsageError(text)
-    with open_engine(jobs, cluster, _tell) as engine:
+    with open_engine(jobs, cluster, _notify) as engine:
         yield engine
 
 
-def _tell(text: str) -> None:
+def _notify(text: str) -> None:
     click.echo(f"swimnomad: {text}", err=True)

@@ -1,4 +1,4 @@
-"""`swimnomad explore`: search for a fault schedule that breaks a promise."""
+"""`swimnomad explore`: search random fault schedules for invariant violations."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ RUNS_MAX = 1_000_000
     default=200,
     show_default=True,
     metavar="N",
-    help="How many random schedules to try.",
+    help="Number of random schedules to try.",
 )
 @option(
     "--seed",
@@ -44,7 +44,7 @@ RUNS_MAX = 1_000_000
     default=1,
     show_default=True,
     metavar="S",
-    help="What the schedules are drawn from.",
+    help="Random seed.",
 )
 @engine_options
 @option(
@@ -52,12 +52,12 @@ RUNS_MAX = 1_000_000
     type=click.Path(path_type=Path),
     callback=check_parent,
     metavar="FILE",
-    help="Where to write what is found, as a scenario. [default: <SCENARIO>-found.yaml]",
+    help="Scenario file to write for a violation. [default: SCENARIO-found.yaml]",
 )
 @option(
     "--compat",
     type=click.Choice(["safe", "upstream"]),
-    help="Whose rules the nodes follow. [default: what the scenario says]",
+    help="Protocol rules that the nodes follow. [default: the scenario's setting]",
 )
 def command(
     *,
@@ -69,17 +69,17 @@ def command(
     out: Path | None,
     compat: str | None,
 ) -> int:
-    """Search for a schedule of faults that breaks a promise.
+    """Search random fault schedules for invariant violations.
 
-    Takes the cluster, the network and the steps of SCENARIO, and adds random trouble after them;
-    what SCENARIO expects is left out. After every step of every node the invariants are checked.
-    The first run that breaks one is made as short as it gets and written as a scenario that `run`
-    repeats; a second broken promise goes to FILE-2, and so on.
+    Appends random faults to the steps of SCENARIO, using its cluster and network but ignoring its
+    checks. Invariants are checked after every step of every node. The first run that violates an
+    invariant is shrunk and saved as a scenario that `run` reproduces. A second violated invariant
+    is saved as FILE-2, and so on.
 
-    Ctrl-C ends it: what was found by then is written, as short as it got.
+    Ctrl-C stops the search and saves the violations found so far.
 
-    Exit status: 0 nothing was found, 1 something was or it was interrupted, 2 the file or the usage
-    is wrong.
+    Exit status: 0 if no violation was found, 1 after a violation or an interruption, 2 for invalid
+    usage or an invalid file.
     """
     import msgspec
 
@@ -107,11 +107,11 @@ def command(
         text = f"swimnomad explore: interrupted after {report.runs} of {runs} runs"
         click.echo(text, err=True)
     click.echo(
-        f"{report.runs} runs, {report.cluster_seconds:.0f} s of cluster time in {took:.1f} s; "
-        f"{report.cut_short} ended early by a step that could not be done"
+        f"{report.runs} runs, {report.cluster_seconds:.0f} s of simulated time in {took:.1f} s; "
+        f"{report.cut_short} ended early because a step could not be applied"
     )
     if not report.found:
-        click.echo("nothing was found")
+        click.echo("no violations found")
         return OPERATION_FAILED if report.was_interrupted else 0
     unwritten = Unwritten()
     for place, found in enumerate(report.found, 1):
@@ -130,7 +130,7 @@ def _command_of(file: ScenarioFile, runs: int, seed: int, compat: str | None) ->
 
 
 def _run_command(file: Path, shrunk: Shrunk) -> str:
-    """The one command that repeats what was found."""
+    """Return the command that reproduces a violation."""
     words = ["swimnomad", "run", str(file), "--on", "sim", "--seed", str(shrunk.seed)]
     return shlex.join(words)
 
@@ -142,8 +142,8 @@ def _write(file: Path, found: Found, search_command: str) -> None:
 
     shrunk = found.shrunk
     comment = (
-        f"Breaks the promise `{found.invariant}`; found by\n  {search_command}\n"
-        f"in run {found.runs[0]}, repeated by\n  {_run_command(file, shrunk)}\n\n"
+        f"Violates the invariant `{found.invariant}`. Found by\n  {search_command}\n"
+        f"in run {found.runs[0]}. To reproduce it, run\n  {_run_command(file, shrunk)}\n\n"
         f"{_folded(shrunk.failure.text)}"
     )
     scenario = msgspec.structs.replace(shrunk.scenario, name=file.stem)
@@ -159,15 +159,15 @@ def _folded(text: str) -> str:
 
 def _lines(file: Path, found: Found) -> Iterator[str]:
     shrunk = found.shrunk
-    yield f"{found.invariant}: broken in {len(found.runs)} runs, first in run {found.runs[0]}"
+    yield f"{found.invariant}: violated in {len(found.runs)} runs, first in run {found.runs[0]}"
     yield f"  {shrunk.failure.text}"
-    yield f"  {len(shrunk.scenario.steps)} steps after {shrunk.runs} runs of shrinking, in {file}"
+    yield f"  shrunk to {len(shrunk.scenario.steps)} steps in {shrunk.runs} runs, saved as {file}"
     yield f"  repeat: {_run_command(file, shrunk)}"
 
 
 @contextmanager
 def _progress(runs: int) -> Iterator[tuple[OnProgress, OnShrink]]:
-    """What the search tells, as a bar with the time left on a terminal; nothing elsewhere."""
+    """Yield callbacks that update a progress bar, or do nothing if there is no terminal."""
     if not sys.stderr.isatty():
         yield lambda done: None, lambda invariant, runs: None
         return

@@ -1,4 +1,4 @@
-"""Where commands keep the results of simulated runs: the option `--keep`, alike in all of them."""
+"""The shared option `--cache-dir`, which locates the cache of simulation results."""
 
 from __future__ import annotations
 
@@ -14,27 +14,29 @@ if TYPE_CHECKING:
     from swimnomad.tools.sweep.store import RunStore
 
 
-def keep_option(command: Callable[..., object]) -> Callable[..., object]:
-    """Give a command `--keep`; the function gets it as `keep`, for `open_store`."""
+def cache_option(command: Callable[..., object]) -> Callable[..., object]:
+    """Add `--cache-dir` and its alias `--keep` to a command, passed to it as `cache_dir`."""
     add = option(
+        "--cache-dir",
         "--keep",
+        "cache_dir",
         type=click.Path(path_type=Path, file_okay=False),
         metavar="DIR",
-        help="Where results are kept, so that no run is done twice."
+        help="Directory for cached results, which are reused instead of repeating a run."
         " [default: ~/.cache/swimnomad/runs]",
     )
     return add(command)
 
 
-def open_store(folder: Path | None, command: str) -> RunStore | None:
+def open_store(directory: Path | None, command: str) -> RunStore | None:
     """Open the result cache, or warn and return None if the command has to run without it.
 
     Args:
-        folder: The value of `--keep`; None for the default directory.
+        directory: The value of `--cache-dir`; None for the default directory.
         command: The command's name, for warnings.
 
     Raises:
-        UsageError: If the directory named by `--keep` is unusable, except for a full disk.
+        UsageError: If the directory named by `--cache-dir` is unusable, except for a full disk.
     """
     from swimnomad.errors import UsageError
     from swimnomad.tools.sweep.store import CacheUnavailable, RunStore, default_folder
@@ -43,9 +45,9 @@ def open_store(folder: Path | None, command: str) -> RunStore | None:
         click.echo(f"swimnomad {command}: warning: {text}", err=True)
 
     try:
-        return RunStore(folder or default_folder(), warn)
+        return RunStore(directory or default_folder(), warn)
     except UsageError as error:
-        if folder is not None and not isinstance(error, CacheUnavailable):
+        if directory is not None and not isinstance(error, CacheUnavailable):
             raise
-        warn(f"{error}; continuing without a cache (--keep DIR names another folder)")
+        warn(f"{error}; continuing without a cache (use --cache-dir to choose another directory)")
         return None

@@ -1,4 +1,4 @@
-"""`swimnomad lab`: a cluster to play with in the browser."""
+"""`swimnomad lab`: an interactive cluster in the browser."""
 
 from __future__ import annotations
 
@@ -61,7 +61,7 @@ PROFILES = ("lan", "wan", "local", "nomad", "paper")
     metavar="IP",
     help="Address to listen on.",
 )
-@option("--open/--no-open", "is_opened", default=True, help="Open the page in a browser.")
+@option("--open/--no-open", "open_browser", default=True, help="Open the page in a browser.")
 def command(
     *,
     file: ScenarioFile | None,
@@ -71,7 +71,7 @@ def command(
     profile: str | None,
     port: int,
     bind: str,
-    is_opened: bool,
+    open_browser: bool,
 ) -> None:
     """Inject faults in the browser and watch the cluster react.
 
@@ -93,8 +93,8 @@ def command(
         click.echo(f"The lab is at {url}\nPress Ctrl-C to stop it.")
         if not capabilities(backend).is_simulated:
             click.echo("Real agents: time cannot be paused or rewound, and packets are not shown.")
-        if is_opened:  # which may take seconds, in which the page must be served
-            await trio.to_thread.run_sync(open_address, url, "it", abandon_on_cancel=True)
+        if open_browser:  # Use a thread: launching a browser can block while it waits for the page.
+            await trio.to_thread.run_sync(open_address, url, "the lab", abandon_on_cancel=True)
 
     async def main() -> None:
         async with cancelled_by_signals():
@@ -106,11 +106,11 @@ def command(
 def _scenario(
     file: ScenarioFile | None, nodes: int | None, profile: str | None, backend: str
 ) -> Scenario:
-    """What is played.
+    """Load the scenario file, or build a healthy cluster from the options if there is none.
 
     Raises:
-        ConfigError: If the file is wrong, or this backend cannot have such a cluster.
-        UsageError: If the file says already what the nodes are.
+        ConfigError: If the file is invalid or the backend does not support the cluster.
+        UsageError: If `nodes` or `profile` is combined with a file.
     """
     from swimnomad.errors import UsageError
     from swimnomad.scenario.files.loader import load_scenario

@@ -1,4 +1,4 @@
-"""`swimnomad measure`: the description of a real network."""
+"""`swimnomad measure`: measure the latency and packet loss of a real network."""
 
 from __future__ import annotations
 
@@ -18,15 +18,15 @@ if TYPE_CHECKING:
     from swimnomad.tools.measure.finding import Finding
 
 TEXT_BYTES_MAX = 256 * 1024 * 1024
-"""Length of a file of measurements: a month of pings, one a second."""
+"""Maximum size of an input file, enough for a month of pings at one per second."""
 ANSWER_TIME = 10.0
-"""Seconds for each answer of an agent."""
+"""Timeout in seconds for each request to an agent."""
 FILE = click.Path(path_type=Path, allow_dash=True)
 
 
 @option_reader
 def _read_agents(values: tuple[str, ...]) -> tuple[str | Address, ...]:
-    """The URLs of our agents, the addresses of Serf's."""
+    """Parse each --from value as an agent's URL or a Serf RPC address."""
     return tuple(read_agent_url(one) if "/" in one else read_serf_address(one) for one in values)
 
 
@@ -37,21 +37,21 @@ def _read_agents(values: tuple[str, ...]) -> tuple[str | Address, ...]:
     multiple=True,
     metavar="AGENT",
     callback=_read_agents,
-    help="Ask an agent for coordinates: http://HOST:4646, or HOST:7373 for a real Serf agent.",
+    help="Read coordinates from this agent: http://HOST:4646, or HOST:7373 for a Serf agent.",
 )
 @option(
     "--serf-auth",
     default="",
     envvar="SERF_RPC_AUTH",
     metavar="KEY",
-    help="What Serf agents want to hear first (their -rpc-auth); also SERF_RPC_AUTH.",
+    help="Serf RPC auth token (the agents' -rpc-auth). [env: SERF_RPC_AUTH]",
 )
-@option("--ping", "pings", multiple=True, type=FILE, metavar="FILE", help="An output of ping.")
+@option("--ping", "pings", multiple=True, type=FILE, metavar="FILE", help="Saved output of ping.")
 @option(
     "--interval",
     metavar="TIME",
     callback=positive_seconds,
-    help="Time between pings, where their output does not tell. [default: 1s]",
+    help="Time between pings, if the output has no timestamps. [default: 1s]",
 )
 @option(
     "--capture",
@@ -59,7 +59,7 @@ def _read_agents(values: tuple[str, ...]) -> tuple[str | Address, ...]:
     multiple=True,
     type=FILE,
     metavar="FILE",
-    help="TCP segments of a packet capture, as tshark lists them; see docs/reference/networks.md.",
+    help="TCP segments of a packet capture, as listed by tshark; see docs/reference/networks.md.",
 )
 @option(
     "--output",
@@ -68,7 +68,7 @@ def _read_agents(values: tuple[str, ...]) -> tuple[str | Address, ...]:
     type=click.Path(path_type=Path, dir_okay=False, allow_dash=True),
     default="-",
     metavar="FILE",
-    help="Where to write the description. [default: standard output]",
+    help="File to write the network description to. [default: standard output]",
 )
 @agent_options
 def command(
@@ -82,11 +82,11 @@ def command(
     path: Path,
     as_json: bool,
 ) -> None:
-    """Describe a real network, for scenarios and for settings.
+    """Measure the latency and packet loss of a real network.
 
-    Agents know how long packets take between all nodes, pings and captures also how many are lost.
-    Sources can be combined; FILE is - for standard input. Without any, the agent at --address is
-    asked.
+    Writes a network description for scenarios and for `tune`. Agents provide the latency between
+    all nodes; pings and packet captures also provide loss rates. Sources can be combined, and FILE
+    can be - for standard input. The default source is the agent at --address.
     """
     from swimnomad.base.inputs import check_outputs
     from swimnomad.base.texts import printable
@@ -121,12 +121,12 @@ def command(
 
 
 def _name(path: Path) -> str:
-    """What a file is called in errors."""
+    """Return the name of an input for use in error messages."""
     return "standard input" if str(path) == "-" else str(path)
 
 
 def _read(path: Path) -> str:
-    """The text of a file, or what comes on standard input."""
+    """Return the text of a file, or of standard input if `path` is `-`."""
     from swimnomad.base.texts import decode_text, read_text
     from swimnomad.errors import UsageError
 
@@ -134,13 +134,13 @@ def _read(path: Path) -> str:
         return read_text(path, TEXT_BYTES_MAX)
     data = sys.stdin.buffer.read(TEXT_BYTES_MAX + 1)
     if len(data) > TEXT_BYTES_MAX:
-        text = f"found more bytes than the {TEXT_BYTES_MAX} allowed"
+        text = f"input exceeds the limit of {TEXT_BYTES_MAX} bytes"
         raise UsageError(f"{_name(path)}: {text}")
     return decode_text(data, _name(path))
 
 
 def _ask(agent: AgentClient, addresses: tuple[str | Address, ...], serf_auth: str) -> Finding:
-    """What the coordinates of some agents say."""
+    """Estimate the network's latency from the coordinates of the given agents."""
     import trio
 
     from swimnomad.tools.measure.agents import AgentEstimates, SerfEstimates, describe_estimates
@@ -159,10 +159,10 @@ def _ask(agent: AgentClient, addresses: tuple[str | Address, ...], serf_auth: st
 
 
 async def _estimate(source: CoordinateSource) -> Estimates:
-    from swimnomad.cli.common.failures import QuestionFailed
+    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.tools.report.following import NotThere
 
     try:
         return await source.estimate()
     except NotThere as error:
-        raise QuestionFailed(f"{source.address} cannot be asked: {error}") from None
+        raise ReadFailed(f"cannot query {source.address}: {error}") from None

@@ -1,4 +1,4 @@
-"""`swimnomad record`: what agents that run go through, as the record of a run."""
+"""`swimnomad record`: record the events of a running cluster."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ if TYPE_CHECKING:
     from swimnomad.tools.report.recorder import Recorder
 
 ANSWER_TIME = 10.0
-"""Seconds for an agent that is asked how things are."""
+"""Timeout in seconds for each status request to an agent."""
 
 
 @option_reader
 def _read_place(value: str) -> Address | None:
-    """The address of a Serf agent, if one is named."""
+    """Parse the address of a Serf agent, or return None if it is empty."""
     return read_serf_address(value) if value else None
 
 
@@ -35,24 +35,26 @@ def _read_place(value: str) -> Address | None:
     "path",
     type=click.Path(path_type=Path, dir_okay=False),
     metavar="FILE",
-    help="Where to write the record. [default: record-DATE-TIME.jsonl]",
+    help="File to write the record to. [default: record-DATE-TIME.jsonl]",
 )
 @option(
     "--serf",
     default="",
     metavar="HOST:PORT",
     callback=_read_place,
-    help="Follow real Serf agents, the first one by its RPC address.",
+    help="Record a Serf cluster, starting from the agent at this RPC address.",
 )
 @option(
     "--serf-auth",
     default="",
     envvar="SERF_RPC_AUTH",
     metavar="KEY",
-    help="What Serf agents want to hear first (their -rpc-auth); also SERF_RPC_AUTH.",
+    help="Serf RPC auth token (the agents' -rpc-auth). [env: SERF_RPC_AUTH]",
 )
-@option("--alone", is_flag=True, help="Follow no other agents than the one that is named.")
-@option("--for", "length", metavar="TIME", callback=positive_seconds, help="Stop after 30s, 5m.")
+@option("--alone", is_flag=True, help="Record only the given agent, without discovering others.")
+@option(
+    "--for", "length", metavar="TIME", callback=positive_seconds, help="Stop after this duration."
+)
 @agent_options
 def command(
     *,
@@ -63,11 +65,11 @@ def command(
     alone: bool,
     length: float | None,
 ) -> Answers:
-    """Record what a running cluster goes through.
+    """Record the events of a running cluster.
 
-    The agent at --address names the others, which are followed at their addresses and the same
-    port. An agent that falls silent, ends or comes back is part of the record. Ctrl-C ends the
-    recording; `swimnomad report` makes a page of it, as of a scenario that was run.
+    Discovers the other agents through the one at --address, and connects to each on the same port.
+    The record also shows when an agent stops responding, exits or returns. Press Ctrl-C to stop,
+    then run `swimnomad report` to generate an HTML report.
     """
     from datetime import datetime
 
@@ -91,7 +93,7 @@ def command(
     yield {"record": str(path), "seconds": seconds, "agents": names, "first": first}
     agents = "1 agent" if len(names) == 1 else f"{len(names)} agents"
     echo_line(f"recorded {agents} for {seconds:g} s: {path}")
-    echo_line(f"to look at it: swimnomad report {path} --open")
+    echo_line(f"to view it: swimnomad report {path} --open")
 
 
 async def _record(
@@ -102,15 +104,15 @@ async def _record(
     serf_auth: str,
     length: float,
 ) -> None:
-    """Follow agents until a signal comes or the time is up; the first must be there.
+    """Record the agents until a signal arrives or `length` seconds have passed.
 
     Raises:
-        QuestionFailed: It is not.
+        ReadFailed: The first agent is unreachable.
         OSError: The record cannot be written.
     """
     import trio
 
-    from swimnomad.cli.common.failures import QuestionFailed
+    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.cli.common.interrupts import cancelled_by_signals
     from swimnomad.tools.report.agent_source import AgentSource
     from swimnomad.tools.report.following import NotThere, describe_recording
@@ -130,7 +132,7 @@ async def _record(
                 source = NomadSource(http, agent.address)
                 look = await source.look()
         except NotThere as error:
-            raise QuestionFailed(f"{source.address} cannot be followed: {error}") from None
+            raise ReadFailed(f"cannot record {source.address}: {error}") from None
         count = sum(member.status == "alive" for member in look.members)
         recorder.start(describe_recording(source.address, count))
         try:

@@ -1,4 +1,4 @@
-"""Keeps the record of a run, and the page that shows it, in a folder."""
+"""Saving the record of a run and its HTML report to a directory."""
 
 from __future__ import annotations
 
@@ -18,36 +18,36 @@ PAGE_NAME = "report.html"
 
 
 @contextmanager
-def recorded(folder: Path, unwritten: Unwritten) -> Iterator[RunObserver]:
+def recorded(directory: Path, unwritten: Unwritten) -> Iterator[RunObserver]:
     """Yield an observer that records a run, and write the page however the run ends.
 
     Write errors go to `unwritten`, so that the run's result is not lost.
     """
     from swimnomad.tools.report.recorder import Recorder
 
-    recorder = Recorder(folder / RECORD_NAME)
+    recorder = Recorder(directory / RECORD_NAME)
     try:
         yield recorder
     except BaseException:
         with suppress(SwimnomadError, OSError):
-            write_page_in(folder)
+            write_page_in(directory)
         raise
     if recorder.problem is None:
-        with unwritten.deferred(folder / PAGE_NAME):
-            write_page_in(folder, is_trusted=True)
+        with unwritten.deferred(directory / PAGE_NAME):
+            write_page_in(directory, is_trusted=True)
         return
     unwritten.add(f"{recorder.path} is incomplete: {error_text(recorder.problem)}")
     with suppress(SwimnomadError, OSError):
-        write_page_in(folder)
+        write_page_in(directory)
 
 
-def write_page_in(folder: Path, *, is_trusted: bool = False) -> None:
-    """Make the page of the record in a folder; see `write_page`."""
+def write_page_in(directory: Path, *, is_trusted: bool = False) -> None:
+    """Generate the HTML report for the record in a directory; see `write_page`."""
     from swimnomad.tools.report.page import write_page
 
-    page = folder / PAGE_NAME
+    page = directory / PAGE_NAME
     try:
-        write_page(folder / RECORD_NAME, page, is_trusted=is_trusted)
+        write_page(directory / RECORD_NAME, page, is_trusted=is_trusted)
     except OSError:
         page.unlink(missing_ok=True)  # A truncated page would look like a finished one.
         raise

@@ -1,4 +1,4 @@
-"""`swimnomad replay`: one node of a journal once more."""
+"""`swimnomad replay`: replay a node from a journal and verify its effects."""
 
 from __future__ import annotations
 
@@ -20,10 +20,10 @@ _GZIP_MAGIC = b"\x1f\x8b"
 
 @click.command("replay")
 @click.argument("journal", type=click.Path(exists=True, dir_okay=False, path_type=Path))
-@option("--node", required=True, metavar="NAME", help="The node, as the journal names it.")
+@option("--node", required=True, metavar="NAME", help="Name of the node in the journal.")
 @json_option
 def command(journal: Path, node: str, *, as_json: bool) -> int:
-    """Replay a node from a journal and compare what it does.
+    """Replay a node from a journal and verify its effects.
 
     JOURNAL is a file from `swimnomad run --journal` or `swimnomad agent --journal`, optionally
     gzipped. The node's core is rebuilt from the recorded settings and seed, receives the recorded
@@ -53,7 +53,7 @@ def command(journal: Path, node: str, *, as_json: bool) -> int:
     elif difference is None:
         click.echo(f"{node}: equal, {result.inputs} inputs, {result.effects} effects")
         if result.raft_inputs:
-            click.echo(f"  and of Raft {result.raft_inputs} inputs, {result.raft_effects} effects")
+            click.echo(f"  Raft: {result.raft_inputs} inputs, {result.raft_effects} effects")
         if result.cut:
             click.echo(f"  {result.cut}")
     else:

@@ -1,4 +1,4 @@
-"""`swimnomad report`: the page of a run, from its record."""
+"""`swimnomad report`: generate an HTML report from a recorded run."""
 
 from __future__ import annotations
 
@@ -19,15 +19,15 @@ from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME
     "output",
     type=click.Path(path_type=Path),
     metavar="FILE",
-    help=f"Where to write the page. [default: {PAGE_NAME} beside the record]",
+    help=f"File to write the report to. [default: {PAGE_NAME} next to the record]",
 )
-@option("--open", "is_opened", is_flag=True, help="Show the page in a browser.")
-def command(record: Path, output: Path | None, *, is_opened: bool) -> None:
-    """Make a page that shows a run from its record.
+@option("--open", "open_browser", is_flag=True, help="Open the report in a browser.")
+def command(record: Path, output: Path | None, *, open_browser: bool) -> None:
+    """Generate an HTML report from a recorded run.
 
-    RECORD is the file record.jsonl of `swimnomad run --report`, or its folder. A record that was
-    cut short, because its run was killed, gives a page of what is there. The page is one file that
-    needs no network.
+    RECORD is the record.jsonl written by `swimnomad run --report`, or its directory. A truncated
+    record, such as that of a killed run, produces a partial report. The report is a single file
+    that works offline.
     """
     if record.is_dir():
         record /= RECORD_NAME
@@ -36,34 +36,34 @@ def command(record: Path, output: Path | None, *, is_opened: bool) -> None:
         page /= PAGE_NAME
     write_page_of(record, page)
     click.echo(f"written: {page}")
-    if is_opened:
+    if open_browser:
         open_page(page)
 
 
 def write_page_of(record: Path, page: Path) -> None:
-    """Write the page of a record.
+    """Write the HTML report for a record.
 
     Raises:
-        UsageError: If it is no record, or the page would replace it.
+        UsageError: If the record is invalid, or the report would overwrite it.
         FileNotWritten: If the page cannot be written.
     """
     from swimnomad.errors import UsageError
     from swimnomad.tools.report.page import write_page
 
     if page.exists() and page.samefile(record):
-        raise UsageError(f"{page} is the record itself: name another file for the page")
+        raise UsageError(f"{page} is the record itself; choose another file for the report")
     with writing(page):
         write_page(record, page)
 
 
 def open_page(page: Path) -> None:
-    """Show a page in the browser; say where it is if there is none."""
+    """Open an HTML file in the browser, or print its path if there is no browser."""
     open_address(page.resolve().as_uri(), str(page))
 
 
 def open_address(url: str, called: str) -> None:
-    """Show what is at an address in the browser; say what it is if there is none."""
+    """Open a URL in the browser, or print a notice naming `called` if there is no browser."""
     import webbrowser
 
     if not webbrowser.open(url):
-        click.echo(f"there is no browser to open {called} with", err=True)
+        click.echo(f"cannot open {called}: no browser found", err=True)

@@ -63,7 +63,7 @@ def clear_report(
             path.unlink(missing_ok=True)
     parents = {parent for path in stale for parent in path.parents if directory in parent.parents}
     for parent in sorted(parents, reverse=True):
-        with suppress(OSError):  # It still has files of the user.
+        with suppress(OSError):  # The directory still contains the user's own files.
             parent.rmdir()
 
 

@@ -1,4 +1,4 @@
-"""`swimnomad run`: run scenario files and judge them by their checks."""
+"""`swimnomad run`: run scenarios and evaluate their checks."""
 
 from __future__ import annotations
 
@@ -43,10 +43,10 @@ if TYPE_CHECKING:
     from swimnomad.tools.engines import Engine
 
 SEED_MAX = 2**63 - 1
-"""So that a seed fits every reader of the JSON as an integer."""
+"""The largest seed, chosen so that JSON readers can parse it as a signed 64-bit integer."""
 SEEDS_MAX = 1_000_000
 LARGE_JOURNAL_BYTES = 1_000_000
-"""Total size of journals from which `--report` prints it."""
+"""Total journal size above which `--report` prints a note about it."""
 
 
 @option_reader
@@ -55,8 +55,8 @@ def _parse_seeds(text: str) -> range:
     seeds = range(int(match[1]), int(match[2]) + 1) if match else range(0)
     if not seeds or seeds[-1] > SEED_MAX or len(seeds) > SEEDS_MAX:
         raise click.BadParameter(
-            f"{text!r} is not a range of seeds: allowed is A..B, as 1..20, with A not above B and"
-            f" at most {SEEDS_MAX} seeds"
+            f"expected a range A..B such as 1..20, with A <= B and at most {SEEDS_MAX} seeds,"
+            f" got {text!r}"
         )
     return seeds
 
@@ -75,20 +75,20 @@ simulator_option = option(
     type=click.Choice(["auto", *SIMULATORS]),
     default="auto",
     show_default=True,
-    help=f"The exact simulator, or the model of large clusters; auto: the model above {LARGE:,}"
+    help=f"The exact simulator or the large-cluster model. auto uses the model above {LARGE:,}"
     " members.",
 )
 
 
 @option_reader
 def check_parent(path: Path) -> Path:
-    """Refuse before the run what could not be written after it."""
+    """Validate an output path up front, so that a long run does not end in a write error."""
     if path == STDOUT:
         return path
     if not path.parent.is_dir():
-        raise click.BadParameter(f"{path}: there is no directory {path.parent}")
+        raise click.BadParameter(f"{path}: directory {path.parent} does not exist")
     if path.is_dir():
-        raise click.BadParameter(f"{path} is a directory: a file is wanted")
+        raise click.BadParameter(f"{path} is a directory; expected a file")
     return path
 
 
@@ -103,8 +103,8 @@ FILE = click.Path(path_type=Path)
     default="sim",
     show_default=True,
     metavar="BACKEND",
-    help="sim (virtual time), model (approximate, up to a million nodes), live (processes),"
-    " hosts (network namespaces), compose (containers).",
+    help="Backend: sim (simulated time), model (approximate, up to a million nodes), live"
+    " (processes), hosts (network namespaces) or compose (containers).",
 )
 @option(
     "--seed",
@@ -120,14 +120,14 @@ FILE = click.Path(path_type=Path)
     type=FILE,
     metavar="FILE",
     callback=check_parent,
-    help="Write the outcome as one JSON object, of several runs a list; - prints it instead.",
+    help="Write the result to FILE as JSON (a list for several runs); use - for standard output.",
 )
 @option(
     "--journal",
     type=FILE,
     metavar="FILE",
     callback=check_parent,
-    help="Write every input of every node (sim, one run).",
+    help="Write a journal of every node's inputs for `replay` (one run on sim).",
 )
 @option(
     "--report",
@@ -138,9 +138,9 @@ FILE = click.Path(path_type=Path)
     " and index.html as an overview.",
 )
 @option("--no-journal", is_flag=True, help="Omit journals from --report; they can be very large.")
-@option("--open", "is_opened", is_flag=True, help="Open the report in a browser.")
+@option("--open", "open_browser", is_flag=True, help="Open the report in a browser.")
 @option(
-    "--narrate", "--tell", "is_told", is_flag=True, help="Print each event as it happens (one run)."
+    "--narrate", "--tell", "narrate", is_flag=True, help="Print each event as it happens (one run)."
 )
 @option(
     "--verbose",
@@ -160,35 +160,36 @@ def command(
     journal: Path | None,
     report: Path | None,
     no_journal: bool,
-    is_opened: bool,
-    is_told: bool,
+    open_browser: bool,
+    narrate: bool,
     verbose: bool,
 ) -> int:
-    """Run a scenario file and judge it by its checks.
+    """Run a scenario and evaluate its checks.
 
-    SCENARIO is a file or a name that `swimnomad scenarios` lists; if both are there, the file.
-    Several files and seeds are spread over all cores. Exit status: 0 every
-    check held, 1 one did not, 2 the file or the usage is wrong.
+    SCENARIO is a file, or a name listed by `swimnomad scenarios`; a file takes precedence. Multiple
+    scenarios and seeds run in parallel on all cores.
+
+    Exit status: 0 if every check passes, 1 if one fails, 2 for invalid usage or an invalid file.
     """
     if seed is not None and seeds is not None:
-        raise click.UsageError("--seed and --seeds were both given: allowed is one of them")
-    for flag, value in (("--journal", journal), ("--report", report), ("--narrate", is_told)):
+        raise click.UsageError("--seed and --seeds cannot be combined")
+    for flag, value in (("--journal", journal), ("--report", report), ("--narrate", narrate)):
         if value and not capabilities(backend).runs_protocol:
-            raise click.UsageError(f"{flag} is not possible on model, which records no events")
+            raise click.UsageError(f"{flag} is not supported on model, which records no events")
     if journal is not None and no_journal:
         raise click.UsageError("--journal and --no-journal cannot be combined")
     is_many = seeds is not None or len(files) > 1
     if journal is not None and (is_many or not capabilities(backend).has_journal):
-        raise click.UsageError("--journal works with one run on sim; --report keeps them all")
-    if is_told and (is_many or json_path == STDOUT):
+        raise click.UsageError("--journal works with one run on sim; otherwise use --report")
+    if narrate and (is_many or json_path == STDOUT):
         raise click.UsageError("--narrate works with one run, and not with --json -")
-    if cluster is not None and (not capabilities(backend).is_simulated or is_told):
+    if cluster is not None and (not capabilities(backend).is_simulated or narrate):
         raise click.UsageError("--cluster works with runs on sim or model, and not with --narrate")
     stems = [file.stem for file in files]
     if report is not None and len(set(stems)) < len(stems):
-        raise click.UsageError("--report: two files have the same name: their reports would mix")
-    if is_opened and report is None:
-        raise click.UsageError("--open shows what --report writes: add --report DIR")
+        raise click.UsageError("--report: two files have the same name; rename one of them")
+    if open_browser and report is None:
+        raise click.UsageError("--open requires --report DIR")
     one = 1 if seed is None else seed
     runs = Runs(
         files,
@@ -196,13 +197,13 @@ def command(
         json_path,
         journal,
         report,
-        is_told=is_told,
+        narrate=narrate,
         cluster=cluster,
         has_journals=not no_journal,
         verbose=verbose,
     )
     status = runs.run_many(seeds or range(one, one + 1), jobs) if is_many else runs.run_one(one)
-    if is_opened and report is not None:
+    if open_browser and report is not None:
         from swimnomad.cli.simulate.report import open_page
 
         open_page(report / (INDEX if is_many else PAGE_NAME))
@@ -211,24 +212,24 @@ def command(
 
 @dataclass
 class Runs:
-    """One or several runs with the outputs that were asked for."""
+    """One or more runs and their requested outputs."""
 
     files: Sequence[ScenarioFile]
     backend: str
     json_path: Path | None = None
     journal: Path | None = None
     report: Path | None = None
-    is_told: bool = False
+    narrate: bool = False
     cluster: str | None = None
     base: str | None = None
     verbose: bool = False
     has_journals: bool = True
     """Whether the report directory gets journals."""
     reports: RunReports | None = field(default=None, init=False)
-    """What is kept of several runs."""
+    """The report directory, if there are several runs."""
 
     def __post_init__(self) -> None:
-        """Load all files: a mistake in the last must not show after hours."""
+        """Load every scenario up front, so that an invalid file is reported before any run."""
         from swimnomad.scenario.files.loader import load_scenario
 
         with files_read(*(file.path for file in self.files)) as self._inputs:
@@ -247,20 +248,20 @@ class Runs:
         ((file, scenario),) = self.scenarios.items()
         if self.report is not None:
             clear_report(self.report, self._inputs, RUN_FILES)
-        folder = self._folder(self.report)
+        directory = self._directory(self.report)
         if self.cluster is not None:
-            result = self._run_on_cluster(scenario, seed, folder)
-        elif self.backend == "sim" or self.is_told:  # sim: over before anybody could read it
-            result = self._run(file, scenario, seed, folder)
+            result = self._run_on_cluster(scenario, seed, directory)
+        elif self.backend == "sim" or self.narrate:  # A sim run is too short for a progress bar.
+            result = self._run(file, scenario, seed, directory)
         else:
             with run_progress(1) as progress:
-                result = self._run(file, scenario, seed, folder, progress.is_at)
+                result = self._run(file, scenario, seed, directory, progress.set_status)
         if not self.is_quiet:
             print_report(result, console(), verbose=self.verbose)
-        if folder is not None:
-            self._save(folder, result)
-            if (folder / PAGE_NAME).exists():
-                self._print_paths("report", folder / PAGE_NAME)
+        if directory is not None:
+            self._save(directory, result)
+            if (directory / PAGE_NAME).exists():
+                self._print_paths("report", directory / PAGE_NAME)
         self._write_json(result.to_json())
         self._unwritten.raise_any()
         return 0 if result.passed else OPERATION_FAILED
@@ -309,15 +310,15 @@ class Runs:
     ) -> Generator[tuple[int, int, Result]]:
         for number, case in enumerate(cases):
             for seed in case.seeds:
-                folder = self._folder_of(case.file, seed)
-                result = self._run(case.file, case.scenario, seed, folder, on_progress)
+                directory = self._directory_of(case.file, seed)
+                result = self._run(case.file, case.scenario, seed, directory, on_progress)
                 yield number, seed, result
 
     def _spread(self, engine: Engine, cases: Sequence[Case]) -> Generator[tuple[int, int, Result]]:
         from swimnomad.tools.batch.many import run_jobs
         from swimnomad.tools.engines import JobCrashed, WorkerDied
 
-        seeds = cases[0].seeds  # of all of them
+        seeds = cases[0].seeds  # All cases use the same seeds.
 
         def place(job: int) -> tuple[int, int]:
             number, rest = divmod(job, len(seeds))
@@ -326,7 +327,7 @@ class Runs:
         def make(job: int) -> Job:
             number, seed = place(job)
             return self._job(
-                cases[number].scenario, seed, self._folder_of(cases[number].file, seed)
+                cases[number].scenario, seed, self._directory_of(cases[number].file, seed)
             )
 
         jobs = map(make, range(len(cases) * len(seeds)))
@@ -336,31 +337,31 @@ class Runs:
                     yield *place(job), result
         except (JobCrashed, WorkerDied) as error:
             number, seed = place(error.number)
-            why = "stopped by a bug" if isinstance(error, JobCrashed) else "a worker died"
-            self._tell_of_bug(cases[number].file, seed, why)
+            why = "internal error" if isinstance(error, JobCrashed) else "a worker died"
+            self._report_bug(cases[number].file, seed, why)
             raise
 
-    def _run_on_cluster(self, scenario: Scenario, seed: int, folder: Path | None) -> Result:
-        """A single run."""
+    def _run_on_cluster(self, scenario: Scenario, seed: int, directory: Path | None) -> Result:
+        """Execute a single run on the Dask cluster."""
         from swimnomad.cli.common.progress import run_progress
         from swimnomad.tools.batch.many import run_jobs
 
         with opened_engine(None, self.cluster) as engine, run_progress(1):
-            jobs = [self._job(scenario, seed, folder)]
+            jobs = [self._job(scenario, seed, directory)]
             ((_, result),) = run_jobs(engine, jobs, self._unwritten.add)
-        if folder is not None:
+        if directory is not None:
             # UsageError: the record could not be written, which is already noted.
-            with suppress(UsageError), self._unwritten.deferred(folder / PAGE_NAME):
-                write_page_in(folder)
+            with suppress(UsageError), self._unwritten.deferred(directory / PAGE_NAME):
+                write_page_in(directory)
         return result
 
-    def _job(self, scenario: Scenario, seed: int, folder: Path | None) -> Job:
-        """A run for an engine."""
+    def _job(self, scenario: Scenario, seed: int, directory: Path | None) -> Job:
+        """Return the engine job for one run."""
         from swimnomad.tools.batch.many import Job
         from swimnomad.tools.report.recorder import Recorder
 
-        record = None if folder is None else folder / RECORD_NAME
-        journal = self._journal_in(folder)
+        record = None if directory is None else directory / RECORD_NAME
+        journal = self._journal_in(directory)
         return Job(scenario, seed, journal, record_path=record, recorder=Recorder, on=self.backend)
 
     def _run(
@@ -368,23 +369,23 @@ class Runs:
         file: ScenarioFile,
         scenario: Scenario,
         seed: int,
-        folder: Path | None,
+        directory: Path | None,
         on_progress: OnProgress | None = None,
     ) -> Result:
         from swimnomad.scenario.run import run_scenario
         from swimnomad.scenario.runtime.observer import fan_out
 
         observers: list[RunObserver] = []
-        if self.is_told:
+        if self.narrate:
             from swimnomad.cli.common.output import console
             from swimnomad.cli.simulate.narrator import Narrator
 
             observers.append(Narrator(console()))
         recording: AbstractContextManager[RunObserver | None] = nullcontext()
-        if folder is not None:
-            recording = recorded(folder, self._unwritten)
+        if directory is not None:
+            recording = recorded(directory, self._unwritten)
         guard: AbstractContextManager[None] = nullcontext()
-        if not capabilities(self.backend).is_simulated:  # there are processes to take down
+        if not capabilities(self.backend).is_simulated:  # Stop real agents on SIGTERM too.
             from swimnomad.cli.common.interrupts import endings_as_interrupts
 
             guard = endings_as_interrupts()
@@ -396,41 +397,42 @@ class Runs:
                     scenario,
                     seed,
                     on=self.backend,
-                    journal_path=self._journal_in(folder),
-                    keep_in=folder and folder / AGENTS,
+                    journal_path=self._journal_in(directory),
+                    keep_in=directory and directory / AGENTS,
                     on_progress=on_progress,
                     watched_by=fan_out(observers),
                     base=self.base,
                     on_unwritten=self._unwritten.add,
                 )
         except AssertionError:
-            self._tell_of_bug(file, seed)
+            self._report_bug(file, seed)
             raise
 
-    def _tell_of_bug(self, file: ScenarioFile, seed: int, why: str = "stopped by a bug") -> None:
-        # The traceback follows; the seed is what is needed to find the mistake.
+    def _report_bug(self, file: ScenarioFile, seed: int, why: str = "internal error") -> None:
+        # The traceback follows, but it lacks the seed needed to reproduce the bug.
         again = self._repeat(file, seed)
         click.echo(f"swimnomad run: {why}; repeat: {again}", err=True)
 
-    def _journal_in(self, folder: Path | None) -> Path | None:
-        if self.journal is not None or folder is None or not capabilities(self.backend).has_journal:
+    def _journal_in(self, directory: Path | None) -> Path | None:
+        has_journal = capabilities(self.backend).has_journal
+        if self.journal is not None or directory is None or not has_journal:
             return self.journal
-        return folder / JOURNAL if self.has_journals else None
+        return directory / JOURNAL if self.has_journals else None
 
     def _keep(self, case: Case, result: Result) -> None:
         if self.reports is not None:
-            self._save(self.reports.folder_of(case.file, result.seed), result)
+            self._save(self.reports.directory_of(case.file, result.seed), result)
             self.reports.add(case, result)
 
-    def _save(self, folder: Path, result: Result) -> None:
+    def _save(self, directory: Path, result: Result) -> None:
         """Complete the directory of a finished run."""
-        with self._unwritten.deferred(folder):
-            for journal in journals_in(folder):
+        with self._unwritten.deferred(directory):
+            for journal in journals_in(directory):
                 if self.has_journals:
                     self._journal_bytes += journal.stat().st_size
                 elif journal.parent.name == AGENTS:
                     journal.unlink()
-            _write_report(folder, result)
+            _write_report(directory, result)
 
     def _write_json(self, data: bytes) -> None:
         if self.json_path == STDOUT:
@@ -439,29 +441,29 @@ class Runs:
             with self._unwritten.deferred(self.json_path):
                 write_json(data, self.json_path)
 
-    def _folder_of(self, file: ScenarioFile, seed: int) -> Path | None:
-        """Where one run of several is kept."""
+    def _directory_of(self, file: ScenarioFile, seed: int) -> Path | None:
+        """Create and return the report directory for one of several runs."""
         reports = self.reports
-        return None if reports is None else self._folder(reports.folder_of(file, seed))
+        return None if reports is None else self._directory(reports.directory_of(file, seed))
 
-    def _folder(self, folder: Path | None) -> Path | None:
+    def _directory(self, directory: Path | None) -> Path | None:
         """Create the directory of a run; return None if there is none or the disk is full."""
-        if folder is None:
+        if directory is None:
             return None
         try:
-            folder.mkdir(parents=True, exist_ok=True)
-            (folder / RECORD_NAME).touch()  # A run fails if it cannot create its record.
+            directory.mkdir(parents=True, exist_ok=True)
+            (directory / RECORD_NAME).touch()  # A run fails if it cannot create its record.
         except OSError as error:
             if error.errno not in DISK_FULL:
-                raise click.UsageError(f"--report: {folder}: {error_text(error)}") from None
-            self._unwritten.add(f"{folder} cannot be written: {error_text(error)}")
+                raise click.UsageError(f"--report: {directory}: {error_text(error)}") from None
+            self._unwritten.add(f"{directory} cannot be written: {error_text(error)}")
             return None
-        return folder
+        return directory
 
     def _write_index(self) -> None:
         index = None
         if self.reports is not None:
-            with self._unwritten.deferred(self.reports.folder):
+            with self._unwritten.deferred(self.reports.directory):
                 index = self.reports.write_index()
         if index is not None:
             self._print_paths("overview", index)
@@ -476,17 +478,17 @@ class Runs:
             click.echo(f"journal size: {size} (omit with --no-journal)", err=True)
 
     def _repeat(self, file: ScenarioFile, seed: int) -> str:
-        """The one command that repeats a run."""
+        """Return the command that reproduces a run."""
         words = ["swimnomad", "run", file.word, "--on", self.backend]
         return shlex.join([*words, "--seed", str(seed)])
 
 
-def _write_report(folder: Path, result: Result) -> None:
+def _write_report(directory: Path, result: Result) -> None:
     from rich.console import Console
 
     from swimnomad.cli.common.output import PIPE_WIDTH
     from swimnomad.scenario.results.terminal import print_report
 
-    (folder / RESULT).write_bytes(result.to_json() + b"\n")
-    with (folder / TEXT).open("w", encoding="utf-8") as file:
+    (directory / RESULT).write_bytes(result.to_json() + b"\n")
+    with (directory / TEXT).open("w", encoding="utf-8") as file:
         print_report(result, Console(file=file, width=PIPE_WIDTH), verbose=True)

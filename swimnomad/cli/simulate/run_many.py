@@ -1,4 +1,4 @@
-"""Several runs of scenario files: over all cores, shown as they come, summed up at the end."""
+"""Console output for a batch of runs: each result as it arrives, then a summary."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
 
 @dataclass
 class Case:
-    """One file with its seeds, and the results that are there, by seed."""
+    """A scenario file, the seeds to run, and the results so far, keyed by seed."""
 
     file: ScenarioFile
     scenario: Scenario
@@ -38,7 +38,7 @@ class Case:
 
     @property
     def ordered(self) -> list[Result]:
-        """What is there, in the order of the seeds, whatever finished first."""
+        """The results so far, sorted by seed."""
         return [self.results[seed] for seed in sorted(self.results)]
 
     @property
@@ -53,19 +53,19 @@ class Case:
 
 
 Results = Generator[tuple[int, int, "Result"]]
-"""Number of the case, seed, result."""
+"""A stream of (case index, seed, result) tuples."""
 
 
 @dataclass
 class ManyRuns:
-    """Runs cases and says what came out.
+    """A batch of runs whose results are collected and printed.
 
     Attributes:
-        cases: The files with their seeds.
-        repeat: Gives the one command that repeats a run.
-        report: Called with every finished run, to keep it.
-        is_quiet: Whether nothing but JSON may be printed on standard output.
-        shown: How many seeds of a single case have been printed.
+        cases: The scenario files and their seeds.
+        repeat: Returns the command that reproduces a run.
+        report: Called with each finished run, to save it.
+        is_quiet: Whether standard output is reserved for JSON.
+        shown: The number of seeds printed so far, if there is a single case.
     """
 
     cases: Sequence[Case]
@@ -75,14 +75,14 @@ class ManyRuns:
     shown: int = 0
 
     def run(self, start: Callable[[OnProgress], Results]) -> int:
-        """Take in what `start` yields and print; return the exit status.
+        """Collect and print the results that `start` yields, and return the exit status.
 
-        Ctrl-C ends it: what is known so far is printed all the same, and the status is 1.
+        On Ctrl-C, print the results so far and return 1.
         """
         total = sum(len(case.seeds) for case in self.cases)
         try:
             bar = run_progress(total, prints_results=not self.is_quiet)
-            with bar as progress, closing(start(progress.is_at)) as results:
+            with bar as progress, closing(start(progress.set_status)) as results:
                 for number, seed, result in results:
                     case = self.cases[number]
                     case.results[seed] = result
@@ -93,18 +93,18 @@ class ManyRuns:
             count = len(self.results())
             click.echo(f"swimnomad run: interrupted after {count} of {total} runs", err=True)
         finally:
-            # Also when a run crashed: the others have something to say.
+            # Summarize even if a run crashed: the other results are still useful.
             if not self.is_quiet:
-                self._sum_up()
+                self._summarize()
         has_passed = all(case.is_complete and case.failure is None for case in self.cases)
         return 0 if has_passed else OPERATION_FAILED
 
     def results(self) -> list[Result]:
-        """Every result, in the order of the files and then of the seeds."""
+        """Return all results, ordered by file and then by seed."""
         return [result for case in self.cases for result in case.ordered]
 
     def _show(self, case: Case) -> None:
-        """Print what is new: of one file its seeds in their order, of several each as a whole."""
+        """Print new results: in seed order for a single file, otherwise once a file is complete."""
         if self.is_quiet:
             return
         if len(self.cases) > 1:
@@ -118,9 +118,9 @@ class ManyRuns:
             self.shown += 1
             echo_wrapped(seed_line(result))
 
-    def _sum_up(self) -> None:
+    def _summarize(self) -> None:
         if len(self.cases) > 1:
-            self._sum_up_files()
+            self._summarize_files()
             return
         (case,) = self.cases
         if not case.results:
@@ -136,7 +136,7 @@ class ManyRuns:
             click.echo(f"lowest failing seed: {failure.seed}")
             echo_line(f"  repeat: {self.repeat(case.file, failure.seed)}")
 
-    def _sum_up_files(self) -> None:
+    def _summarize_files(self) -> None:
         for case in self.cases:
             if case.results and not case.is_complete:
                 _print_outcome(case)
@@ -154,7 +154,7 @@ class ManyRuns:
 
 
 def _print_outcome(case: Case) -> None:
-    """One of several files: a line, or some more if it ran with several seeds."""
+    """Print the outcome of one file: a single line for one seed, or a summary for several."""
     if len(case.seeds) == 1:
         (result,) = case.ordered
         echo_wrapped(f"{case.file.word}: {outcome(result)}")

@@ -1,4 +1,4 @@
-"""What `run --report` keeps of several runs: a folder for each, and the overview of all."""
+"""The `run --report` output for several runs: one directory per run, and an overview page."""
 
 from __future__ import annotations
 
@@ -23,41 +23,40 @@ if TYPE_CHECKING:
 
 @dataclass
 class RunReports:
-    """The folder of several runs.
+    """The report directory for a batch of runs.
 
     Attributes:
-        folder: Where it is.
-        backend: Where the runs take place.
-        cases: The files with their seeds.
-        repeat: Gives the one command that repeats a run.
+        directory: The path of the directory.
+        backend: The name of the backend.
+        cases: The scenario files and their seeds.
+        repeat: Returns the command that reproduces a run.
         unwritten: Collects the pages that could not be written.
     """
 
-    folder: Path
+    directory: Path
     backend: str
     cases: Sequence[Case]
     repeat: Callable[[ScenarioFile, int], str]
     unwritten: Unwritten
 
     def __post_init__(self) -> None:
-        """Nothing has run yet."""
         self._worst = {case.file: WorstRuns(len(case.seeds)) for case in self.cases}
 
-    def folder_of(self, file: ScenarioFile, seed: int) -> Path:
-        """Where one run is kept."""
+    def directory_of(self, file: ScenarioFile, seed: int) -> Path:
+        """Return the directory of one run."""
         return self._above(file) / _name_of(seed)
 
     def _above(self, file: ScenarioFile) -> Path:
-        return self.folder / file.stem if len(self.cases) > 1 else self.folder
+        return self.directory / file.stem if len(self.cases) > 1 else self.directory
 
     def add(self, case: Case, result: Result) -> None:
-        """Take in a finished run; records that nobody needs are deleted."""
+        """Add a finished run, and delete the records of runs that are no longer among the worst."""
         for seed in self._worst[case.file].add(result):
-            (self.folder_of(case.file, seed) / RECORD_NAME).unlink(missing_ok=True)
-            (self.folder_of(case.file, seed) / PAGE_NAME).unlink(missing_ok=True)
+            (self.directory_of(case.file, seed) / RECORD_NAME).unlink(missing_ok=True)
+            (self.directory_of(case.file, seed) / PAGE_NAME).unlink(missing_ok=True)
 
     def write_index(self) -> Path | None:
-        """Write the overview of what has run; return its path, or None if nothing has."""
+        """Write the overview page and return its path, or return None if no run has finished."""
         self._write_pages()
         sets, addresses = [], []
         for case in self.cases:
@@ -72,11 +71,11 @@ class RunReports:
                 (seed,) = case.results
                 addresses.append(run_address(case.file.stem, runs.address_of(seed)))
         if len(self.cases) > 1 and sets:
-            self._write(self.folder / INDEX, scenarios_page(sets, addresses))
-        return self.folder / INDEX if sets else None
+            self._write(self.directory / INDEX, scenarios_page(sets, addresses))
+        return self.directory / INDEX if sets else None
 
     def _write_pages(self) -> None:
-        """Make the pages of all records that were kept, also of runs that were cut short."""
+        """Generate a report for every remaining record, including those of interrupted runs."""
         for case in self.cases:
             for record in self._above(case.file).glob(f"{_name_of('*')}/{RECORD_NAME}"):
                 page = record.with_name(PAGE_NAME)
@@ -102,7 +101,7 @@ class RunReports:
         return f"{_name_of(seed)}/{PAGE_NAME if self._has_page(file, seed) else TEXT}"
 
     def _has_page(self, file: ScenarioFile, seed: int) -> bool:
-        return (self.folder_of(file, seed) / PAGE_NAME).exists()
+        return (self.directory_of(file, seed) / PAGE_NAME).exists()
 
     def _write(self, path: Path, text: str) -> None:
         with writing(path):

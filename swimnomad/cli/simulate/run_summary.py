@@ -1,4 +1,4 @@
-"""The text that sums up many runs of one scenario."""
+"""The text summary of many runs of one scenario."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def failed_checks(result: Result) -> str:
 
 
 def summary_lines(results: Sequence[Result]) -> Iterator[str]:
-    """Yield the answer in sentences, then the statistics. `results` must not be empty."""
+    """Yield a prose summary followed by statistics. `results` must not be empty."""
     yield from summarize_runs(results)
     if any(result.checks for result in results):
         passed, count = sum(result.passed for result in results), len(results)

@@ -1,4 +1,4 @@
-"""A scenario on the command line: a file, or the name of one that comes with the program."""
+"""The SCENARIO argument: a file, or the name of a built-in scenario."""
 
 from __future__ import annotations
 
@@ -18,29 +18,29 @@ ENDINGS = (".yaml", ".yml")
 
 @dataclass(frozen=True)
 class ScenarioFile:
-    """A file, and the word that the user gave for it: commands to repeat a run have that word."""
+    """A scenario's path and the argument that named it, for use in printed commands."""
 
     word: str
     path: Path
 
     @property
     def stem(self) -> str:
-        """The file's name without its ending."""
+        """The file name without its extension."""
         return self.path.stem
 
 
 class ScenarioType(click.ParamType[ScenarioFile]):
-    """Takes a path, or a name as `swimnomad scenarios` lists it; what is there as a path wins."""
+    """A parameter type for a path or a built-in scenario name. An existing path wins."""
 
     name = "scenario"
 
     def convert(
         self, value: str | ScenarioFile, param: click.Parameter | None, ctx: click.Context | None
     ) -> ScenarioFile:
-        """Find the file.
+        """Resolve the argument to a scenario file.
 
         Raises:
-            UsageError: If there is neither such a file nor such a name.
+            UsageError: If it is neither an existing path nor a built-in scenario.
         """
         if isinstance(value, ScenarioFile):
             return value
@@ -60,19 +60,17 @@ class ScenarioType(click.ParamType[ScenarioFile]):
     def shell_complete(
         self, ctx: click.Context, param: click.Parameter, incomplete: str
     ) -> list[CompletionItem]:
-        """Names that begin so, and files.
-
-        A shell completes files better than we can, but only where nothing else is offered.
-        """
+        """Complete built-in scenario names and file paths."""
         from click.shell_completion import CompletionItem
 
+        # The shell's own file completion is better, but cannot be mixed with other candidates.
         if names := complete_name(incomplete):
             return [*names, *map(CompletionItem, _files(incomplete))]
         return [CompletionItem(incomplete, type="file")]
 
 
 def complete_name(incomplete: str) -> list[CompletionItem]:
-    """Shipped scenarios whose names begin so."""
+    """Return completions for the built-in scenario names with this prefix."""
     from click.shell_completion import CompletionItem
 
     from swimnomad.scenario.files.shipped import scenario_names
@@ -81,13 +79,13 @@ def complete_name(incomplete: str) -> list[CompletionItem]:
 
 
 def _files(incomplete: str) -> list[str]:
-    """Scenario files and folders that begin so."""
-    folder, beginning = os.path.split(incomplete)
+    """Return the scenario files and directories with this prefix."""
+    directory, prefix = os.path.split(incomplete)
     found = []
-    with suppress(OSError), os.scandir(folder or ".") as entries:
+    with suppress(OSError), os.scandir(directory or ".") as entries:
         for entry in entries:
-            if entry.name.startswith(beginning) and not entry.name.startswith("."):
-                path = os.path.join(folder, entry.name)
+            if entry.name.startswith(prefix) and not entry.name.startswith("."):
+                path = os.path.join(directory, entry.name)
                 if entry.is_dir():
                     found.append(f"{path}/")
                 elif entry.name.endswith(ENDINGS):

@@ -1,4 +1,4 @@
-"""`swimnomad scenarios`: what comes with the program, to run, to read and to copy."""
+"""`swimnomad scenarios`: list, show and copy the built-in scenarios."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ if TYPE_CHECKING:
 
 _BACKENDS = {"all": "", "sim": " (meant for sim)", "hosts": " (meant for --on hosts)"}
 PIPE_WIDTH = 10_000
-"""Columns where nothing shall be folded, as for programs."""
+"""Line width used to disable wrapping in pipes."""
 
 
 def _file_of(ctx: click.Context, _param: click.Parameter, name: str) -> Path:
-    """The file of a shipped scenario; to be shown, also that of a network."""
+    """Return the path of a built-in scenario or, for `show`, of a built-in network."""
     from swimnomad.errors import UsageError
     from swimnomad.scenario.files.shipped import find_network, find_scenario, suggest_scenario
 
@@ -30,7 +30,7 @@ def _file_of(ctx: click.Context, _param: click.Parameter, name: str) -> Path:
     if path is None and ctx.info_name == "show":
         path = find_network(name)
     if path is None:
-        text = f"no scenario is called {name!r}: `swimnomad scenarios` lists them"
+        text = f"unknown scenario {name!r}: `swimnomad scenarios` lists the built-in ones"
         raise UsageError(text + suggest_scenario(name))
     return path
 
@@ -47,9 +47,9 @@ name_argument = click.argument(
 @json_option
 @click.pass_context
 def command(ctx: click.Context, *, as_json: bool) -> None:
-    """List, show and copy the scenarios that come along.
+    """List, show and copy the built-in scenarios.
 
-    Each answers the question beside its name. `swimnomad run NAME` runs one, from any folder.
+    Each scenario is listed with the question it answers. Run one with `swimnomad run NAME`.
     """
     if ctx.invoked_subcommand is not None:
         return
@@ -75,14 +75,14 @@ def _listing(scenarios: list[ShippedScenario]) -> str:
         with formatter.section(topic.capitalize()):
             formatter.write_dl([(name.ljust(width), text) for name, text in rows], col_max=width)
     formatter.write_paragraph()
-    formatter.write("Begin with: swimnomad run kill-one")
+    formatter.write("Start with: swimnomad run kill-one")
     return formatter.getvalue().strip("\n")
 
 
 @command.command("show")
 @name_argument
 def show(shipped: Path) -> None:
-    """Print a scenario, or a description of a network."""
+    """Print a built-in scenario or network description."""
     click.echo(shipped.read_bytes(), nl=False)
 
 
@@ -90,11 +90,11 @@ def show(shipped: Path) -> None:
 @name_argument
 @click.argument("file", type=click.Path(path_type=Path), required=False)
 def copy(shipped: Path, file: Path | None) -> None:
-    """Write a scenario to FILE, to be edited.
+    """Copy a built-in scenario to FILE for editing.
 
-    Without FILE it keeps its name, in the present folder. The traces that it names come along, and
-    so does the JSON Schema by which editors complete and check what you write. Files that are there
-    already stay as they are.
+    FILE defaults to the scenario's name in the current directory. Any traces that the scenario uses
+    are copied too, along with the JSON Schema for editor completion and validation. Existing files
+    are never overwritten.
     """
     from swimnomad.errors import UsageError
     from swimnomad.scenario.files.shipped import SCHEMA_NAME, schema_path, traces_of
@@ -107,7 +107,7 @@ def copy(shipped: Path, file: Path | None) -> None:
     beside = {SCHEMA_NAME: schema_path(), **traces_of(shipped)}
     wanted |= {file.parent / name: path.read_bytes() for name, path in beside.items()}
     if file.exists():
-        raise UsageError(f"{file} exists: name another file")
+        raise UsageError(f"{file} already exists; choose another file name")
     missing = {path: data for path, data in wanted.items() if not _is_there(path, data)}
     for path, data in missing.items():
         with writing(path):
@@ -119,10 +119,10 @@ def copy(shipped: Path, file: Path | None) -> None:
 
 
 def _is_there(path: Path, data: bytes) -> bool:
-    """Whether a file is there as it should be.
+    """Return whether `path` already exists with the contents `data`.
 
     Raises:
-        UsageError: If another one is.
+        UsageError: If it exists with different contents.
     """
     from swimnomad.errors import UsageError
 
@@ -130,4 +130,4 @@ def _is_there(path: Path, data: bytes) -> bool:
         return False
     if path.is_file() and path.read_bytes() == data:
         return True
-    raise UsageError(f"{path} exists and is another one: copy to another folder, or remove it")
+    raise UsageError(f"{path} exists with different contents; remove it or use another directory")

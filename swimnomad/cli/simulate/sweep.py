@@ -1,4 +1,4 @@
-"""`swimnomad sweep`: run one scenario with every combination of some settings."""
+"""`swimnomad sweep`: run a scenario with every combination of the given settings."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
-from swimnomad.cli.simulate.kept_runs import keep_option, open_store
+from swimnomad.cli.simulate.kept_runs import cache_option, open_store
 from swimnomad.cli.simulate.report_directory import INDEX, clear_report
 from swimnomad.cli.simulate.run import FILE, check_parent, seeds_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
@@ -27,10 +27,10 @@ if TYPE_CHECKING:
     from swimnomad.tools.sweep.sweep import Sweep
 
 SEEDS = "1..20"
-TRIED_FROM = 100
-"""Missing runs from which on some are timed first."""
-ASKED_FROM = 600.0
-"""Seconds from which on somebody at a terminal is asked."""
+ESTIMATE_MIN_RUNS = 100
+"""Minimum number of uncached runs for which the total time is estimated first."""
+CONFIRM_MIN_SECONDS = 600.0
+"""Minimum estimated duration, in seconds, for which a terminal user is asked to confirm."""
 
 
 @option_reader
@@ -49,8 +49,8 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     required=True,
     callback=_settings,
     metavar="KEY=VALUE,...",
-    help="Values of a key of the scenario, as cluster.overrides.probe_interval=1s,3s or"
-    " steps[0].loss.rate=1%,5%. Several --set: every combination.",
+    help="Scenario key and the values to try, such as cluster.overrides.probe_interval=1s,3s or"
+    " steps[0].loss.rate=1%,5%. Repeat to try every combination.",
 )
 @seeds_option(default=SEEDS, show_default=True)
 @simulator_option
@@ -61,7 +61,7 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     type=FILE,
     metavar="FILE",
     callback=check_parent,
-    help="Write the table as one JSON object; - prints it instead.",
+    help="Write the table to FILE as JSON; use - for standard output.",
 )
 @option(
     "--csv",
@@ -69,7 +69,7 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     type=FILE,
     metavar="FILE",
     callback=check_parent,
-    help="Write the table as CSV; - prints it instead.",
+    help="Write the table to FILE as CSV; use - for standard output.",
 )
 @option(
     "--parquet",
@@ -77,9 +77,9 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     type=FILE,
     metavar="FILE",
     callback=check_parent,
-    help="Write the table as Parquet.",
+    help="Write the table to FILE as Parquet.",
 )
-@option("--each-run", is_flag=True, help="A row for each run in --csv and --parquet.")
+@option("--each-run", is_flag=True, help="Write one row per run with --csv and --parquet.")
 @option(
     "--report",
     type=click.Path(path_type=Path, file_okay=False),
@@ -87,9 +87,9 @@ def _settings(texts: tuple[str, ...]) -> tuple[Setting, ...]:
     help="Write index.html to DIR, with the conclusion, charts and the report of each combination's"
     " slowest run.",
 )
-@option("--open", "is_opened", is_flag=True, help="Show what --report has written in a browser.")
-@keep_option
-@option("--yes", is_flag=True, help="Do not ask before a long sweep.")
+@option("--open", "open_browser", is_flag=True, help="Open the report in a browser.")
+@cache_option
+@option("--yes", is_flag=True, help="Do not ask for confirmation before a long sweep.")
 def command(
     *,
     file: ScenarioFile,
@@ -103,79 +103,78 @@ def command(
     parquet_path: Path | None,
     each_run: bool,
     report: Path | None,
-    is_opened: bool,
-    keep: Path | None,
+    open_browser: bool,
+    cache_dir: Path | None,
     yes: bool,
 ) -> int:
-    """Run a scenario with many settings and see what each does.
+    """Run a scenario with every combination of the given settings.
 
-    Every combination of the values runs on the simulator, with the same seeds. The table has the
-    median of times and rates over the seeds, the mean of counts, and 95 % intervals.
+    Each combination runs on the simulator with the same seeds. The table shows medians for times
+    and rates, means for counts, and 95% confidence intervals.
 
-    Results are kept: a sweep that was interrupted, or gets more values or seeds, does what is
-    missing.
+    Results are cached, so a sweep that is resumed or extended runs only what is missing.
 
-    Exit status: 0 all runs were done, 1 not so, 2 the file or the usage is wrong.
+    Exit status: 0 if all runs finish, 1 otherwise, 2 for invalid usage or an invalid file.
     """
     from swimnomad.cli.simulate.sweep_output import SweepFiles
     from swimnomad.tools.sweep.simulator import choose_grid
     from swimnomad.tools.sweep.sweep import Sweep
 
     files = SweepFiles(json_path, csv_path, parquet_path, each_run=each_run)
-    if is_opened and report is None:
-        raise click.UsageError("--open shows what --report writes: add --report DIR")
+    if open_browser and report is None:
+        raise click.UsageError("--open requires --report DIR")
     with files_read(file.path) as inputs:
         grid, which = choose_grid(file.path, settings, on)
-        store = open_store(keep, "sweep")
+        store = open_store(cache_dir, "sweep")
         sweep = Sweep(grid, seeds, store)
     check_outputs(inputs, {"--json": json_path, "--csv": csv_path, "--parquet": parquet_path})
     if which:
         click.echo(which, err=True)
     if report is not None:
-        from swimnomad.cli.simulate.sweep_report import make_folder
+        from swimnomad.cli.simulate.sweep_report import make_directory
 
-        make_folder(report)
+        make_directory(report)
         clear_report(report, inputs, [INDEX], keeps_single_run=True)
     is_complete = False
     try:
         with opened_engine(jobs, cluster) as engine:
-            is_complete = _run(sweep, engine, store, is_asked=not yes)
-    finally:  # also when a run crashed: the others have something to say
+            is_complete = _run(sweep, engine, store, confirm=not yes)
+    finally:  # Write even if a run crashed: the other results are still useful.
         if store is not None:
             store.close()
         files.write(sweep.outcomes)
     if report is not None:
         words = ["swimnomad", "sweep", file.word, "--seeds", f"{seeds[0]}..{seeds[-1]}"]
         words += ["--on", on] if on != "auto" else []
-        _report(sweep, report, jobs, words, is_complete=is_complete, is_opened=is_opened)
+        _report(sweep, report, jobs, words, is_complete=is_complete, open_browser=open_browser)
     return 0 if is_complete else OPERATION_FAILED
 
 
 def _report(
     sweep: Sweep,
-    folder: Path,
+    directory: Path,
     jobs: int | None,
     words: list[str],
     *,
     is_complete: bool,
-    is_opened: bool,
+    open_browser: bool,
 ) -> None:
     from swimnomad.cli.simulate.report import open_page
     from swimnomad.cli.simulate.sweep_report import write_report
 
     for setting in sweep.grid.settings:
         words += ["--set", f"{setting.key}={','.join(setting.values)}"]
-    # Who has pressed Ctrl-C does not wait for more runs, and the model records none.
+    # Run reports need extra runs: skip them after Ctrl-C, and on the model, which has no records.
     has_pages = is_complete and capabilities(sweep.grid.on).runs_protocol
-    index = write_report(folder, sweep, jobs, shlex.join(words), has_pages=has_pages)
+    index = write_report(directory, sweep, jobs, shlex.join(words), has_pages=has_pages)
     if index is not None:
         click.echo(f"report: {index}", err=True)
-        if is_opened:
+        if open_browser:
             open_page(index)
 
 
-def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, is_asked: bool) -> bool:
-    """Do what is missing; return whether all of it was done."""
+def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool) -> bool:
+    """Execute the runs that are not cached, and return whether all of them finished."""
     from swimnomad.cli.common.progress import run_progress
     from swimnomad.tools.engines import JobCrashed
 
@@ -188,22 +187,22 @@ def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, is_asked: bool
         click.echo(f"cache: {store.path.parent}", err=True)
     done = 0
     try:
-        if missing >= TRIED_FROM:
+        if missing >= ESTIMATE_MIN_RUNS:
             seconds = sweep.time_some(engine) * missing / engine.workers
-            click.echo(f"{missing:,} to do, about {_about(seconds)}", err=True)
+            click.echo(f"{missing:,} runs left, about {_about(seconds)}", err=True)
             missing = sum(1 for _ in sweep.missing())
-            is_long = seconds >= ASKED_FROM and sys.stdin.isatty() and sys.stderr.isatty()
-            if is_asked and is_long and not click.confirm("Go on?", default=True, err=True):
+            is_long = seconds >= CONFIRM_MIN_SECONDS and sys.stdin.isatty() and sys.stderr.isatty()
+            if confirm and is_long and not click.confirm("Continue?", default=True, err=True):
                 return False
         with run_progress(missing) as progress, closing(sweep.run(engine)) as results:
             for result in results:
                 done += 1
                 progress.finish(result.passed)
     except (KeyboardInterrupt, click.Abort):
-        click.echo(f"swimnomad sweep: interrupted with {missing - done:,} runs to do", err=True)
+        click.echo(f"swimnomad sweep: interrupted with {missing - done:,} runs left", err=True)
         return False
     except JobCrashed:
-        click.echo(f"swimnomad sweep: stopped by a bug, with {sweep.crashed}", err=True)
+        click.echo(f"swimnomad sweep: internal error with {sweep.crashed}", err=True)
         raise
     return True
 

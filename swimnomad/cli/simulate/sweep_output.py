@@ -1,4 +1,4 @@
-"""What a sweep found: on the terminal, and as files for other programs."""
+"""Output of sweep results to the terminal and to JSON, CSV and Parquet files."""
 
 from __future__ import annotations
 
@@ -45,30 +45,30 @@ Row = Mapping[str, CellValue]
 
 
 class SweepFiles:
-    """Where the table goes, beside the terminal.
+    """The output files of a sweep.
 
     Args:
-        json: A file for one JSON object; `-` prints it in place of the table.
-        csv: A file for CSV, likewise.
-        parquet: A file for Parquet.
-        each_run: Whether CSV and Parquet have a row for each run, and not for each combination.
+        json: The JSON file, or `-` to print JSON instead of the table.
+        csv: The CSV file, or `-` to print CSV instead of the table.
+        parquet: The Parquet file.
+        each_run: Whether CSV and Parquet get one row per run instead of one per combination.
 
     Raises:
-        UsageError: If not all of it can be written.
+        UsageError: If the outputs conflict or pyarrow is missing.
     """
 
     def __init__(
         self, json: Path | None, csv: Path | None, parquet: Path | None, *, each_run: bool
     ) -> None:
         if json == csv == STDOUT:
-            raise UsageError("--json and --csv cannot both be printed")
+            raise UsageError("--json and --csv cannot both write to standard output")
         if parquet is not None:
             _check_parquet(parquet)
         self._json, self._csv, self._parquet = json, csv, parquet
         self._has_runs = each_run
 
     def write(self, outcomes: Outcomes) -> None:
-        """Print and write what there is.
+        """Print the results so far and write them to the output files.
 
         Raises:
             FileNotWritten: If a file cannot be written.
@@ -90,7 +90,7 @@ class SweepFiles:
 def _print_table(table: SweepTable, grid: Grid) -> None:
     """Print the conclusion, then a row for each combination with intervals below the values.
 
-    What is too wide for the terminal becomes several tables, which all begin with the settings.
+    A table too wide for the terminal is split into several, each repeating the settings columns.
     """
     from swimnomad.cli.common.output import echo_table, echo_wrapped, result_width
 
@@ -102,10 +102,10 @@ def _print_table(table: SweepTable, grid: Grid) -> None:
         _Column(heading, [[one.settings[setting.key]] for one in found])
         for heading, setting in zip(grid.headings, table.settings, strict=True)
     ]
-    room = result_width() - sum(column.width for column in settings)
+    text_width = result_width() - sum(column.width for column in settings)
     parts: list[list[_Column]] = [[]]
     for column in _columns(found):
-        if parts[-1] and sum(one.width for one in parts[-1]) + column.width > room:
+        if parts[-1] and sum(one.width for one in parts[-1]) + column.width > text_width:
             parts.append([])
         parts[-1].append(column)
     for part in parts:
@@ -126,7 +126,7 @@ class _Column:
 
     @property
     def width(self) -> int:
-        """Letters, with the space between two columns."""
+        """The width in characters, including the gap to the next column."""
         return max(len(self.title), *(len(line) for cell in self.cells for line in cell)) + 2
 
 
@@ -144,7 +144,7 @@ def _columns(found: Sequence[Combination]) -> Iterator[_Column]:
 
 
 def _cell(lines: Sequence[str]) -> Text:
-    """The value, and its interval fainter below it."""
+    """Return a table cell with the value above its dimmed confidence interval."""
     from rich.text import Text
 
     value, *below = map(printable, lines)
@@ -175,11 +175,11 @@ def _write_rows(file: io.TextIOBase, rows: Iterator[Row]) -> None:
 
 
 def _check_parquet(path: Path) -> None:
-    """Make sure before the runs that Parquet can be written."""
+    """Raise `UsageError` if Parquet cannot be written to `path`."""
     if path == STDOUT:
-        raise UsageError("--parquet: found -; allowed is a file")
+        raise UsageError("--parquet cannot write to standard output; specify a file")
     try:
-        import pyarrow.parquet  # noqa: F401 - only whether it is there
+        import pyarrow.parquet  # noqa: F401 - only checks that it is installed
     except ImportError:
         text = "--parquet needs pyarrow: install swimnomad[parquet]"
         raise UsageError(text) from None
@@ -190,7 +190,7 @@ def _write_parquet(path: Path, rows: Iterator[Row]) -> None:
     from pyarrow import parquet
 
     listed = list(rows)
-    # Named here, since a column may have no number in it.
+    # Declare the types: pyarrow cannot infer one for a column that has only nulls.
     types = {str: pyarrow.string(), int: pyarrow.int64(), bool: pyarrow.bool_()}
     first = listed[0] if listed else {}
     schema = pyarrow.schema(

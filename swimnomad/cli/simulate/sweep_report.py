@@ -1,4 +1,4 @@
-"""The folder of `sweep --report`: the page of the sweep, and those of the slowest runs."""
+"""The `sweep --report` directory: an overview page and reports of the slowest runs."""
 
 from __future__ import annotations
 
@@ -23,38 +23,38 @@ if TYPE_CHECKING:
     from swimnomad.tools.sweep.sweep import Sweep
 
 
-def make_folder(folder: Path) -> None:
-    """Make sure before the runs that there is a folder for the report.
+def make_directory(directory: Path) -> None:
+    """Create the report directory before any run starts.
 
     Raises:
-        click.UsageError: If there can be none.
+        click.UsageError: If it cannot be created.
     """
     try:
-        folder.mkdir(parents=True, exist_ok=True)
+        directory.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        raise click.UsageError(f"--report: {folder}: {error_text(error)}") from None
+        raise click.UsageError(f"--report: {directory}: {error_text(error)}") from None
 
 
 def write_report(
-    folder: Path, sweep: Sweep, jobs: int | None, command: str, *, has_pages: bool
+    directory: Path, sweep: Sweep, jobs: int | None, command: str, *, has_pages: bool
 ) -> Path | None:
-    """Write the page of a sweep; return its path, or None if nothing has run.
+    """Write the report of a sweep and return its path, or return None if no run has finished.
 
     Args:
-        folder: Where it goes.
-        sweep: What has run.
-        jobs: How many runs at one time; None: one a core.
-        command: Repeats the sweep.
-        has_pages: Whether to do the slowest run of each combination again, for its page.
+        directory: The report directory.
+        sweep: The sweep and its results.
+        jobs: The number of parallel runs, or None for one per core.
+        command: The command that reproduces the sweep.
+        has_pages: Whether to repeat the slowest run of each combination to generate its report.
     """
     table, grid = sweep.outcomes.table(), sweep.grid
     if not table.combinations:
         return None
-    index = folder / INDEX
+    index = directory / INDEX
     pages: Mapping[int, str] = {}
     try:
         if has_pages:
-            slowest = SlowestRuns(folder)
+            slowest = SlowestRuns(directory)
             pages = slowest.pages
             _write_pages(slowest, table, grid, jobs)
     finally:

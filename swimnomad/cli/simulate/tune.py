@@ -1,4 +1,4 @@
-"""`swimnomad tune`: the best gossip settings for a network, with the evidence."""
+"""`swimnomad tune`: find the best gossip settings for a network."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ import click
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json
 from swimnomad.cli.common.options import option, positive_seconds
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
-from swimnomad.cli.simulate.kept_runs import keep_option, open_store
+from swimnomad.cli.simulate.kept_runs import cache_option, open_store
 from swimnomad.cli.simulate.run import FILE, check_parent, simulator_option
 
 if TYPE_CHECKING:
@@ -26,8 +26,8 @@ SEED_MAX = 1_000_000_000
 TIME = "10m"
 
 
-def _wish(name: str, metavar: str, text: str) -> Callable[..., Callable[..., object]]:
-    """An option that a file of wishes may also have as a key."""
+def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., object]]:
+    """Return an option that can also be set by the key `name` in the YAML file."""
     return option(f"--{name}", name.replace("-", "_"), metavar=metavar, help=text)
 
 
@@ -35,22 +35,28 @@ def _wish(name: str, metavar: str, text: str) -> Callable[..., Callable[..., obj
 @click.argument(
     "file", metavar="[FILE]", required=False, type=click.Path(path_type=Path, dir_okay=False)
 )
-@_wish("members", "N", "Members of the cluster.")
-@_wish("latency", "TIME", "One way between two members, as 80ms or {normal: [80ms, 5ms]}.")
-@_wish("loss", "SHARE", "Lost packets, as 1%.")
-@_wish("stalls", "FOR/EVERY", "How long and how often no packets get through at all, as 5s/10m.")
-@_wish("network", "FILE", "A description of the network, in place of these three.")
-@_wish("detect-within", "TIME", "All should know of a crash by then, in 99 of 100 cases.")
-@_wish("false-verdicts", "RATE", "How often living members may be declared failed, as 1/month.")
-@_wish("bandwidth", "BYTES", "What a member may send a second while nothing happens, as 2kB.")
-@_wish("profile", "lan|wan", "What all other settings are taken from. [default: by the latency]")
+@_input("members", "N", "Cluster size.")
+@_input("latency", "TIME", "One-way latency, such as 80ms or {normal: [80ms, 5ms]}.")
+@_input("loss", "RATE", "Packet loss rate, such as 1%.")
+@_input("stalls", "FOR/EVERY", "Duration and interval of total network stalls, such as 5s/10m.")
+@_input("network", "FILE", "Network description, instead of --latency, --loss and --stalls.")
+@_input("detect-within", "TIME", "Target time for all members to detect a crash (p99).")
+@option(
+    "--false-positives",
+    "--false-verdicts",
+    "false_verdicts",
+    metavar="RATE",
+    help="Maximum rate at which live nodes are marked failed, such as 1/month.",
+)
+@_input("bandwidth", "BYTES", "Maximum idle traffic per member per second, such as 2kB.")
+@_input("profile", "lan|wan", "Base profile for all other settings. [default: chosen by latency]")
 @option(
     "--format",
     "form",
     type=click.Choice([*FORMATS, "all"]),
     default="consul",
     show_default=True,
-    help="Whose settings to print.",
+    help="Configuration format of the printed settings.",
 )
 @option(
     "--time",
@@ -59,7 +65,7 @@ def _wish(name: str, metavar: str, text: str) -> Callable[..., Callable[..., obj
     show_default=True,
     callback=positive_seconds,
     metavar="TIME",
-    help="Answer after this time at the latest.",
+    help="Time limit for the search.",
 )
 @option(
     "--seed",
@@ -67,30 +73,30 @@ def _wish(name: str, metavar: str, text: str) -> Callable[..., Callable[..., obj
     default=1,
     show_default=True,
     metavar="N",
-    help="What chance is drawn from.",
+    help="Random seed.",
 )
 @option(
     "--save",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Write the recommended settings and the profile's there, as scenarios for `run`.",
+    help="Save the recommended and the base profile's settings to DIR as scenarios for `run`.",
 )
 @option(
     "--check",
     type=click.Choice(["live", "hosts"]),
     metavar="live|hosts",
-    help="Run these scenarios on real agents as well, and compare them with the simulator.",
+    help="Also run both scenarios on real agents and compare them with the simulator.",
 )
 @simulator_option
 @engine_options
-@keep_option
+@cache_option
 @option(
     "--json",
     "json_path",
     type=FILE,
     metavar="FILE",
     callback=check_parent,
-    help="Write the answer as one JSON object; - prints it instead.",
+    help="Write the result to FILE as JSON; use - for standard output.",
 )
 def command(
     *,
@@ -103,24 +109,26 @@ def command(
     on: str,
     jobs: int | None,
     cluster: str | None,
-    keep: Path | None,
+    cache_dir: Path | None,
     json_path: Path | None,
     **options: str | None,
 ) -> int:
     """Find the best gossip settings for a network.
 
-    Wishes come from options or from a YAML FILE with the same keys. Many settings are simulated in
-    this network, the best of them more often. The answer says how soon crashes are known, how often
-    living members are declared failed and what a member sends, and has the settings ready to paste.
+    Describe the network and your targets with options, or in a YAML FILE with the same keys. The
+    search simulates many candidate settings and gives more runs to the best ones. It reports the
+    detection time, false positive rate and traffic per member, and prints settings ready to paste.
 
-    Ctrl-C ends the search; the best so far is printed. Exit status: 0 all wishes are met, 1 not
-    all, or real agents differ, 2 the usage is wrong or the wishes are impossible.
+    Ctrl-C stops the search and prints the best result so far.
+
+    Exit status: 0 if all targets are met, 1 if one is missed or real agents disagree with the
+    simulator, 2 for invalid usage or impossible targets.
     """
     from swimnomad.base.inputs import check_outputs, files_read
     from swimnomad.cli.simulate.tune_files import (
         check_real,
         compare_files,
-        make_folder,
+        make_directory,
         saved,
         saved_path,
     )
@@ -138,12 +146,12 @@ def command(
     if check is not None:
         check_real(wishes, check)
     if save is not None:
-        make_folder(save)
+        make_directory(save)
     start = monotonic()
-    store = open_store(keep, "tune")
+    store = open_store(cache_dir, "tune")
     was_interrupted = False
     try:
-        with opened_engine(jobs, cluster) as engine, _progress(limit) as tell:
+        with opened_engine(jobs, cluster) as engine, _progress(limit) as show:
             search = SettingsSearch(
                 wishes,
                 engine,
@@ -151,7 +159,7 @@ def command(
                 seed=seed,
                 on=on,
                 used=lambda: (monotonic() - start) / limit,
-                tell=lambda progress: tell(search, progress),
+                tell=lambda progress: show(search, progress),
             )
             try:
                 search.run()
@@ -162,7 +170,7 @@ def command(
             store.close()
     advice = advice_of(search, was_interrupted=was_interrupted)
     if advice is None:
-        click.echo("swimnomad tune: ended before anything was known", err=True)
+        click.echo("swimnomad tune: stopped before any result was available", err=True)
         return OPERATION_FAILED
     if json_path != STDOUT:
         _print(advice, form)
@@ -185,14 +193,15 @@ def _print(advice: Advice, form: str) -> None:
     for note in advice.notes:
         click.echo(note)
     if advice.state != "complete":
-        click.echo(f"The search is not finished: {advice.state}.")
+        cause = "Interrupted" if advice.state == "interrupted" else "Time limit reached"
+        click.echo(f"{cause}; this is the best result so far.")
     for name in FORMATS if form == "all" else (form,):
         click.echo(f"\n{WRITERS[name](advice.recommended.timings, advice.profile)}", nl=False)
 
 
 @contextmanager
 def _progress(limit: float) -> Iterator[Callable[[SettingsSearch, TuneProgress], None]]:
-    """The best so far, on a terminal; nothing elsewhere."""
+    """Yield a callback that shows the best result so far, if standard error is a terminal."""
     if not sys.stderr.isatty():
         yield lambda search, progress: None
         return
@@ -207,11 +216,11 @@ def _progress(limit: float) -> Iterator[Callable[[SettingsSearch, TuneProgress],
     with progress_bar(SpinnerColumn(), text) as bar:
         task = bar.add_task("starting")
 
-        def tell(search: SettingsSearch, progress: TuneProgress) -> None:
+        def show(search: SettingsSearch, progress: TuneProgress) -> None:
             nonlocal shown_at
             if (now := monotonic()) - shown_at >= 1:
                 shown_at = now
                 left = max(limit - (now - start), 0)
                 bar.update(task, description=progress_text(search, progress, left))
 
-        yield tell
+        yield show

@@ -1,4 +1,4 @@
-"""What `swimnomad tune` writes for `run`, and how real agents do with it."""
+"""Saving the results of `swimnomad tune` as scenarios, and checking them on real agents."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ if TYPE_CHECKING:
     from swimnomad.tools.tune.wishes import Wishes
 
 SIM_RUNS = 100
-"""Simulated runs that a real one is compared with."""
+"""Number of simulated runs to compare a real run with."""
 
 
 def check_real(wishes: Wishes, backend: str) -> None:
-    """Make sure, before the search, that real agents can run what it will find.
+    """Check before the search that `backend` can run the resulting scenarios.
 
     Raises:
-        UsageError: If not; says what is in the way.
+        UsageError: If it cannot.
     """
     from swimnomad.scenario.files.loader import check_scenario
     from swimnomad.scenario.run import check_machine
@@ -35,47 +35,47 @@ def check_real(wishes: Wishes, backend: str) -> None:
     check_scenario(demonstration("--check", wishes, timings_of(wishes.profile)), backend)
 
 
-def make_folder(folder: Path) -> None:
-    """Refuse before the search what could not be written after it."""
+def make_directory(directory: Path) -> None:
+    """Create the `--save` directory up front, so that a long search does not end in an error."""
     from swimnomad.errors import error_text
 
     try:
-        folder.mkdir(parents=True, exist_ok=True)
+        directory.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        raise click.UsageError(f"--save: {folder}: {error_text(error)}") from None
+        raise click.UsageError(f"--save: {directory}: {error_text(error)}") from None
 
 
-def saved_path(folder: Path, name: str) -> Path:
+def saved_path(directory: Path, name: str) -> Path:
     """Return the scenario file that `--save` writes for the settings with this name."""
-    return folder / f"{name.replace(' ', '-')}.yaml"
+    return directory / f"{name.replace(' ', '-')}.yaml"
 
 
 @contextmanager
-def saved(advice: Advice, folder: Path | None) -> Iterator[Sequence[Path]]:
-    """The scenarios of the recommended settings and of the profile's, as files.
+def saved(advice: Advice, directory: Path | None) -> Iterator[Sequence[Path]]:
+    """Write scenarios for the recommended and the base profile's settings, and yield the paths.
 
-    Without a folder they are there for the length of the block.
+    If `directory` is None, the files are temporary and are deleted after the block.
     """
     from swimnomad.scenario.files.writing import to_yaml
     from swimnomad.tools.tune.saving import demonstration
 
     shown = [one for one in advice.options if one.name.startswith(("recommended", "profile"))]
     with TemporaryDirectory() as other:
-        files = [saved_path(folder or Path(other), one.name) for one in shown]
+        files = [saved_path(directory or Path(other), one.name) for one in shown]
         for file, one in zip(files, shown, strict=True):
             scenario = demonstration(file.stem, advice.wishes, one.timings)
             with writing(file):
                 file.write_text(
                     to_yaml(scenario, f"Gossip settings: {one.name}."), encoding="utf-8"
                 )
-        if folder is not None:
+        if directory is not None:
             words = " ".join(map(str, files))
             click.echo(f"\nsaved: {words}", err=True)
         yield files
 
 
 def compare_files(files: Sequence[Path], backend: str, seed: int) -> bool:
-    """Run scenarios on real agents beside the simulator; return whether any differs."""
+    """Compare each scenario on real agents with the simulator; return whether any differs."""
     from swimnomad.cli.simulate.compare import compare_file
 
     differs = False

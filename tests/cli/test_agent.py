@@ -148,7 +148,7 @@ def test_help_names_the_label(swimnomad: CommandLine) -> None:
         (["--server", "--retry-max", "-1"], ["--retry-max", "-1"]),
         (["--client", "--meta", "x"], ["Error parsing Client.Meta value: x", "KEY=VALUE"]),
         (["--server", "--retry-interval", "5"], ["--retry-interval", "'5'", "30s"]),
-        (["--server", "--retry-interval", "-5s"], ["--retry-interval", "above 0"]),
+        (["--server", "--retry-interval", "-5s"], ["--retry-interval", "greater than 0s"]),
         (["--server", "--encrypt", "zz zz"], ["encryption key", "base64"]),
         (["--server", "--encrypt", "YWJj"], ["16, 24 or 32 bytes"]),
         (["--server", "--label", "x" * 256], ["label", "255 bytes"]),

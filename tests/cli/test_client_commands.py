@@ -214,12 +214,12 @@ def test_an_agent_that_does_not_run_is_named_with_how_to_name_another(
     for words in (["members"], ["info"], ["health"], ["servers"]):
         outcome = swimnomad(*words, "--address", address)
         assert (outcome.status, outcome.out) == (1, "")
-        outcome.assert_one_line(address, "no connection", "--address", "NOMAD_ADDR")
-        assert "may have happened" not in outcome.err  # a question changes nothing anyway
+        outcome.assert_one_line(address, "cannot connect", "--address", "NOMAD_ADDR")
+        assert "outcome unknown" not in outcome.err  # a question changes nothing anyway
     for words in (["join", "127.0.0.2"], ["leave"], ["servers", "--set", "127.0.0.2"]):
         outcome = swimnomad(*words, "--address", address)
         assert outcome.status == 1
-        outcome.assert_refusal(address, "no connection")
+        outcome.assert_refusal(address, "cannot connect")
 
 
 def test_a_connection_that_breaks_after_the_request_leaves_the_outcome_unknown(
@@ -240,7 +240,7 @@ def test_a_connection_that_breaks_after_the_request_leaves_the_outcome_unknown(
         outcome = swimnomad("leave", "--address", address)
         thread.join()
     assert outcome.status == 1
-    outcome.assert_one_line(address, "the connection broke", "outcome unknown")
+    outcome.assert_one_line(address, "connection lost", "outcome unknown")
 
 
 @pytest.mark.parametrize("words", [["members"], ["members", "--json"], ["info"], ["health"]])
@@ -249,7 +249,7 @@ def test_something_that_is_no_agent_is_noticed(swimnomad: CommandLine, words: li
     with fake_agent({MEMBERS: page, SELF: page, HEALTH: page}) as agent:
         outcome = swimnomad(*words, "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")
-    outcome.assert_one_line(agent.address, "what no agent does")
+    outcome.assert_one_line(agent.address, "unexpected response")
 
 
 def test_json_of_another_shape_is_noticed_and_named(swimnomad: CommandLine) -> None:
@@ -321,7 +321,7 @@ def test_a_web_server_that_is_no_agent_is_not_quoted(swimnomad: CommandLine) -> 
     page = Reply(404, b"<!DOCTYPE html>\n<h1>Not here</h1>", "text/html; charset=utf-8")
     with fake_agent({MEMBERS: page}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
-    outcome.assert_refusal("was answered 404 Not Found by a web page: is it an agent?")
+    outcome.assert_refusal("returned 404 Not Found as an HTML page")
     assert "<" not in outcome.err
 
 
@@ -358,7 +358,9 @@ def test_force_leave_of_a_live_member_is_no_success(swimnomad: CommandLine) -> N
         outcome = swimnomad("force-leave", "s2.global", "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")
     outcome.assert_one_line(
-        "s2.global was alive and is leaving", "try again when it is failed", "outcome unknown"
+        "s2.global was alive and is leaving",
+        "try again once it is marked failed",
+        "outcome unknown",
     )
 
 
@@ -378,7 +380,7 @@ def test_pruning_asks_for_it_and_expects_the_member_to_be_forgotten(
     with fake_agent({MEMBERS: [before, left], FORCE_LEAVE: recorded("force-leave")}) as agent:
         outcome = swimnomad(*words, agent.address)
     assert outcome.status == 1
-    outcome.assert_one_line("s9.global is left but not forgotten")
+    outcome.assert_one_line("s9.global is left, but the agent did not prune it")
 
 
 def test_a_denied_force_leave_is_certainly_not_done(swimnomad: CommandLine) -> None:
@@ -467,7 +469,7 @@ def test_servers_of_a_server_agent_are_refused_as_it_says(swimnomad: CommandLine
         outcome = swimnomad("servers", "--address", agent.address)
         setting = swimnomad("servers", "--set", "127.0.61.1", "--address", agent.address)
     assert outcome.status == setting.status == 1
-    outcome.assert_one_line("501 Invalid method: this agent does not run the role")
+    outcome.assert_one_line("501 Invalid method: this agent is not running in the required mode")
     setting.assert_refusal("501 Invalid method")
 
 
@@ -505,7 +507,7 @@ def test_a_log_that_never_begins_is_a_refusal(swimnomad: CommandLine) -> None:
     with fake_agent({MONITOR: Reply(200, b"", "application/json")}) as agent:
         outcome = swimnomad("monitor", "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")
-    outcome.assert_one_line(agent.address, "has no log for us", "token")
+    outcome.assert_one_line(agent.address, "empty log stream", "token")
 
 
 def test_the_log_of_a_node_is_found_by_the_beginning_of_its_id(swimnomad: CommandLine) -> None:

@@ -81,14 +81,14 @@ def test_agents_are_killed_and_come_back_as_they_were(cluster: Commands) -> None
     [node] = (cluster.machine.home / "state").glob("**/c1/data/client/client-id")
     node_id = node.read_text()
 
-    assert "s1 is running already" in cluster.refused("start s1")
+    assert "s1 is already running" in cluster.refused("start s1")
     assert "'S2'; did you mean 's2'?" in cluster.refused("kill s1 S2", 2)
-    assert "no agent is called 'x': there are s1, s2, c1" in cluster.refused("logs x", 2)
+    assert "unknown agent 'x'; agents: s1, s2, c1" in cluster.refused("logs x", 2)
     killed = cluster.done("kill s2.global c1 c1")
     pids = {name: node["pid"] for name, node in before.items()}
     assert killed == f"Killed s2 (process {pids['s2']})\nKilled c1 (process {pids['c1']})\n"
     assert cluster.states() == {"s1": "running", "s2": "stopped", "c1": "stopped"}
-    assert "s2 is stopped already" in cluster.refused("kill s1 s2")
+    assert "s2 is already stopped" in cluster.refused("kill s1 s2")
     assert cluster.states()["s1"] == "running"
 
     # At the same time: none may forget what the other has started.
@@ -106,10 +106,10 @@ def test_agents_are_killed_and_come_back_as_they_were(cluster: Commands) -> None
 
     assert cluster.done("pause s2 c1").startswith("Paused s2 (process ")
     assert cluster.states() == {"s1": "running", "s2": "paused", "c1": "paused"}
-    assert "s2 is paused: resume it" in cluster.refused("start s2")
+    assert "s2 is paused; use `cluster resume`" in cluster.refused("start s2")
     assert cluster.done("resume s2 c1").count("Resumed") == 2
     assert "s2 is not paused" in cluster.refused("resume s2")
-    assert cluster.done("down") == "Took down 3 agents\n"
+    assert cluster.done("down") == "Stopped 3 agents\n"
     assert cluster.machine.agents() == []
 
 
@@ -133,7 +133,7 @@ def test_logs_are_shown_from_their_last_lines_on(cluster: Commands) -> None:
             assert follower.returncode == 0
     with cluster.machine.running("cluster", "logs", "s1", "--follow") as follower:
         lines_until(follower, "three")
-        assert cluster.done("down") == "Took down 2 agents\n"
+        assert cluster.done("down") == "Stopped 2 agents\n"
         follower.communicate(timeout=STOP_SECONDS)
         assert follower.returncode == 0
 
@@ -155,9 +155,9 @@ def test_clusters_run_side_by_side(cluster: Commands) -> None:
     assert cluster.states(other) == {"s1": "stopped"}
     assert cluster.states() == {"s1": "running", "s2": "running"}  # the only one that is up
     assert "Started s1" in cluster.done(f"start s1 {other}")
-    assert cluster.done(f"down {one}") == "Took down 2 agents\n"
+    assert cluster.done(f"down {one}") == "Stopped 2 agents\n"
     assert cluster.states() == {"s1": "running"}
-    assert cluster.done("down") == "Took down 1 agent\n"
+    assert cluster.done("down") == "Stopped 1 agent\n"
     assert cluster.machine.agents() == []
 
 
@@ -189,8 +189,8 @@ def test_a_cluster_that_an_older_version_started_is_found(cluster: Commands) -> 
         assert process.wait(STOP_SECONDS) == -signal.SIGKILL
     assert "Started s1" in cluster.done(f"start s1 {old}")
     assert cluster.status(old)["s1"]["alive_seen"] == 1
-    assert cluster.done(f"down {old}") == "Took down 1 agent\n"
-    assert cluster.done("down") == "Took down 1 agent\n"
+    assert cluster.done(f"down {old}") == "Stopped 1 agent\n"
+    assert cluster.done("down") == "Stopped 1 agent\n"
     assert cluster.machine.agents() == []
 
 
@@ -202,7 +202,7 @@ def test_ctrl_c_ends_what_other_commands_have_started_meanwhile(cluster: Command
         cluster.done("start s1")
         process.send_signal(signal.SIGINT)
         output, _ = process.communicate(timeout=STOP_SECONDS)
-        assert output == "Took down 1 agent\n"
+        assert output == "Stopped 1 agent\n"
     assert cluster.machine.agents() == []
 
 
@@ -213,7 +213,7 @@ def test_a_cluster_in_the_foreground_ends_when_another_command_takes_it_down(
         lines_until(process, "Ctrl-C")
         cluster.done("down")
         output, _ = process.communicate(timeout=STOP_SECONDS)
-        assert (process.returncode, output) == (0, "Another command took the cluster down\n")
+        assert (process.returncode, output) == (0, "The cluster was stopped by another command\n")
 
 
 def test_a_cluster_that_cannot_start_leaves_nothing(cluster: Commands) -> None:

@@ -101,15 +101,15 @@ def test_what_a_backend_cannot_do_is_said_before_anything_runs(
     outcome.assert_usage_error("case.yaml:4", "not possible on live", "--where-possible")
     outcome = swimnomad("compare", path, "--where-possible")
     assert outcome.status == 2
-    assert "left out" in outcome.err
+    assert "skipped" in outcome.err
     assert "nothing to compare" in outcome.err
 
 
 @pytest.mark.parametrize(
     ("words", "complaint"),
     [
-        (("--on", "live"), "allowed are sim and at least one other"),
-        (("--on", "sim"), "allowed are sim and at least one other"),
+        (("--on", "live"), "expected sim and at least one other"),
+        (("--on", "sim"), "expected sim and at least one other"),
         (("--on", "sim,moon"), "unknown backend 'moon'"),
         (("--runs", "0"), "--runs"),
     ],

@@ -187,7 +187,7 @@ def test_a_cluster_lives_through_a_crash_a_removal_and_its_end(machine: Machine)
     ]
 
     down = machine.run("cluster", "down")
-    assert (down.returncode, down.stdout) == (0, "Took down 5 agents\n")
+    assert (down.returncode, down.stdout) == (0, "Stopped 5 agents\n")
     assert machine.agents() == []
     again = machine.run("cluster", "down")
     assert again.returncode == 1
@@ -204,7 +204,7 @@ def test_a_cluster_in_the_foreground_ends_with_its_command(
         assert len(machine.agents()) == 2
         process.send_signal(number)
         output, _ = process.communicate(timeout=STOP_SECONDS)
-        assert output == "Took down 2 agents\n"
+        assert output == "Stopped 2 agents\n"
         assert process.returncode == 0
     assert machine.agents() == []
 

@@ -144,20 +144,20 @@ def test_a_fault_may_come_from_a_file(
         swimnomad(*words, agent.address).assert_usage_error(str(file), "it is empty", '{"hosts"')
         file.write_text('{"burst": {"enter": 0.1, "leave": 0.4}}\r\n', encoding=encoding)
         outcome = swimnomad(*words, agent.address)
-        assert "loss 20% in bursts of 2.5, on links to everybody" in outcome.out
+        assert "loss 20% in bursts of 2.5, on links to all hosts" in outcome.out
         assert json.loads(agent.requests[-1].body)["burst"]["leave"] == 0.4
-        swimnomad(*words, agent.address, "--block").assert_usage_error("--file says all")
+        swimnomad(*words, agent.address, "--block").assert_usage_error("--file cannot be combined")
 
 
 @pytest.mark.parametrize(
     ("words", "named"),
     [
         (["set"], ["NAME is missing"]),
-        (["set", "x"], ["what the fault does is missing", "--loss 20% --delay 50ms --to 127"]),
+        (["set", "x"], ["the fault has no effect", "--loss 20% --delay 50ms --to 127"]),
         (["set", "x", "--loss", "120%"], ["--loss", "'120%'", "at most 100%"]),
         (["set", "x", "--delay", "5"], ["--delay", "'5'", "200ms"]),
-        (["set", "x", "--jitter", "5ms"], ["--jitter is more than --delay"]),
-        (["set", "x", "--loss", "5%", "--transport", "tcp"], ["--loss is about datagrams"]),
+        (["set", "x", "--jitter", "5ms"], ["--jitter must not exceed --delay"]),
+        (["set", "x", "--loss", "5%", "--transport", "tcp"], ["--loss applies only to UDP"]),
         (["set", "x", "--block", "--direction", "outt"], ["'outt'", "did you mean 'out'?"]),
         (["set", "x", "--los", "5%"], ["--los", "did you mean '--loss'?"]),
         (["set", ".", "--block"], ["NAME is '.'"]),
@@ -188,10 +188,10 @@ def test_an_unknown_member_is_answered_with_the_known(swimnomad: CommandLine) ->
         (LinkFault(), "none"),
         (LinkFault(latency=Latency("normal", 0.08, 0.005)), "delay normal 80ms, 5ms"),
         (LinkFault(latency=Latency("pareto", 0.08, 2)), "delay pareto 80ms, 2"),
-        (LinkFault(latency=Latency("trace", values=(1, 2))), "delay from a trace of 2"),
-        (LinkFault(burst=Burst(0.5, 0)), "loss 100% in bursts without end"),
+        (LinkFault(latency=Latency("trace", values=(1, 2))), "delay from a trace of length 2"),
+        (LinkFault(burst=Burst(0.5, 0)), "loss 100% in bursts that never end"),
         (LinkFault(reorder=0.1, mtu=1400), "reorder 10% by up to 50ms, mtu 1400"),
-        (LinkFault(bandwidth=Bandwidth(1e6)), "bandwidth 1000000B a second"),
+        (LinkFault(bandwidth=Bandwidth(1e6)), "bandwidth 1000000B/s"),
         (LinkFault(hosts=tuple(f"10.0.0.{n}" for n in range(5))), "10.0.0.2 and 2 more"),
     ],
 )

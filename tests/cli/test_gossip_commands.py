@@ -99,20 +99,22 @@ def test_a_failure_says_whether_some_member_may_have_obeyed(
         outcome = swimnomad("keyring", "install", KEY, "--address", agent.address)
     assert outcome.status == 1
     outcome.assert_one_line(text)
-    assert ("it may have happened" in outcome.err) is not is_certain
+    assert ("may have been applied" in outcome.err) is not is_certain
 
 
 @pytest.mark.parametrize("key", ["", "abc", "cg8S"])
 def test_what_is_no_key_is_bad_usage(swimnomad: CommandLine, key: str) -> None:
     outcome = swimnomad("keyring", "use", key)
-    outcome.assert_usage_error("KEY is no gossip key", "16, 24 or 32 bytes")
+    outcome.assert_usage_error("KEY is not a valid gossip key", "16, 24 or 32 bytes")
 
 
 def test_keys_that_nobody_has_are_explained(swimnomad: CommandLine) -> None:
     with fake_agent({KEYS: Reply(500, b"3/3 nodes reported failure", "text/plain")}) as agent:
         outcome = swimnomad("keyring", "list", "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")
-    outcome.assert_one_line("3/3 nodes reported failure", "is gossip encrypted?", "--encrypt")
+    outcome.assert_one_line(
+        "3/3 nodes reported failure", "is gossip encryption enabled?", "--encrypt"
+    )
 
 
 def test_round_trips_are_listed_nearest_first(swimnomad: CommandLine) -> None:

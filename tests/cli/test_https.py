@@ -118,14 +118,14 @@ def test_files_that_cannot_be_used_are_bad_usage(
     cli, other = pki.issue(CertificateRole.CLI), pki.issue(CertificateRole.CLIENT)
     pair = ["--client-cert", cli.certificate, "--client-key"]
     for words, expected in (
-        (["--ca-cert", gone], "--ca-cert cannot be read: " + gone),
-        (["--ca-cert", str(junk)], "holds no certificate in PEM form"),
-        (["--client-cert", cli.certificate], "--client-cert is given without --client-key"),
-        (["--client-key", cli.key], "--client-key is given without --client-cert"),
+        (["--ca-cert", gone], "--ca-cert: cannot read " + gone),
+        (["--ca-cert", str(junk)], "contains no PEM certificate"),
+        (["--client-cert", cli.certificate], "--client-cert requires --client-key"),
+        (["--client-key", cli.key], "--client-key requires --client-cert"),
         ([*pair, gone], "--client-key cannot be read: " + gone),
-        ([*pair, other.key], "the key is not that of the certificate"),
-        ([*pair, str(junk)], "no certificate and key in PEM form"),
-        (["--tls-server-name", "a..b"], "--tls-server-name: 'a..b' is not a name such as"),
+        ([*pair, other.key], "the key does not match the certificate"),
+        ([*pair, str(junk)], "expected a PEM certificate"),
+        (["--tls-server-name", "a..b"], "--tls-server-name: expected a name such as"),
     ):
         outcome = swimnomad("members", "--address", "https://127.0.77.1:9", *words)
         outcome.assert_usage_error(expected)

@@ -57,9 +57,9 @@ def test_json_has_the_network_and_where_it_is_from(swimnomad: CommandLine) -> No
         (("--ping", "capture.txt"), 2, "capture.txt: found no output of ping"),
         (("--ping", "nowhere"), 2, "nowhere: No such file"),
         (("--capture", "ping.txt"), 2, "ping.txt: found no column tcp.stream; allowed is what"),
-        (("--from", "agent:port"), 2, "'agent:port' is not the address of a Serf agent"),
-        (("--from", "http://"), 2, "'http://' is not the address of an agent"),
-        (("--ping", "ping.txt", "--interval", "0s"), 2, "must be above 0"),
+        (("--from", "agent:port"), 2, "of a Serf agent, got 'agent:port'"),
+        (("--from", "http://"), 2, "or https://HOST:PORT, got 'http://'"),
+        (("--ping", "ping.txt", "--interval", "0s"), 2, "must be greater than 0s"),
     ],
 )
 def test_bad_input_is_named(
@@ -76,4 +76,4 @@ def test_bad_input_is_named(
 def test_an_agent_that_does_not_answer_is_named(swimnomad: CommandLine, agent: str) -> None:
     outcome = swimnomad("measure", "--from", agent)
     assert outcome.status == 1
-    assert "127.0.0.1:9 cannot be asked: no connection" in outcome.err
+    assert "cannot query http://127.0.0.1:9: no connection" in outcome.err

@@ -77,7 +77,7 @@ def test_what_an_agent_shows_is_written_and_the_next_step_is_said(
     assert outcome.err == "s1.global is followed\n"
     recorded, advice = outcome.out.splitlines()
     assert recorded.startswith("recorded 1 agent for ")
-    assert advice == f"to look at it: swimnomad report {path} --open"
+    assert advice == f"to view it: swimnomad report {path} --open"
     record = read_record(path)
     assert (record.header.nodes, record.header.backend) == (3, "agents")
     assert record.ending is not None
@@ -136,9 +136,9 @@ def test_a_file_that_cannot_be_written_is_named(swimnomad: CommandLine, tmp_path
     ("words", "named"),
     [
         (("--for", "soon"), "'soon' is not a duration"),
-        (("--for", "0s"), "must be above 0"),
-        (("--serf", "http://10.0.0.5"), "allowed is HOST or HOST:PORT"),
-        (("--serf", "10.0.0.5:x"), "allowed is HOST or HOST:PORT"),
+        (("--for", "0s"), "must be greater than 0s"),
+        (("--serf", "http://10.0.0.5"), "expected the HOST or HOST:PORT"),
+        (("--serf", "10.0.0.5:x"), "expected the HOST or HOST:PORT"),
     ],
 )
 def test_bad_options_are_refused(

@@ -165,7 +165,7 @@ def test_node_status_lists_all_nodes_or_shows_one(site: Site) -> None:
 def test_a_node_that_is_not_there_or_not_the_only_one_is_not_shown(site: Site) -> None:
     unknown = site.ask({NODES: recorded("nodes-prefix")}, "node", "b65f0")
     assert unknown.status == 1
-    unknown.assert_one_line("no node with the name 'b65f0', and no id that begins so\n")
+    unknown.assert_one_line("no node with the name or ID prefix 'b65f0'\n")
     misspelt = site.ask({NODES: recorded("nodes-prefix")}, "node", "Dev-1")
     misspelt.assert_one_line("no node with the name 'Dev-1'", "did you mean 'dev1'?")
     both = site.ask({NODES: reply(nodes_called(dev1="ready", dev2="down"))}, "node", "b651")
@@ -173,7 +173,7 @@ def test_a_node_that_is_not_there_or_not_the_only_one_is_not_shown(site: Site) -
     both.assert_one_line("several ids", f"{ids(0)} ('dev1', ready)", f"{ids(1)} ('dev2', down)")
     assert len(site.asked()) == 1
     short = site.ask({NODES: recorded("nodes-prefix")}, "node", "b")
-    short.assert_one_line("no node is called 'b'", "two characters or more")
+    short.assert_one_line("no node is named 'b'", "2 or more characters")
 
 
 def ids(number: int) -> str:
@@ -193,7 +193,7 @@ def test_the_node_that_lives_is_shown_of_two_with_one_name(site: Site) -> None:
     living = f"GET /v1/node/{ids(1)}"
     outcome = site.ask({NODES: listed, living: recorded("node")}, "node", "c1", "--json")
     assert (outcome.status, outcome.json()) == (0, body_of("node"))
-    outcome.assert_one_line("2 nodes are called 'c1'", "is ready", f"{ids(0)} ('c1', down)")
+    outcome.assert_one_line("2 nodes are named 'c1'", "is ready", f"{ids(0)} ('c1', down)")
 
 
 @pytest.mark.parametrize("status", ["ready", "down"])
@@ -203,7 +203,7 @@ def test_several_nodes_of_one_name_are_listed_if_it_is_not_clear_which(
     listed = nodes_called(*[("c1", status)] * 2)
     outcome = site.ask({NODES: reply(listed)}, "node", "c1")
     assert (outcome.status, outcome.out) == (1, "")
-    outcome.assert_one_line("several nodes are called 'c1'", *(f"{ids(n)} (" for n in range(2)))
+    outcome.assert_one_line("several nodes are named 'c1'", *(f"{ids(n)} (" for n in range(2)))
     outcome.assert_one_line(status)
 
 
@@ -272,7 +272,7 @@ def test_a_peer_that_is_none_is_certainly_not_removed(site: Site) -> None:
 def test_leadership_is_handed_to_whom_the_operator_names(site: Site, peer: str, what: str) -> None:
     words = ("operator", "raft", "transfer-leadership", peer)
     outcome = site.ask({TRANSFER: Reply(200)}, *words)
-    assert (outcome.status, outcome.out) == (0, f"Leadership is handed over to {peer}\n")
+    assert (outcome.status, outcome.out) == (0, f"Transferred leadership to {peer}\n")
     assert site.asked() == [("PUT", "/v1/operator/raft/transfer-leadership", [(what, peer)])]
 
 
@@ -284,7 +284,7 @@ def test_leadership_is_handed_to_a_voter_that_is_alive(site: Site) -> None:
     }
     words = ("operator", "raft", "transfer-leadership")
     outcome = site.ask(replies, *words)
-    assert outcome.out == "Leadership is handed over to 127.0.61.1:4647\n"
+    assert outcome.out == "Transferred leadership to 127.0.61.1:4647\n"
     assert site.asked()[-1][2] == [("address", "127.0.61.1:4647")]
     alone = site.ask(replies | {MEMBERS: members_reply(s2="alive", s3="failed")}, *words)
     assert alone.status == 1
@@ -337,7 +337,7 @@ def test_a_change_that_came_second_is_not_made(site: Site) -> None:
     replies = {AUTOPILOT: recorded("autopilot"), SET_AUTOPILOT: reply(False)}
     outcome = site.ask(replies, "operator", "autopilot", "set-config", "--max-trailing-logs", "9")
     assert (outcome.status, outcome.out) == (1, "")
-    outcome.assert_refusal("changed by somebody else")
+    outcome.assert_refusal("modified concurrently")
 
 
 def region_health(*, healthy: bool) -> dict[str, object]:
@@ -409,7 +409,7 @@ def test_the_first_token_is_shown_as_nomads(site: Site) -> None:
 def test_the_help_says_how_a_token_is_given(swimnomad: CommandLine) -> None:
     outcome = swimnomad("acl", "--help")
     assert outcome.status == 0
-    assert "takes a token by `--token` or NOMAD_TOKEN" in " ".join(outcome.out.split())
+    assert "Pass a token with `--token` or NOMAD_TOKEN" in " ".join(outcome.out.split())
 
 
 def test_a_policy_is_written_from_a_file(site: Site, tmp_path: Path) -> None:
@@ -564,7 +564,7 @@ def test_a_token_is_deleted_once(site: Site) -> None:
         ("node", "NODE is missing"),
         ("operator raft remove-peer", "exactly one of --peer-address and --peer-id"),
         ("operator raft remove-peer --peer-id a --peer-address b", "exactly one of"),
-        ("operator autopilot set-config", "nothing to change is given"),
+        ("operator autopilot set-config", "nothing to change"),
         ("operator autopilot set-config --min-quorum -1", "--min-quorum"),
         ("operator autopilot set-config --cleanup-dead-servers=no", "--cleanup-dead-servers"),
         ("acl token create", "--policy NAME"),
@@ -572,8 +572,8 @@ def test_a_token_is_deleted_once(site: Site) -> None:
         ("acl token create --type other", "--type"),
         ("acl token info", "ACCESSOR is missing"),
         ("acl policy info", "NAME is missing"),
-        ("acl token self", "--token or NOMAD_TOKEN is needed"),
-        ("operator nope", "allowed are autopilot, raft"),
+        ("acl token self", "set --token or NOMAD_TOKEN"),
+        ("operator nope", "expected one of autopilot, raft"),
     ],
 )
 def test_bad_usage_is_one_sentence_and_asks_nobody(site: Site, words: str, named: str) -> None:

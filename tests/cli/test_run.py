@@ -403,7 +403,7 @@ def test_ctrl_c_shows_what_is_known_and_leaves_no_process(tmp_path: Path) -> Non
         (["--seed", "x"], ["--seed", "'x'"]),
         (["--seed", "-1"], ["--seed", "-1"]),
         (["--seeds", "5"], ["--seeds", "'5'", "A..B"]),
-        (["--seeds", "5..4"], ["--seeds", "'5..4'", "A not above B"]),
+        (["--seeds", "5..4"], ["--seeds", "'5..4'", "A <= B"]),
         (["--seeds", "0..9999999999"], ["--seeds", "at most 1000000"]),
         (["--seed", "1", "--seeds", "1..2"], ["--seed and --seeds"]),
         (["--journal", "j", "--seeds", "1..2"], ["--journal", "--report"]),

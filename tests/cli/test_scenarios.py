@@ -102,7 +102,7 @@ def test_a_copy_goes_where_it_is_wanted(swimnomad: CommandLine, tmp_path: Path) 
 
 def test_a_copy_overwrites_nothing(swimnomad: CommandLine, tmp_path: Path) -> None:
     (tmp_path / "kill-one.yaml").write_text("mine")
-    swimnomad("scenarios", "copy", "kill-one").assert_usage_error("kill-one.yaml exists")
+    swimnomad("scenarios", "copy", "kill-one").assert_usage_error("kill-one.yaml already exists")
     (tmp_path / "scenario.schema.json").write_text("{}")
     swimnomad("scenarios", "copy", "churn").assert_usage_error("scenario.schema.json exists")
     assert sorted(one.name for one in tmp_path.iterdir()) == [

@@ -47,7 +47,7 @@ def test_a_snapshot_is_saved_for_its_owner_alone(swimnomad: CommandLine, tmp_pat
         assert (outcome.status, outcome.out) == (0, f"State file written to {file}\n")
         assert file.read_bytes() == ARCHIVE
         assert stat.S_IMODE(file.stat().st_mode) == 0o600
-        swimnomad(*words).assert_usage_error(str(file), "exists already")
+        swimnomad(*words).assert_usage_error(str(file), "already exists")
         nowhere = str(tmp_path / "no" / "x.snap")
         outcome = swimnomad(*GROUP, "save", nowhere, "--address", agent.address)
         outcome.assert_refusal(nowhere, "cannot be written")
@@ -68,8 +68,8 @@ def test_without_a_name_it_is_called_as_nomad_does(
 @pytest.mark.parametrize(
     ("given", "words"),
     [
-        (answer("sha-256=x"), "its checksum does not match"),
-        (answer(""), "it has no Digest"),
+        (answer("sha-256=x"), "checksum mismatch"),
+        (answer(""), "no Digest header"),
         (Reply(200, b"hi", "", {"Digest": digest_of(b"hi")}), "this is no snapshot"),
         (Reply(403, b"Permission denied"), "Permission denied"),
     ],
@@ -97,7 +97,7 @@ def test_a_file_is_inspected_without_an_agent(swimnomad: CommandLine, tmp_path: 
     outcome = swimnomad(*GROUP, "inspect", str(file))
     assert outcome.status == 1
     outcome.assert_refusal(str(file), "cut off")
-    swimnomad(*GROUP, "inspect", str(tmp_path)).assert_usage_error("is no file")
+    swimnomad(*GROUP, "inspect", str(tmp_path)).assert_usage_error("is not a regular file")
     swimnomad(*GROUP, "inspect", str(tmp_path / "x")).assert_usage_error("cannot be read")
 
 

@@ -117,14 +117,14 @@ def test_a_certificate_without_its_key_is_not_left_behind(
 @pytest.mark.parametrize(
     ("words", "says"),
     [
-        (["tls", "ca", "revoke"], "unknown command 'revoke': allowed are create"),
+        (["tls", "ca", "revoke"], "unknown command 'revoke': expected one of create"),
         (["tls", "cert", "create"], "exactly one of --server, --client and --cli"),
         (["tls", "cert", "create", "--cli", "--server"], "exactly one of --server"),
         (["tls", "cert", "create", "--cli"], "see `tls ca create`"),
         (["tls", "cert", "create", "--cli", "--days", "0"], "--days"),
-        (["tls", "cert", "create", "--cli", "--region", "a/b"], "part of a file's name"),
-        (["tls", "cert", "create", "--cli", "--domain", ".."], "part of a file's name"),
-        (["tls", "ca", "create", "--domain", ""], "part of a file's name"),
+        (["tls", "cert", "create", "--cli", "--region", "a/b"], "used in a file name"),
+        (["tls", "cert", "create", "--cli", "--domain", ".."], "used in a file name"),
+        (["tls", "ca", "create", "--domain", ""], "used in a file name"),
         (["tls", "ca", "create", "--days", "99999999"], "beyond the year 9999"),
         (["tls", "ca", "create", "--common-name", "x" * 65], "at most 64"),
     ],

@@ -101,11 +101,11 @@ def test_options_that_no_help_shows_are_not_listed(swimnomad: CommandLine) -> No
         (["cluster", "up", "3", "4"], "swimnomad cluster up: unexpected arguments: 3 4\n"),
         (["keygen", "x"], "x"),
         (["servers", "--set"], "--set needs at least one ADDR"),
-        (["servers", "127.0.0.1"], "127.0.0.1 is given without --set"),
+        (["servers", "127.0.0.1"], "unexpected argument 127.0.0.1; use --set"),
         (["members", "--address"], "--address"),
-        (["compare", "kill-one", "--on", "live"], "swimnomad compare: --on: found live; allowed"),
+        (["compare", "kill-one", "--on", "live"], "swimnomad compare: --on: expected sim and"),
         (["run", "kill-one", "--seed", "x"], "--seed: 'x' is not an integer\n"),
-        (["members", "--token", "two\nlines"], "--token: a token is printable ASCII"),
+        (["members", "--token", "two\nlines"], "--token: a token must be printable ASCII"),
     ],
 )
 def test_bad_usage_is_one_sentence(swimnomad: CommandLine, words: list[str], named: str) -> None:
@@ -205,4 +205,4 @@ def test_a_full_disk_is_no_crash() -> None:
             check=False,
         )
     assert done.returncode == 1
-    assert done.stderr == b"swimnomad: not all could be written: No space left on device\n"
+    assert done.stderr == b"swimnomad: cannot write the output: No space left on device\n"

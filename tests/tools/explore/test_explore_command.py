@@ -25,13 +25,13 @@ def test_each_broken_promise_has_a_file_and_the_printed_command_repeats_it(
     assert main(["explore", str(BASE), *FEW, "--compat", "upstream", "--out", str(out)]) == 1
     lines = capsys.readouterr().out.splitlines()
     assert lines[0].startswith("12 runs, ")
-    assert lines[1].startswith("revival: broken in ")
+    assert lines[1].startswith("revival: violated in ")
     (repeat,) = (line for line in lines if line.startswith("  repeat: ") and f"{out} " in line)
     text = out.read_text()
-    assert text.startswith("# Breaks the promise `revival`; found by\n")
+    assert text.startswith("# Violates the invariant `revival`. Found by\n")
     assert "# revival at node-" in text
     assert [one.name for one in sorted(tmp_path.iterdir())] == ["found-2.yaml", "found.yaml"]
-    assert "# Breaks the promise `agreement`" in (tmp_path / "found-2.yaml").read_text()
+    assert "# Violates the invariant `agreement`" in (tmp_path / "found-2.yaml").read_text()
     command = shlex.split(repeat.removeprefix("  repeat: swimnomad "))
     assert main(command) == 1
     assert "revival at node-" in capsys.readouterr().out
@@ -43,7 +43,7 @@ def test_a_search_that_finds_nothing_says_so_and_writes_nothing(
     monkeypatch.chdir(tmp_path)
     assert main(["explore", str(BASE), "--runs", "5", "--jobs", "1"]) == 0
     captured = capsys.readouterr()
-    assert captured.out.splitlines()[-1] == "nothing was found"
+    assert captured.out.splitlines()[-1] == "no violations found"
     assert captured.err == "", "no progress where nobody watches"
     assert list(tmp_path.iterdir()) == []
 
@@ -59,7 +59,7 @@ def test_ctrl_c_says_how_far_it_got(
     assert main(["explore", str(BASE), "--runs", "20"]) == 1
     captured = capsys.readouterr()
     assert captured.err == "swimnomad explore: interrupted after 7 of 20 runs\n"
-    assert captured.out.startswith("7 runs, 400 s of cluster time")
+    assert captured.out.startswith("7 runs, 400 s of simulated time")
 
 
 @pytest.mark.parametrize(

@@ -104,7 +104,7 @@ def test_what_is_no_record_is_refused(swimnomad: CommandLine, record: Path) -> N
     before = record.read_bytes()
     outcome = swimnomad("report", str(record), "-o", str(record))
     assert outcome.status == 2
-    assert "name another file" in outcome.err
+    assert "choose another file" in outcome.err
     assert record.read_bytes() == before
 
     record.write_text('{"swimnomad-record": 99}\n')
@@ -132,4 +132,4 @@ def test_a_run_shows_its_page_if_asked(
 
     outcome = swimnomad("run", "kill-one", "--open")
     assert outcome.status == 2
-    assert "add --report DIR" in outcome.err
+    assert "requires --report DIR" in outcome.err

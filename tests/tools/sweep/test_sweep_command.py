@@ -81,7 +81,7 @@ def test_an_interrupted_sweep_shows_what_it_has_and_goes_on_later(
         patch.setattr(sweep_module, "run_all", interrupted)
         cut = swimnomad(*words)
     assert cut.status == 1
-    assert "interrupted with 3 runs to do" in cut.err
+    assert "interrupted with 3 runs left" in cut.err
     assert "2 of 2" in cut.out
     assert "1 of 1" in cut.out
     again = swimnomad(*words, "--json", "-")
@@ -156,7 +156,7 @@ def test_a_cache_that_cannot_be_written_is_no_reason_to_stop(
     monkeypatch.setenv("XDG_CACHE_HOME", str(tmp_path / "lab.yaml"))
     found = swimnomad("sweep", "lab.yaml", "--set", PROBES, "--seeds", "1..1", "--jobs", "1")
     assert found.status == 0
-    assert "--keep DIR names another folder" in found.err
+    assert "use --cache-dir to choose another directory" in found.err
 
 
 @pytest.mark.parametrize("pages", [1, 2], ids=["full at the start", "fills up"])

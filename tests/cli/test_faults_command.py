@@ -160,9 +160,9 @@ def test_a_fault_may_come_from_a_file(
         (["set", "x", "--loss", "5%", "--transport", "tcp"], ["--loss applies only to UDP"]),
         (["set", "x", "--block", "--direction", "outt"], ["'outt'", "did you mean 'out'?"]),
         (["set", "x", "--los", "5%"], ["--los", "did you mean '--loss'?"]),
-        (["set", ".", "--block"], ["NAME is '.'"]),
-        (["clear", ""], ["NAME is ''"]),
-        (["clear", "ok", "a/b"], ["NAME is 'a/b'"]),
+        (["set", ".", "--block"], ["got '.'"]),
+        (["clear", ""], ["got ''"]),
+        (["clear", "ok", "a/b"], ["got 'a/b'"]),
         (["cleer"], ["'cleer'", "did you mean 'clear'?"]),
     ],
 )

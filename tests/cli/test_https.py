@@ -122,7 +122,7 @@ def test_files_that_cannot_be_used_are_bad_usage(
         (["--ca-cert", str(junk)], "contains no PEM certificate"),
         (["--client-cert", cli.certificate], "--client-cert requires --client-key"),
         (["--client-key", cli.key], "--client-key requires --client-cert"),
-        ([*pair, gone], "--client-key cannot be read: " + gone),
+        ([*pair, gone], "--client-key: cannot read " + gone),
         ([*pair, other.key], "the key does not match the certificate"),
         ([*pair, str(junk)], "expected a PEM certificate"),
         (["--tls-server-name", "a..b"], "--tls-server-name: expected a name such as"),

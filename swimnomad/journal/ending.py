@@ -1,4 +1,4 @@
-"""Whether a journal is whole: a killed process and a full disk leave one that is cut off."""
+"""Detection of journals truncated by a killed process or a full disk."""
 
 from __future__ import annotations
 
@@ -9,14 +9,14 @@ import msgspec
 
 class _EndMark(msgspec.Struct, forbid_unknown_fields=True):
     end: int
-    """Lines before it."""
+    """Number of lines before the end marker."""
 
 
 class JournalEnding:
-    """Watches the lines of a journal for its end.
+    """A filter over journal lines that checks for the end marker.
 
     Attributes:
-        count: Lines read; empty ones, which editors leave behind, do not count.
+        count: Number of lines read, excluding blank lines added by editors.
     """
 
     def __init__(self) -> None:
@@ -25,7 +25,7 @@ class JournalEnding:
         self._torn = 0
 
     def watch(self, lines: Iterable[str]) -> Iterator[str]:
-        """The same lines without an end mark, and without a last line that was cut off."""
+        """Yield the lines, omitting the end marker and an incomplete last line."""
         for number, text in enumerate(lines, 1):
             if text.isspace():
                 yield text
@@ -41,16 +41,16 @@ class JournalEnding:
 
     @property
     def cut(self) -> str | None:
-        """What is missing, once all lines have been read; None if nothing is."""
+        """A description of the truncation, or None if complete; valid after the last line."""
         if self._torn:
-            return f"the journal was cut off in line {self._torn}"
+            return f"the journal is truncated at line {self._torn}"
         if self._marked is None:
             return (
-                f"the journal has no end mark: it was cut off after line {self.count}, or an early"
-                " version wrote it"
+                f"the journal has no end marker: it is truncated after line {self.count}, or was"
+                " written by an early version"
             )
         if self._marked != self.count:
-            return f"the journal was closed with {self._marked} lines, and has {self.count} now"
+            return f"the journal was closed with {self._marked} lines, but now has {self.count}"
         return None
 
 

@@ -1,4 +1,4 @@
-"""How to make a core again: what a journal tells at the boot of a node."""
+"""Recipes: the data that a journal records at boot so that a core can be rebuilt."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.keyring import Keyring
 
 NODE_ID_BITS = 128
-"""Drawn by the simulated server before its core is made."""
+"""Random bits that a simulated server consumes for its ID before creating its core."""
 
 
 class Recipe(Value, frozen=True):
-    """A protocol stack, its settings, and the seed of the generator it was given.
+    """The protocol stack, settings and random seed needed to rebuild a gossip core.
 
-    `serf` is None for a bare gossip node. `region` and `allow_any_serf` are of a Nomad server.
-    `keys` are those of a simulated node that encrypts, the primary first.
+    `serf` is None for a bare SWIM node. `region` and `allow_any_serf` apply to Nomad servers.
+    `keys` are a simulated node's gossip keys, primary first.
     """
 
     stack: Literal["swim", "serf", "nomad"]
@@ -41,9 +41,9 @@ class Recipe(Value, frozen=True):
 
 
 class RaftRecipe(Value, frozen=True):
-    """How to make a server's Raft core again: its settings, its seed, and what its disk held.
+    """The settings, random seed and stored state needed to rebuild a Raft core.
 
-    `entries` follow the one at `base`; `marks` are what it knew of the others.
+    `entries` start after index `base`. `marks` hold what the server knew about its peers.
     """
 
     config: RaftConfig
@@ -57,7 +57,7 @@ class RaftRecipe(Value, frozen=True):
 
 
 def raft_recipe_of(config: RaftConfig, seed: str, stored: Stored) -> RaftRecipe:
-    """The recipe of a core that is about to be made."""
+    """Return the recipe for a Raft core that is about to be created."""
     log = stored.log
     count = log.last_index - log.first_index + 1
     entries = tuple(log.entries(log.first_index, count)) if count else ()
@@ -77,7 +77,7 @@ def make_raft_node(recipe: RaftRecipe, *, recalls: bool = True) -> RaftNode:
     """Rebuild a Raft core from its recipe; `recalls` is passed to `RaftNode`.
 
     Raises:
-        UsageError: If what the disk held does not fit together.
+        UsageError: The stored state is inconsistent.
     """
     log = MemoryLog(recipe.entries, recipe.base)
     stored = Stored(recipe.term, recipe.voted_for, log, recipe.snapshot, recipe.marks)
@@ -85,9 +85,9 @@ def make_raft_node(recipe: RaftRecipe, *, recalls: bool = True) -> RaftNode:
 
 
 def generator(seed: str) -> random.Random:
-    """The generator for a Nomad server's core, as a replay of it makes it.
+    """Return the random generator for a Nomad server's core, in the state a replay expects.
 
-    The identifier is drawn first, as a simulated server does, also by a server that has one.
+    The bits of the node ID are always consumed first, even if the server already has an ID.
     """
     rng = random.Random(seed)
     rng.getrandbits(NODE_ID_BITS)
@@ -95,10 +95,10 @@ def generator(seed: str) -> random.Random:
 
 
 def recipe_of(core: Core, seed: str) -> Recipe | None:
-    """The recipe of a core that has just been made; None if it is of no kind we know."""
+    """Return the recipe for a newly created core, or None if its type is unknown."""
     inner: Any = core
     while not isinstance(inner, SwimNode | SerfNode | NomadCore):
-        inner = getattr(inner, "core", None)  # what watches a core keeps it so
+        inner = getattr(inner, "core", None)  # wrappers expose the wrapped core as `.core`
         if inner is None:
             return None
     if isinstance(inner, SwimNode):
@@ -114,7 +114,7 @@ def _keys_of(serf: SerfNode) -> tuple[bytes, ...]:
 
 
 def make_core(recipe: Recipe) -> Core:
-    """The same core once more."""
+    """Rebuild a gossip core from its recipe."""
     if recipe.serf is None:
         return SwimNode(recipe.swim, random.Random(recipe.seed))
     keyring = Keyring(recipe.keys, primary=recipe.keys[0]) if recipe.keys else None

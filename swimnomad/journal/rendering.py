@@ -1,7 +1,7 @@
-"""Values as the JSON text of a journal.
+"""Fast JSON serialization of journal values.
 
-A run renders a dozen lines for each ping, which can take longer than the protocol itself. So each
-class gets a template once, and the texts of names, addresses and timers are kept.
+A run renders about a dozen lines per ping, which can cost more than the protocol itself. Each class
+therefore gets a cached template, and rendered names, addresses and timers are cached too.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ from swimnomad.protocol.swim.effects import CancelTimer, SendDatagram, SetTimer
 from swimnomad.protocol.swim.inputs import DatagramReceived, TimerFired
 
 LINE_KEYS: Final = ("time", "node", "clock")
-"""Keys of a line; a field of the same name has an underscore behind it there, as in `node_`."""
+"""Reserved keys of a line; a field with the same name gets a trailing underscore."""
 _KEPT_CHARS_MAX: Final = 128
 
 _astuple: Final = msgspec.structs.astuple
@@ -28,14 +28,14 @@ _line_templates: Final[dict[type, str]] = {}
 
 
 def render(value: object) -> str:
-    """A value as JSON text in ASCII; a struct becomes an object with its `type` first."""
+    """Render a value as ASCII JSON; a struct becomes an object with `type` as its first key."""
     return _RENDERERS.get(type(value), _render_new)(value)
 
 
-def rest_of_line(value: Any) -> str:  # noqa: ANN401 - told apart by class
-    """A struct's line behind the key that says what it is: class, fields, end of the line."""
+def rest_of_line(value: Any) -> str:  # noqa: ANN401 - dispatched on its class
+    """Render the tail of a struct's journal line: class name, fields and newline."""
     kind = type(value)
-    # Nine of ten lines are of these; they come out as their templates would have them.
+    # Fast paths for 90% of all lines; the output is identical to the template's.
     if kind is SetTimer:
         return f'"SetTimer","timer":{_render_timer(value.timer)},"at":{render(value.at)}}}\n'
     if kind is SendDatagram:
@@ -66,7 +66,7 @@ def _filled(template: str, value: Any) -> str:  # noqa: ANN401 - any struct
 
 
 def _render_new(value: object) -> str:
-    """Find the way to render a class that has not occurred before, and use it."""
+    """Register a renderer for a class seen for the first time, and render the value."""
     kind = type(value)
     if isinstance(value, msgspec.Struct):
         _object_templates[kind] = '{"type":' + _template(value)
@@ -78,7 +78,7 @@ def _render_new(value: object) -> str:
     elif isinstance(value, enum.Enum):
         _RENDERERS[kind] = lambda member: render(member.value)
     else:
-        raise AssertionError(f"a journal cannot hold {kind.__name__}")
+        raise AssertionError(f"cannot write {kind.__name__} to a journal")
     return render(value)
 
 
@@ -87,7 +87,7 @@ def _render_struct(value: object) -> str:
 
 
 def _render_sparse(value: msgspec.Struct) -> str:
-    """A struct without the fields that are not set: journals from before these stay the same."""
+    """Render a struct without its unset fields, so that new fields leave journals unchanged."""
     fields = "".join(
         f',"{field}":{render(found)}'
         for field in value.__struct_fields__
@@ -110,7 +110,7 @@ def _quoted(value: str) -> str:
 
 
 def _escaped(value: str) -> str:
-    """Text that is not ASCII; lone surrogates, which hostile names may hold, stay visible too."""
+    """Escape a non-ASCII string, including lone surrogates from malicious names."""
     out = [
         character
         if 0x20 <= ord(character) < 0x7F and character not in '"\\'

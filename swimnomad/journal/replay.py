@@ -1,10 +1,10 @@
-"""A node from a journal once more: the same inputs to the same core, and whether it does the same.
+"""Replay of one node from a journal, checking that it produces the same effects.
 
-A journal tells with which recipe a node's core was made, and every input with its time. A core
-knows nothing else, so it must ask for the very effects that the journal holds; where it does not,
-the program has changed since, or something got into the core that is no input.
+A journal records each core's recipe and every input with its time. A core depends on nothing else,
+so it must reproduce the recorded effects exactly. A difference means that the code has changed or
+that the core has a source of nondeterminism.
 
-Of a journal that was cut off, what is there must be equal.
+A truncated journal is compared as far as it goes.
 """
 
 from __future__ import annotations
@@ -29,25 +29,25 @@ from swimnomad.protocol.swim.core import Core
 from swimnomad.protocol.swim.inputs import Converge, KnownNode, Roster
 
 LATEST = 1e10
-"""Seconds: some 300 years."""
+"""Largest accepted timestamp in seconds, about 300 years."""
 
 
 class Difference(Value, frozen=True):
-    """The first line at which a replay departs from a journal; None: a line that is not there."""
+    """The first line at which a replay differs from the journal; None is a missing line."""
 
     line: int
     expected: str | None
-    """What the journal says."""
+    """The line recorded in the journal."""
     found: str | None
-    """What the core asked for."""
+    """The line produced by the replay."""
 
 
 class Replay(Value, frozen=True):
-    """How a replay went; the numbers with `raft` are of the Raft core, if the node had one.
+    """The result of a replay. The `raft_` counts are for the node's Raft core, if any.
 
-    A server's duties are not in the journal: what they asked of Raft is among its inputs. `cut`
-    says what is missing if the journal was read to its end and is not whole. `written_by` is
-    the version that wrote the journal.
+    Leader duties are not replayed; their requests appear as Raft inputs. `cut` describes the
+    truncation if the journal was read to the end and is incomplete. `written_by` is the version
+    that wrote the journal.
     """
 
     inputs: int
@@ -64,7 +64,7 @@ ReadInput = Callable[[dict[str, Any], str], object]
 
 
 class _Player:
-    """A core that is given its inputs again, and its effects that are still to be found."""
+    """A core being replayed, and its effects that are not yet matched to journal lines."""
 
     def __init__(self, name: str, line_of: LineOfEffect) -> None:
         self.name = name
@@ -76,15 +76,15 @@ class _Player:
 
     def feed(self, line: dict[str, Any], read_input: ReadInput, where: str) -> None:
         if self.core is None:
-            raise UsageError(f"{where}: an input of a node that does not run")
+            raise UsageError(f"{where}: input for a node that is not running")
         incoming: Any = read_input(line, where)
-        with _told_of_line(where):
+        with _errors_at(where):
             now = _time(line["time"])
             clock = _time(line.get("clock", now))
         try:
             effects: Iterable[object] = self.core.handle(incoming, clock)
         except UsageError as error:
-            raise UsageError(f"{where}: the core refuses this input: {error}") from None
+            raise UsageError(f"{where}: the core rejected this input: {error}") from None
         except Exception as error:
             error.add_note(f"{where} of the journal: node {self.name} given {incoming!r}"[:2000])
             raise
@@ -99,7 +99,7 @@ class _Player:
         return Difference(number, text.rstrip("\n"), found and found.rstrip("\n"))
 
     def leftover(self, number: int) -> Difference | None:
-        """An effect that the journal should have held before this line."""
+        """Return a difference if the core produced an effect that the journal lacks."""
         return Difference(number, None, self.pending[0].rstrip("\n")) if self.pending else None
 
 
@@ -115,7 +115,7 @@ class _Node:
         self.rosters: dict[int, Roster] = {}
 
     def take(self, line: dict[str, Any], text: str, number: int) -> Iterator[Difference | None]:
-        """Take one line about the node."""
+        """Process one journal line for this node."""
         where = f"line {number}"
         if "effect" in line:
             yield self.gossip.compare(text, number)
@@ -133,17 +133,17 @@ class _Node:
         elif fault == "boot":
             self._boot(line, where)
         elif fault == "raft-boot":
-            with _told_of_line(where):
+            with _errors_at(where):
                 self._boot_raft(line["recipe"])
         elif fault in ("kill", "stop"):
             self.gossip.core = self.raft.core = None
         elif "fault" not in line:
-            raise UsageError(f"{where}: neither an input nor an effect nor a fault")
+            raise UsageError(f"{where}: expected an input, an effect or a fault")
 
     def _boot(self, line: dict[str, Any], where: str) -> None:
         if line.get("recipe") is None:
-            raise UsageError(f"{where}: this node's core is of no kind that can be made again")
-        with _told_of_line(where):
+            raise UsageError(f"{where}: cannot replay this node: it has no recipe")
+        with _errors_at(where):
             self.gossip.core = make_core(read_struct(Recipe, line["recipe"]))
         self.boots += 1
 
@@ -156,7 +156,7 @@ class _Node:
 
     def _gossip_input(self, line: dict[str, Any], where: str) -> object:
         kind = _kind_of(INPUTS, line["input"], where)
-        with _told_of_line(where):
+        with _errors_at(where):
             return (
                 Converge(self.rosters[line["roster"]])
                 if kind is Converge
@@ -165,16 +165,16 @@ class _Node:
 
 
 def _time(value: float) -> float:
-    """A time that a clock can show: with others, cores cannot compute their next ticks."""
+    """Validate a timestamp; a core cannot compute its next tick from an extreme value."""
     time = float(value)
     if not abs(time) <= LATEST:
-        raise ValueError(f"{value!r} is no time in seconds")
+        raise ValueError(f"{value!r} is not a valid time in seconds")
     return time
 
 
 def _raft_input(line: dict[str, Any], where: str) -> object:
     kind = _kind_of(RAFT_INPUTS, line["raft_input"], where)
-    with _told_of_line(where):
+    with _errors_at(where):
         return _read_fields(kind, line)
 
 
@@ -183,7 +183,7 @@ def _kind_of(
 ) -> type[msgspec.Struct]:
     kind = kinds.get(str(name))
     if kind is None:
-        raise UsageError(f"{where}: {name!r} is no input of a core")
+        raise UsageError(f"{where}: unknown input type {name!r}")
     return kind
 
 
@@ -195,7 +195,7 @@ def replay(lines: Iterable[str], node: str) -> Replay:
     """Replay a node from the lines of a journal, up to the first difference.
 
     Raises:
-        UsageError: If they are no journal of this format, or the node cannot be replayed from it;
+        UsageError: The journal is malformed or the node cannot be replayed from it. The message
             names the line.
     """
     one, ending = _Node(node), JournalEnding()
@@ -204,7 +204,7 @@ def replay(lines: Iterable[str], node: str) -> Replay:
         if difference is not None:
             break
     if not one.boots:
-        raise UsageError(f"no node {node!r} boots in this journal")
+        raise UsageError(f"node {node!r} never starts in this journal")
     gossip, raft = one.gossip, one.raft
     cut = ending.cut if difference is None else None
     return Replay(
@@ -223,36 +223,36 @@ def _differences(
             one.written_by = writer_of(_parse(text, where))
         elif text.startswith('{"roster"'):
             line = _parse(text, where)
-            with _told_of_line(where):
+            with _errors_at(where):
                 one.rosters[line["roster"]] = Roster(read(line["nodes"], tuple[KnownNode, ...]))
         elif mark in text[:300]:
             line = _parse(text, where)
             if line.get("node") == one.name:
                 yield from one.take(line, text, number)
     if not number:
-        raise UsageError("an empty file is no journal")
+        raise UsageError("not a journal: the file is empty")
     if ending.cut is None:
         yield one.gossip.leftover(number + 1)
         yield one.raft.leftover(number + 1)
 
 
 @contextmanager
-def _told_of_line(where: str) -> Iterator[None]:
-    """Turn whatever comes of a line with wrong or missing values into a refusal of that line."""
+def _errors_at(where: str) -> Iterator[None]:
+    """Convert any error caused by a malformed line into a `UsageError` with its location."""
     try:
         yield
     except UsageError as error:
         raise UsageError(f"{where}: {error}") from None
     except (KeyError, TypeError, ValueError, AttributeError, OverflowError) as error:
         found = f"{type(error).__name__}: {error}"[:200]
-        raise UsageError(f"{where}: not a line of a journal: {found}") from None
+        raise UsageError(f"{where}: invalid journal line: {found}") from None
 
 
 def _parse(text: str, where: str) -> dict[str, Any]:
     try:
         line = json.loads(text)
     except (ValueError, RecursionError) as error:
-        raise UsageError(f"{where}: not a line of a journal: {error}") from None
+        raise UsageError(f"{where}: invalid journal line: {error}") from None
     if not isinstance(line, dict):
-        raise UsageError(f"{where}: not a line of a journal")
+        raise UsageError(f"{where}: invalid journal line")
     return line

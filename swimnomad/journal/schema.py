@@ -1,4 +1,4 @@
-"""The format of a journal as JSON Schema, made from the classes whose values it holds.
+"""The JSON Schema of the journal format, generated from the recorded classes.
 
 python -m swimnomad.journal.schema > docs/journal.schema.json
 """
@@ -24,20 +24,20 @@ from swimnomad.journal.types import (
 from swimnomad.journal.writer import FORMAT
 
 _START: Mapping[str, Json] = {
-    "time": {"type": "number", "description": "seconds since the world began"},
+    "time": {"type": "number", "description": "Seconds since the start of the run."},
     "node": {"type": "string"},
 }
-_CLOCK: Json = {"type": "number", "description": "what the core was told, if it is not `time`"}
+_CLOCK: Json = {"type": "number", "description": "The node's clock, if it differs from `time`."}
 
 
 def journal_schema() -> Json:
-    """JSON Schema (2020-12) of one line of a journal."""
+    """Return the JSON Schema (2020-12) of one journal line."""
     lines = [
         _object(
             {
                 "journal": {"const": FORMAT},
                 "seed": {"type": ["integer", "string"]},
-                "program": {"type": "string", "description": "the version that wrote the journal"},
+                "program": {"type": "string", "description": "The version that wrote the file."},
             }
         ),
         _object(
@@ -51,12 +51,12 @@ def journal_schema() -> Json:
         *(_line("raft_input", kind) for kind in RAFT_INPUTS.values()),
         *(_line("raft_effect", kind) for kind in RAFT_EFFECTS.values()),
         {
-            "description": "the last line of a journal that was closed; lines before it",
+            "description": "The end marker of a complete journal, with the count of prior lines.",
             **_object({"end": {"type": "integer", "minimum": 1}}),
         },
         {
             "type": "object",
-            "description": "what the world does to a node; further keys by the kind of fault",
+            "description": "A fault or lifecycle event on a node. Other keys depend on its type.",
             "properties": {**_START, "fault": {"type": "string"}},
             "required": [*_START, "fault"],
         },
@@ -64,7 +64,7 @@ def journal_schema() -> Json:
     return {
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "One line of a swimnomad journal",
-        "description": "Bytes are hexadecimal; keys stand in the order given here.",
+        "description": "Bytes are hexadecimal; keys appear in the order given here.",
         "oneOf": lines,
         "$defs": definitions(),
     }
@@ -91,7 +91,7 @@ def _object(properties: Mapping[str, Any]) -> Json:
 
 
 def schema_text() -> str:
-    """The schema as it stands in `docs/journal.schema.json`."""
+    """Return the contents of `docs/journal.schema.json`."""
     return json.dumps(journal_schema(), indent=1) + "\n"
 
 

@@ -1,8 +1,6 @@
-"""What stands in a journal, by class: values read back from JSON, and the schema they follow.
+"""Deserialization and JSON Schemas for journal values, driven by type annotations.
 
-The journal's JSON is written from the classes of inputs, effects and events; here the annotations
-of the same classes say how to read it. Only inputs and configurations are ever read back: effects
-are compared as text.
+Only inputs and configurations are deserialized. Effects are compared as text.
 """
 
 from __future__ import annotations
@@ -35,7 +33,7 @@ from swimnomad.protocol.swim.inputs import Converge, DeferrableTimer, SwimInput,
 Json = dict[str, Any]
 
 KNOWN_MODULES = (_nomad_events, _events, _timers, _raft_events, _raft_timers)
-"""Modules whose classes are found as subclasses: a class is there once its module is imported."""
+"""Modules imported so that their classes are visible through `__subclasses__`."""
 
 INPUTS: Mapping[str, type[msgspec.Struct]] = {
     kind.__name__: kind for kind in (*typing.get_args(SwimInput), *typing.get_args(SerfInput))
@@ -63,13 +61,13 @@ _CORE = (
 
 @cache
 def hints(kind: type) -> Mapping[str, Any]:
-    """Annotations of a struct's fields, in their order."""
+    """Return the annotations of a struct's fields, in field order."""
     known = typing.get_type_hints(kind)
     return {field: known[field] for field in kind.__struct_fields__}  # type: ignore[attr-defined]
 
 
 def subclasses(kind: type) -> Iterator[type]:
-    """`kind` and the classes below it that a core may use, by name; not the mere bases."""
+    """Yield `kind` and its subclasses that a core can use, sorted by name, without base classes."""
     found: dict[str, type] = {}
     todo: list[type] = [kind]
     while todo:
@@ -90,7 +88,7 @@ def read_struct(kind: type, fields: Mapping[str, Any]) -> Any:  # noqa: ANN401 -
     """
     for field in _required_fields(kind):
         if field not in fields:
-            raise UsageError(f"a {kind.__name__} without {field}")
+            raise UsageError(f"{kind.__name__} is missing the field {field}")
     given = (item for item in hints(kind).items() if item[0] in fields)
     return kind(**{field: read(fields[field], hint) for field, hint in given})
 
@@ -101,10 +99,10 @@ def _required_fields(kind: type) -> tuple[str, ...]:
 
 
 def read(value: Any, hint: Any) -> Any:  # noqa: ANN401 - whatever the annotation says
-    """A value from its JSON, by an annotation.
+    """Convert a JSON value to the type given by an annotation.
 
     Raises:
-        UsageError: If it does not fit.
+        UsageError: The value does not match the annotation.
     """
     try:
         return _read(value, hint)
@@ -152,7 +150,7 @@ def _read(value: Any, hint: Any) -> Any:  # noqa: ANN401 - see `read`
 
 
 def schema_of(hint: Any) -> Json:  # noqa: ANN401 - any annotation
-    """JSON Schema of a value, by an annotation."""
+    """Return the JSON Schema for a type annotation."""
     origin, arguments = typing.get_origin(hint), typing.get_args(hint)
     if origin in (typing.Union, types.UnionType):
         return {"anyOf": [schema_of(one) for one in arguments]}
@@ -188,19 +186,19 @@ _PLAIN: Mapping[Any, Json] = {
 
 
 def fields_schema(kind: type) -> Json:
-    """Properties of a struct's fields; a roster is referred to by its number, see the journal."""
+    """Return the schemas of a struct's fields; a roster is stored as its number."""
     if kind is Converge:
         return {"roster": {"type": "integer", "minimum": 1}}
     return {field: schema_of(hint) for field, hint in hints(kind).items()}
 
 
 def definition_name(kind: type) -> str:
-    """Name of a class among the definitions; gossip and Raft have some names in common."""
+    """Return a class's name in `$defs`, with a prefix for Raft classes to avoid clashes."""
     return f"raft.{kind.__name__}" if kind.__module__.startswith(_RAFT) else kind.__name__
 
 
 def definitions() -> Json:
-    """Schemas of every struct that may stand inside a line, by name."""
+    """Return the schema of every struct that can be nested in a line, by name."""
     found: dict[str, type] = {}
     lines = [*INPUTS.values(), *EFFECTS.values(), *RAFT_INPUTS.values(), *RAFT_EFFECTS.values()]
     todo: list[Any] = list(lines)

@@ -1,11 +1,11 @@
-"""The record of a run: one JSON line for each input, effect and fault, and the hash of them all.
+"""The journal writer: one JSON line per input, effect and fault, plus a running hash.
 
-Same seed, same bytes: fields stand in the order of their classes, bytes are hex, times are the
-shortest text that reads back as the same float. Nothing in a line depends on the process, its hash
-seed or its memory.
+The same seed produces the same bytes: fields are in class order, bytes are hex, and times use the
+shortest representation that round-trips. No line depends on the process, its hash seed or its
+memory layout.
 
-The last line of a journal that was closed says so. One without it was cut off: the process was
-killed, or the disk was full.
+A closed journal ends with an end marker. A journal without one was truncated by a killed process or
+a full disk.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from swimnomad.journal.rendering import render, rest_of_line
 from swimnomad.protocol.swim.inputs import Converge, Roster
 
 FORMAT = 3
-"""Raised when the lines change their meaning."""
+"""The journal format version; increment it when the meaning of a line changes."""
 FLUSH_LINES = 512
 
 
 class Journal:
-    """Writes lines to a hash, and to a file if there is a path, which only its owner may read.
+    """A journal that hashes its lines and optionally writes them to an owner-only file.
 
     A process that is killed loses what was written since the last `flush`, at most `FLUSH_LINES`.
 
@@ -58,11 +58,11 @@ class Journal:
         self._lines: list[str] = [f"{{{header}}}\n"]
         self._flushed = 0
         self._last_start = -1.0, "", ""
-        """Time, node and beginning of the last line: effects have those of their input."""
+        """Time, node and prefix of the last line, cached because effects reuse their input's."""
         self._rosters: dict[Roster, int] = {}
 
     def input(self, now: float, node: str, incoming: object, clock: float | None = None) -> None:
-        """A core is about to be given `incoming`.
+        """Record an input that is about to be passed to a core.
 
         `clock` is the time that the core is given, if that is not `now`.
         """
@@ -76,39 +76,39 @@ class Journal:
             self._add(f'{start}input":{rest_of_line(incoming)}')
 
     def effects(self, now: float, node: str, effects: Iterable[object]) -> None:
-        """What a core asked for in answer to the last input."""
+        """Record the effects that a core returned for the last input."""
         self._add_each(self._start(now, node) + 'effect":', effects)
 
     def raft_input(self, now: float, node: str, incoming: object, clock: float | None) -> None:
-        """The Raft core of a server is about to be given `incoming`; see `input`."""
+        """Record an input that is about to be passed to a Raft core; see `input`."""
         start = self._start(now, node)
         if clock is not None:
             start = f'{start}clock":{clock!r},"'
         self._add(f'{start}raft_input":{rest_of_line(incoming)}')
 
     def raft_effects(self, now: float, node: str, effects: Iterable[object]) -> None:
-        """What a Raft core asked for in answer to the last input."""
+        """Record the effects that a Raft core returned for the last input."""
         self._add_each(self._start(now, node) + 'raft_effect":', effects)
 
     def step(self, now: float, node: str, incoming: object, effects: Iterable[object]) -> None:
-        """An input and its effects in one call, for a driver whose clock is the core's."""
+        """Record an input and its effects, for a driver that shares the core's clock."""
         self.input(now, node, incoming)
         self.effects(now, node, effects)
 
     def fault(self, now: float, node: str, fault: str, **details: object) -> None:
-        """Something the world does to `node`: kill, pause, a lost datagram, a rule set."""
+        """Record a fault on `node`, such as a kill, a pause, a dropped packet or a link rule."""
         fields = "".join(f',"{key}":{render(value)}' for key, value in details.items())
         self._add(f'{self._start(now, node)}fault":{render(fault)}{fields}}}\n')
 
     def sha256(self) -> str:
-        """Hash of the file as it would be if it were closed now, in hex."""
+        """Return the hex SHA-256 that the file would have if it were closed now."""
         self.flush()
         whole = self._hash.copy()
         whole.update(self._end_line())
         return whole.hexdigest()
 
     def flush(self) -> None:
-        """Hand every line to the system, which keeps it even if this process is killed."""
+        """Write buffered lines to the OS, so that they survive if the process is killed."""
         data = "".join(self._lines).encode("ascii")
         self._flushed += len(self._lines)
         self._lines.clear()
@@ -124,7 +124,7 @@ class Journal:
             self._file = None
 
     def _roster_number(self, roster: Roster) -> int:
-        """The number of a roster, which stands in a line of its own before its first use."""
+        """Return a roster's number, writing its definition line on first use."""
         number = self._rosters.get(roster)
         if number is None:
             number = self._rosters[roster] = len(self._rosters) + 1
@@ -151,14 +151,14 @@ class Journal:
             self.flush()
 
     def _end_line(self) -> bytes:
-        """The end mark, with the number of lines before it."""
+        """Return the end marker, which holds the number of preceding lines."""
         return f'{{"end":{self._flushed}}}\n'.encode()
 
     def _write(self, data: bytes) -> None:
         if self._file is None:
             return
         try:
-            while data:  # A full disk takes a part, and then says so.
+            while data:  # On a full disk, a short write precedes the error.
                 data = data[os.write(self._file.fileno(), data) :]
         except OSError as error:
             self._file.close()
@@ -176,20 +176,20 @@ class Journal:
 
 
 def _open_private(path: Path) -> FileIO:
-    """A new or emptied file for its owner alone: it holds all that was gossiped, and seeds."""
+    """Create or truncate a file with mode 0600, since journals contain payloads and seeds."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     mode = os.fstat(descriptor).st_mode
     if stat.S_ISREG(mode) and mode & 0o077:
-        with suppress(OSError):  # a file of somebody else, who lets us write
+        with suppress(OSError):  # the file may be writable but owned by another user
             os.fchmod(descriptor, 0o600)
     return FileIO(descriptor, "wb")
 
 
 def line_of_effect(now: float, node: str, effect: object) -> str:
-    """The line that a journal holds for an effect."""
+    """Return the journal line for a gossip effect."""
     return f'{{"time":{now!r},"node":{render(node)},"effect":{rest_of_line(effect)}'
 
 
 def line_of_raft_effect(now: float, node: str, effect: object) -> str:
-    """The same for an effect of a Raft core."""
+    """Return the journal line for a Raft effect."""
     return f'{{"time":{now!r},"node":{render(node)},"raft_effect":{rest_of_line(effect)}'

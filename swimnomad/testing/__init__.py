@@ -1,4 +1,4 @@
-"""For your own tests: real agents in the test's own process, up within a second or so.
+"""Real agents that run inside your test process and start in about a second.
 
     from swimnomad.testing import running_cluster
 
@@ -7,9 +7,11 @@
             cluster.stop("s2")
             cluster.wait_until(lambda: my_tool(cluster.http_url()) == {"s2": "failed"})
 
-`local_cluster` is the same for tests that are coroutines on trio, `swimnomad.testing.plugin` has a
-fixture for pytest. The agents gossip over real sockets on loopback and serve the HTTP API; ports
-are chosen by the system, so tests run side by side.
+`local_cluster` is the async version for trio tests, and `swimnomad.testing.plugin` provides a
+pytest fixture. The agents gossip over real loopback sockets and serve the HTTP API. They use
+ephemeral ports, so tests can run in parallel.
+
+To read the code, start with `cluster.py`; `threaded.py` is its blocking wrapper.
 """
 
 from swimnomad.testing.cluster import InProcessCluster, local_cluster

@@ -1,4 +1,4 @@
-"""Real agents in one trio loop, up within a fraction of a second."""
+"""A cluster of real agents that share one trio event loop."""
 
 from __future__ import annotations
 
@@ -28,20 +28,20 @@ from swimnomad.testing.tokens import check_policies, load_policies
 NODES_MAX = 250
 _PARTITION = "partition"
 READY_TIME = 30.0
-"""Seconds that agents may take to see each other; far more than they need on a busy machine."""
+"""Seconds to wait for agents to converge; generous, to allow for a busy machine."""
 _HURRY_INTERVAL = 0.05
 _QUICK_HEARTBEATS = {
     "server.min_heartbeat_ttl": 1.0,
     "server.heartbeat_grace": 3.0,
     "server.failover_heartbeat_ttl": 15.0,
 }
-"""A client node that was stopped is down after at most 5 s, not 30."""
+"""Heartbeat settings that mark a stopped client node down within 5 s instead of 30 s."""
 
 
 class InProcessCluster:
-    """Agents by node name, which is s1, s2 and so on for servers, and c1, c2 for client nodes.
+    """A cluster of in-process agents: servers s1, s2, … and client nodes c1, c2, ….
 
-    `cluster["s1"]` is a running agent: `http_url`, `facade`, `core`, `endpoint`.
+    `cluster["s1"]` returns a running agent, with `http_url`, `facade`, `core` and `endpoint`.
     """
 
     def __init__(self, configs: Sequence[AgentConfig], nursery: trio.Nursery) -> None:
@@ -53,7 +53,7 @@ class InProcessCluster:
         self._changed = trio.Event()
 
     def __getitem__(self, name: str) -> LiveAgent:
-        """A running agent.
+        """Return the running agent with this name.
 
         Raises:
             UsageError: If no agent of that name is running.
@@ -62,15 +62,15 @@ class InProcessCluster:
             return self._agents[name]
         except KeyError:
             running = ", ".join(self._agents) or "none"
-            raise UsageError(f"no agent called {name!r} is running: there are {running}") from None
+            raise UsageError(f"agent {name!r} is not running (running: {running})") from None
 
     @property
     def names(self) -> list[str]:
-        """Running agents in the order of their start."""
+        """The names of the running agents, in start order."""
         return list(self._agents)
 
     def statuses(self, name: str) -> dict[str, str]:
-        """How one agent sees each member it remembers: alive, leaving, left, failed; by name."""
+        """Return one agent's member list as name to status: alive, leaving, left or failed."""
         core = self[name].core
         if core is None:
             raise UsageError(f"{name} is a client node: only servers gossip")
@@ -79,7 +79,7 @@ class InProcessCluster:
 
     @property
     def leader(self) -> str | None:
-        """The server that all running ones follow, by name; None if there is none."""
+        """The name of the leader that all running servers agree on, or None."""
         rafts = {name: agent.raft for name, agent in self._agents.items()}
         leaders = {raft.consensus.leader for raft in rafts.values() if raft is not None}
         if len(leaders) != 1 or None in leaders:
@@ -88,7 +88,7 @@ class InProcessCluster:
         return next(leading, None)
 
     def token(self, policy: str | None = None) -> str:
-        """The secret of the token for one of the policies in `acl`, or of the management token.
+        """Return the token secret for a policy in `acl`; by default, the management token's.
 
         Raises:
             UsageError: If there is no such token.
@@ -109,7 +109,7 @@ class InProcessCluster:
                 await self.start(name)
 
     async def _wait_ready(self, name: str) -> None:
-        """Hurry a client node's first heartbeat, which would take up to 10 s, until it is ready."""
+        """Wait for a client node to be ready, forcing its first heartbeat to save up to 10 s."""
 
         def is_ready(state: StateStore) -> bool:
             return any((one.name, one.status) == (name, READY) for one in state.nodes())
@@ -125,7 +125,7 @@ class InProcessCluster:
             nursery.cancel_scope.cancel()
 
     async def _wait_for_state(self, condition: Callable[[StateStore], bool]) -> None:
-        """Until it holds at every server."""
+        """Wait until `condition` is true of every server's state store."""
         agents = self._agents.values()
         await self.wait_until(lambda: all(condition(one.raft.state) for one in agents if one.raft))
 
@@ -134,10 +134,10 @@ class InProcessCluster:
         return [name for name, agent in self._agents.items() if agent.config.server.enabled]
 
     async def start(self, name: str) -> LiveAgent:
-        """Start an agent, again if it ran before, and let it join all that run.
+        """Start or restart an agent and join it to the running ones.
 
         Raises:
-            UsageError: If there is no such node, or it is running.
+            UsageError: If there is no such node, or it is already running.
             OperationError: If it could not join, or a client node did not become ready.
         """
         agent = await self._start(name, self._gossip_addresses())
@@ -146,7 +146,7 @@ class InProcessCluster:
         return agent
 
     async def start_all(self) -> None:
-        """Start every server; at the end each sees all the others.
+        """Start every server and wait until membership converges.
 
         Raises:
             OperationError: If they did not find each other within `READY_TIME`.
@@ -157,14 +157,12 @@ class InProcessCluster:
         await self._gather()
 
     async def _gather(self) -> None:
-        """Let agents join the first one until all see all.
-
-        It learns of everybody that way, and tells. Otherwise some would wait for a push/pull: news
-        that is passed on a few times only can pass somebody by.
-        """
+        """Rejoin the servers to the first one until membership converges."""
         with trio.move_on_after(READY_TIME):
             while not self._is_converged():
                 first = self._gossip_addresses()[:1]
+                # Joining forces a push/pull. Gossip alone is retransmitted only a few times and
+                # can miss a node, which would then wait for the periodic push/pull.
                 for name in self._servers[1:]:
                     await self[name].facade.join(first)
             return
@@ -175,9 +173,9 @@ class InProcessCluster:
 
     async def _start(self, name: str, join: Sequence[str]) -> LiveAgent:
         if name not in self._configs:
-            raise UsageError(f"no node is called {name!r}: there are {', '.join(self._configs)}")
+            raise UsageError(f"unknown node {name!r}; expected one of {', '.join(self._configs)}")
         if name in self._agents:
-            raise UsageError(f"agent {name} is running")
+            raise UsageError(f"agent {name} is already running")
         config = self._configs[name]
         if config.server.enabled:
             server = msgspec.structs.replace(config.server, start_join=tuple(join))
@@ -187,50 +185,50 @@ class InProcessCluster:
             client = msgspec.structs.replace(config.client, servers=servers)
             config = msgspec.structs.replace(config, client=client)
         agent: LiveAgent = await self._nursery.start(self._run, name, config)
-        # Started again it comes back where it was: that is what a restart is.
+        # Keep the bound ports, so that a restart reuses the same address.
         self._configs[name] = agent.config
         return agent
 
     async def stop(self, name: str) -> None:
-        """End an agent without a word to the others, as a crash does."""
+        """Stop an agent without notifying the others, as in a crash."""
         agent = self[name]
         agent.stop.request(leave=False, status=1)
         await self._ended[name].wait()
 
     async def leave(self, name: str) -> None:
-        """Let an agent leave the pool, then end it.
+        """Make an agent leave the cluster gracefully, then stop it.
 
         Raises:
-            OperationError: If the leave did not come to its end.
+            OperationError: If the leave did not complete.
         """
         ended = self._ended[name]
         await self[name].facade.leave()
         await ended.wait()
 
     def partition(self, *names: str) -> None:
-        """Cut these agents off from all others, until `heal` or the next partition.
+        """Partition these agents from all others, until `heal` or the next partition.
 
-        An agent that starts later is cut off by those that were running.
+        An agent that starts later is blocked only by the rules of those already running.
 
         Raises:
-            UsageError: If no agent of that name is running, or agents share an address here, by
-                which faults tell them apart.
+            UsageError: If an agent is not running, or agents on opposite sides share an IP address
+                (fault rules match by address).
         """
         inside = {self[name].config.bind_addr for name in names}
         outside = {self[name].config.bind_addr for name in self._agents if name not in names}
         if inside & outside:
-            raise UsageError("agents that share an address cannot be cut off from each other")
+            raise UsageError("agents that share an address cannot be partitioned from each other")
         for agent in map(self.__getitem__, self._servers):
             others = outside if agent.config.bind_addr in inside else inside
             fault = LinkFault(hosts=tuple(sorted(others)), blocked=True)
-            if others:  # a fault without hosts concerns all
+            if others:  # a rule with no hosts would match every host
                 agent.facade.faults.set_fault(_PARTITION, fault)
 
     async def heal(self) -> None:
-        """End the partition and let agents join each other until all see all.
+        """Remove the partition and rejoin the agents until membership converges.
 
-        By themselves they would try again every half a minute. To see that, call
-        `facade.faults.clear_faults()` of each.
+        Left alone, agents try to reconnect only every 30 s. To observe that, call
+        `facade.faults.clear_faults()` on each agent instead.
 
         Raises:
             OperationError: If they did not find each other within `READY_TIME`.
@@ -240,25 +238,25 @@ class InProcessCluster:
         await self._gather()
 
     async def wait_until(self, condition: Callable[[], bool], timeout: float = READY_TIME) -> None:
-        """Return once a condition holds; it is looked at after every event of every agent.
+        """Wait until `condition` is true, re-checking it after every event on any agent.
 
         Raises:
-            OperationError: If it does not hold after `timeout` seconds.
+            OperationError: If it is still false after `timeout` seconds.
         """
         with trio.move_on_after(timeout):
             while not condition():
                 await self.wait_changed()
             return
         raise OperationError(
-            f"the condition did not come true within {timeout:g} s", may_have_happened=False
+            f"the condition was not met within {timeout:g} s", may_have_happened=False
         )
 
     async def wait_changed(self) -> None:
-        """Return after the next event of any agent."""
+        """Wait for the next event on any agent."""
         await self._changed.wait()
 
     async def wait_converged(self, timeout: float = READY_TIME) -> None:
-        """Return once every running agent sees exactly the running ones alive; see `wait_until`."""
+        """Wait until every running server sees exactly the running servers as alive."""
         await self.wait_until(self._is_converged, timeout)
 
     def _is_converged(self) -> bool:
@@ -305,41 +303,41 @@ async def local_cluster(
     acl: Mapping[str, str] | None = None,
     raft_protocol: int = 2,
 ) -> AsyncIterator[InProcessCluster]:
-    """A cluster for the length of the block; at its start every agent sees all the others.
+    """Run a cluster for the duration of an `async with` block, entered once it has converged.
 
     Args:
-        count: How many servers, 1 to 250.
-        profile: Gossip timings.
-        scale: Multiplies every duration of the profile; 0.2 makes failures show up within 1 s.
-        elects: Whether the servers have a leader, which takes them a good second to elect.
-        config: Changes the configuration of each agent before it is used.
-        clients: How many client nodes; they are ready at the start.
-        fake_jobs: Whether servers accept jobs and imitate them on the client nodes.
-        acl: Turns ACLs on, with these policies, name to rules. Each gets a token, see `token`.
+        count: Number of servers, 1 to 250.
+        profile: The gossip timing profile.
+        scale: Multiplier for every duration in the profile; 0.2 detects failures within 1 s.
+        elects: Whether the servers elect a leader, which takes just over a second.
+        config: A function that adjusts each agent's configuration before it starts.
+        clients: Number of client nodes. They are ready when the block is entered.
+        fake_jobs: Whether servers accept jobs and simulate them on the client nodes.
+        acl: Enables ACLs with these policies (name to rules). Each gets a token; see `token`.
         raft_protocol: Raft protocol version, 2 or 3. The autopilot health endpoint needs 3.
 
     Raises:
-        UsageError: If the settings are impossible.
+        UsageError: If the settings are invalid.
         OperationError: If the agents did not find each other.
     """
     if not 1 <= count <= NODES_MAX:
-        raise UsageError(f"a cluster in one process has 1 to {NODES_MAX} agents, not {count}")
+        raise UsageError(f"count must be between 1 and {NODES_MAX}, got {count}")
     if not 0 <= clients <= NODES_MAX - count:
-        raise UsageError(f"there is room for 0 to {NODES_MAX - count} client nodes, not {clients}")
+        raise UsageError(f"clients must be between 0 and {NODES_MAX - count}, got {clients}")
     if not elects and (clients or fake_jobs or acl is not None):
         raise UsageError("client nodes, fake jobs and ACLs need a leader: leave `elects` on")
     if raft_protocol not in (2, 3):
         raise UsageError(f"raft_protocol must be 2 or 3, got {raft_protocol!r}")
     check_policies(acl or {})
     places = plan_places(_free_base(), count + clients, Ports(0, 0, 0))
-    with TemporaryDirectory(prefix="swimnomad-") as folder:
+    with TemporaryDirectory(prefix="swimnomad-") as directory:
         configs = [
             AgentConfig(
                 name=f"s{number}",
                 bind_addr=place.host,
                 ports=place.ports,
-                # Without it a server that starts again would have forgotten how it voted.
-                data_dir=str(Path(folder, f"s{number}")) if elects else "",
+                # A restarted server must remember its Raft vote.
+                data_dir=str(Path(directory, f"s{number}")) if elects else "",
                 server=ServerConfig(
                     enabled=True,
                     bootstrap_expect=count if elects else 0,
@@ -348,7 +346,7 @@ async def local_cluster(
                 ),
                 acl=AclConfig(enabled=acl is not None),
                 gossip=GossipConfig(profile=profile, scale=scale, allow_faults=True),
-                # Else the leader would force out within seconds the nodes that a test has killed.
+                # Otherwise autopilot would remove servers within seconds of a test killing them.
                 foreign={
                     "autopilot.cleanup_dead_servers": False,
                     **(_QUICK_HEARTBEATS if clients else {}),
@@ -361,7 +359,7 @@ async def local_cluster(
                 name=f"c{number}",
                 bind_addr=place.host,
                 ports=place.ports,
-                data_dir=str(Path(folder, f"c{number}")),
+                data_dir=str(Path(directory, f"c{number}")),
                 client=ClientConfig(enabled=True),
                 acl=AclConfig(enabled=acl is not None),
             )
@@ -383,10 +381,10 @@ async def local_cluster(
 
 
 def _free_base() -> str:
-    """A loopback address with room for neighbours.
+    """Return a random loopback address at the start of a free range.
 
-    Ports are chosen by the system, so that sharing an address does no harm; different ones keep
-    fault rules, which name hosts, to their own cluster.
+    Ports are ephemeral, so a shared address is harmless. Distinct addresses keep fault rules, which
+    match by host, from affecting other clusters.
     """
     if os.uname().sysname != "Linux":
         return "127.0.0.1"

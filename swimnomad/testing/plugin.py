@@ -1,4 +1,4 @@
-"""A cluster as a fixture of pytest.
+"""A pytest plugin that provides the `nomad_cluster` fixture.
 
 pytest_plugins = ["swimnomad.testing.plugin"]  # in the topmost conftest.py
 
@@ -18,16 +18,16 @@ _MARKER = "nomad_cluster"
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Make the marker known."""
-    text = f"{_MARKER}(count=3, **options): the cluster, with the arguments of running_cluster"
+    """Register the `nomad_cluster` marker."""
+    text = f"{_MARKER}(count=3, **options): arguments to pass to running_cluster"
     config.addinivalue_line("markers", text)
 
 
 @pytest.fixture
 def nomad_cluster(request: pytest.FixtureRequest) -> Iterator[RunningCluster]:
-    """Three servers with a leader, for one test; its marker `nomad_cluster` wants another one.
+    """Run three servers with an elected leader for the duration of one test.
 
-    The marker takes what `swimnomad.testing.running_cluster` takes.
+    To customize it, add a `nomad_cluster` marker with the arguments of `running_cluster`.
     """
     marker = request.node.get_closest_marker(_MARKER)
     arguments, options = (marker.args, marker.kwargs) if marker else ((), {})

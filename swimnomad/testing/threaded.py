@@ -1,4 +1,4 @@
-"""The same cluster for tests that are no coroutines: its trio loop runs in a thread."""
+"""A blocking wrapper for synchronous tests, with the cluster's trio loop in a thread."""
 
 from __future__ import annotations
 
@@ -17,14 +17,14 @@ from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.testing.cluster import READY_TIME, InProcessCluster, local_cluster
 
 T = TypeVar("T")
-_LOOK_AGAIN = 0.05
-"""Seconds until a condition is looked at again that may depend on more than the agents' events."""
+_POLL_INTERVAL = 0.05
+"""Polling interval in seconds, for conditions that depend on more than agent events."""
 
 
 class RunningCluster:
-    """Agents by node name, which is s1, s2 and so on; every call waits until it is done.
+    """A cluster of agents named s1, s2, … with a blocking API.
 
-    `in_loop` is the cluster itself, for use inside its own trio loop.
+    `in_loop` is the underlying `InProcessCluster`, for use only within its trio loop.
     """
 
     def __init__(self, in_loop: InProcessCluster, token: trio.lowlevel.TrioToken) -> None:
@@ -33,69 +33,69 @@ class RunningCluster:
 
     @property
     def names(self) -> list[str]:
-        """Running agents in the order of their start."""
+        """The names of the running agents, in start order."""
         return self._do(lambda: self.in_loop.names)
 
     @property
     def leader(self) -> str | None:
-        """The server that all running ones follow, by name; None if there is none."""
+        """The name of the leader that all running servers agree on, or None."""
         return self._do(lambda: self.in_loop.leader)
 
     def http(self, name: str = "s1") -> Address:
-        """Host and port of an agent's HTTP API."""
+        """Return the host and port of an agent's HTTP API."""
         return self._do(lambda: self.in_loop[name].http)
 
     def http_url(self, name: str = "s1") -> str:
-        """Where an agent's HTTP API is, without a path: `http://127.70.3.1:40123`."""
+        """Return the base URL of an agent's HTTP API, such as `http://127.70.3.1:40123`."""
         return self._do(lambda: self.in_loop[name].http_url)
 
     def statuses(self, name: str = "s1") -> dict[str, str]:
-        """How one agent sees each member it remembers: alive, leaving, left, failed; by name."""
+        """Return one agent's member list as name to status: alive, leaving, left or failed."""
         return self._do(lambda: self.in_loop.statuses(name))
 
     def token(self, policy: str | None = None) -> str:
-        """The secret of the token for one of the policies in `acl`, or of the management token."""
+        """Return the token secret for a policy in `acl`; by default, the management token's."""
         return self.in_loop.token(policy)
 
     def start(self, name: str) -> None:
-        """Start an agent that was stopped or has left, at its address and with its data."""
+        """Restart an agent that stopped or left, with the same address and data."""
         self._wait_for(self.in_loop.start, name)
 
     def stop(self, name: str) -> None:
-        """End an agent without a word to the others, as a crash does."""
+        """Stop an agent without notifying the others, as in a crash."""
         self._wait_for(self.in_loop.stop, name)
 
     def leave(self, name: str) -> None:
-        """Let an agent leave the pool, then end it."""
+        """Make an agent leave the cluster gracefully, then stop it."""
         self._wait_for(self.in_loop.leave, name)
 
     def partition(self, *names: str) -> None:
-        """Cut these agents off from all others, until `heal` or the next partition."""
+        """Partition these agents from all others, until `heal` or the next partition."""
         self._do(lambda: self.in_loop.partition(*names))
 
     def heal(self) -> None:
-        """End the partition and let agents join each other until all see all."""
+        """Remove the partition and rejoin the agents until membership converges."""
         self._wait_for(self.in_loop.heal)
 
     def wait_converged(self, timeout: float = READY_TIME) -> None:
-        """Return once every running agent sees exactly the running ones alive; see `wait_until`."""
+        """Wait until every running server sees exactly the running servers as alive."""
         self._wait_for(self.in_loop.wait_converged, timeout)
 
     def wait_until(self, condition: Callable[[], bool], timeout: float = READY_TIME) -> None:
-        """Return once a condition holds, which may ask the agents, by whatever client.
+        """Wait until `condition` is true. It may query the agents with any client.
 
         Raises:
-            OperationError: If it does not hold after `timeout` seconds.
+            OperationError: If it is still false after `timeout` seconds.
         """
         deadline = time.monotonic() + timeout
         while not condition():
             if time.monotonic() >= deadline:
-                text = f"the condition did not come true within {timeout:g} s"
+                text = f"the condition was not met within {timeout:g} s"
                 raise OperationError(text, may_have_happened=False)
             self._wait_for(self._wait_for_change)
 
     async def _wait_for_change(self) -> None:
-        with trio.move_on_after(_LOOK_AGAIN):
+        with trio.move_on_after(_POLL_INTERVAL):
             await self.in_loop.wait_changed()
 
     def _do(self, call: Callable[[], T]) -> T:
@@ -108,7 +108,7 @@ class RunningCluster:
         try:
             return trio.from_thread.run(call, *arguments, trio_token=self._token)
         except trio.RunFinishedError:
-            raise UsageError("the cluster has ended") from None
+            raise UsageError("the cluster has shut down") from None
 
 
 @contextmanager
@@ -124,7 +124,7 @@ def running_cluster(
     acl: Mapping[str, str] | None = None,
     raft_protocol: int = 2,
 ) -> Iterator[RunningCluster]:
-    """A cluster for the length of the block, beside whatever the test does; see `local_cluster`."""
+    """Run a cluster in a background thread during a `with` block; see `local_cluster`."""
     cluster = partial(
         local_cluster,
         count,
@@ -159,4 +159,4 @@ def running_cluster(
         finally:
             with suppress(trio.RunFinishedError):
                 loop.result().run_sync_soon(use.cancel)
-        ended.result()  # raises what ended it, if it was not us
+        ended.result()  # re-raises any error from the cluster's thread

@@ -1,4 +1,4 @@
-"""ACL policies and tokens that a cluster for tests begins with."""
+"""The initial ACL policies and tokens of a test cluster."""
 
 from __future__ import annotations
 
@@ -13,21 +13,21 @@ from swimnomad.nomad.state.records import CLIENT
 
 
 def check_policies(policies: Mapping[str, str]) -> None:
-    """Check policies, name to rules, before any agent is started.
+    """Validate policies (name to rules) before any agent starts.
 
     Raises:
-        UsageError: If servers would refuse one.
+        UsageError: If a policy is invalid.
     """
     for name, rules in policies.items():
-        if flaw := policy_flaw(Policy(name=name, rules=rules)) or rules_flaw(rules):
-            raise UsageError(f"policy {name!r}: {flaw}")
+        if problem := policy_flaw(Policy(name=name, rules=rules)) or rules_flaw(rules):
+            raise UsageError(f"policy {name!r}: {problem}")
 
 
 async def load_policies(agent: Agent, policies: Mapping[str, str]) -> dict[str | None, str]:
-    """Bootstrap ACLs, and write each policy with a token.
+    """Bootstrap ACLs, then create each policy and a token for it.
 
     Returns:
-        Secrets by the name of their policy; that of the management token by None.
+        Token secrets by policy name, with the management token under None.
     """
     region = agent.config.region
     (first,) = (await agent.ask(ACLBootstrap(region=region))).tokens or ()

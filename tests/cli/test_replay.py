@@ -66,7 +66,7 @@ def test_a_journal_that_was_cut_off_is_never_called_equal_without_a_word(
     assert outcome.status == 0
     equal, cut = outcome.out.splitlines()
     assert equal.startswith("node-2: equal, ")
-    assert cut.startswith("  the journal was cut off in line ")
+    assert cut.startswith("  the journal is truncated at line ")
     told = json.loads(swimnomad("replay", str(journal), "--node", "node-2", "--json").out)
     assert (told["equal"], told["cut"]) == (True, cut.strip())
 
@@ -81,16 +81,16 @@ def test_a_journal_that_an_editor_saved_is_read(swimnomad: CommandLine, journal:
 @pytest.mark.parametrize(
     ("text", "node", "problem"),
     [
-        (None, "node-9", "no node 'node-9' boots in this journal"),
-        ("", "a", "an empty file is no journal"),
+        (None, "node-9", "node 'node-9' never starts in this journal"),
+        ("", "a", "not a journal: the file is empty"),
         ('{"journal":1,"seed":1}\n', "a", "line 1: expected journal format 2 to 3, got 1"),
         (
             '{"journal":9,"seed":1,"program":"7.0"}\n',
             "a",
             "line 1: expected journal format 2 to 3, got 9 (written by swimnomad 7.0)",
         ),
-        ("[]\n", "a", "line 1: not a line of a journal"),
-        ("{\n", "a", "line 1: not a line of a journal"),
+        ("[]\n", "a", "line 1: invalid journal line"),
+        ("{\n", "a", "line 1: invalid journal line"),
     ],
 )
 def test_what_cannot_be_replayed_is_bad_usage_and_says_why(

@@ -105,12 +105,12 @@ def test_a_journal_that_was_cut_off_is_equal_as_far_as_it_goes_and_says_so(
     # Between an input and its effects, too.
     at = [at for at, line in enumerate(eventful) if '"node":"node-4","effect"' in line][100]
     for lines, reason in (
-        (eventful[:-1], f"no end mark: it was cut off after line {len(eventful) - 1}, or"),
-        (eventful[:at], f"no end mark: it was cut off after line {at}, or"),
-        ([*eventful[:at], eventful[at][:-1]], f"cut off in line {at + 1}"),
-        ([*eventful[:at], eventful[at][:9]], f"cut off in line {at + 1}"),
-        ([*eventful[:at], "\0" * 99], f"cut off in line {at + 1}"),
-        ([*eventful[:-3], eventful[-1]], f"closed with {len(eventful) - 1} lines, and has"),
+        (eventful[:-1], f"no end marker: it is truncated after line {len(eventful) - 1}, or"),
+        (eventful[:at], f"no end marker: it is truncated after line {at}, or"),
+        ([*eventful[:at], eventful[at][:-1]], f"truncated at line {at + 1}"),
+        ([*eventful[:at], eventful[at][:9]], f"truncated at line {at + 1}"),
+        ([*eventful[:at], "\0" * 99], f"truncated at line {at + 1}"),
+        ([*eventful[:-3], eventful[-1]], f"closed with {len(eventful) - 1} lines, but now has"),
     ):
         part = replay(lines, "node-4")
         assert part.difference is None
@@ -123,18 +123,18 @@ def test_what_cannot_be_made_or_read_again_says_why(tmp_path: Path, eventful: li
     journal = Journal(1, path)
     two_hosts(World(1, journal))
     journal.close()
-    with pytest.raises(UsageError, match="line 2: this node's core is of no kind"):
+    with pytest.raises(UsageError, match="line 2: cannot replay this node"):
         replay(path.read_text().splitlines(keepends=True), "a")
     at = next(at for at, line in enumerate(eventful) if '"node-2","input":"DatagramRec' in line)
     for found, put, problem in (
-        ("DatagramReceived", "Datagram", "'Datagram' is no input of a core"),
+        ("DatagramReceived", "Datagram", "unknown input type 'Datagram'"),
         ('"data":"', '"data":"x', "is not a <class 'bytes'>"),
-        ('"source":', '"origin":', "a DatagramReceived without source"),
+        ('"source":', '"origin":', "DatagramReceived is missing the field source"),
     ):
         broken = [*eventful[:at], eventful[at].replace(found, put)]
         with pytest.raises(UsageError, match=problem):
             replay(broken, "node-2")
-    with pytest.raises(UsageError, match="an input of a node that does not run"):
+    with pytest.raises(UsageError, match="input for a node that is not running"):
         replay([eventful[0], eventful[at]], "node-2")
 
 
@@ -175,7 +175,7 @@ def test_a_time_that_no_clock_shows_is_refused(eventful: list[str], key: str, va
     at = next(at for at, line in enumerate(eventful) if '"node-2","input":"TimerFired"' in line)
     line = json.loads(eventful[at])
     damaged = json.dumps({**line, key: "?"}, separators=(",", ":")).replace('"?"', value) + "\n"
-    with pytest.raises(UsageError, match=f"line {at + 1}: not a line of a journal: "):
+    with pytest.raises(UsageError, match=f"line {at + 1}: invalid journal line: "):
         replay([*eventful[:at], damaged, *eventful[at + 1 : at + 30]], "node-2")
 
 
@@ -185,7 +185,7 @@ def test_a_core_that_refuses_an_input_is_told_with_the_line(eventful: list[str])
         place for place in range(at + 1, len(eventful)) if '"effect"' not in eventful[place]
     )
     twice = [*eventful[:effects], eventful[at]]
-    with pytest.raises(UsageError, match=f"line {effects + 1}: the core refuses this input"):
+    with pytest.raises(UsageError, match=f"line {effects + 1}: the core rejected this input"):
         replay(twice, "node-2")
 
 

@@ -60,7 +60,7 @@ def test_a_changed_effect_of_raft_is_found(lines: list[str]) -> None:
 def test_an_unknown_input_of_raft_is_refused(lines: list[str]) -> None:
     at = next(at for at, line in enumerate(lines) if '"node-1","raft_input":"Start"' in line)
     broken = [*lines[:at], lines[at].replace('"Start"', '"Begin"')]
-    with pytest.raises(UsageError, match=f"line {at + 1}: 'Begin' is no input of a core"):
+    with pytest.raises(UsageError, match=f"line {at + 1}: unknown input type 'Begin'"):
         replay(broken, "node-1")
 
 

@@ -51,7 +51,7 @@ async def test_a_fault_between_two_agents_leaves_the_third_in_touch_with_both() 
         async with local_cluster(3, scale=0.2, elects=False) as cluster:
             host = cluster["s2"].config.bind_addr
             cluster["s1"].facade.faults.set_fault("cut", LinkFault(hosts=(host,), blocked=True))
-            with pytest.raises(OperationError, match="did not come true"):
+            with pytest.raises(OperationError, match="was not met"):
                 # Indirect probes by s3 keep both alive.
                 await cluster.wait_until(lambda: cluster.statuses("s1")["s2"] != "alive", 2.0)
 
@@ -91,11 +91,11 @@ async def test_the_configuration_of_each_agent_can_be_changed() -> None:
 async def test_misuse_is_named() -> None:
     with trio.fail_after(LIMIT):
         async with local_cluster(1, elects=False) as cluster:
-            with pytest.raises(UsageError, match="no agent called 's7' is running: there are s1"):
+            with pytest.raises(UsageError, match=r"agent 's7' is not running \(running: s1"):
                 cluster["s7"]
             with pytest.raises(UsageError, match="agent s1 is running"):
                 await cluster.start("s1")
-            with pytest.raises(UsageError, match="no node is called 's7': there are s1"):
+            with pytest.raises(UsageError, match="unknown node 's7'; expected one of s1"):
                 await cluster.start("s7")
         with pytest.raises(UsageError, match="1 to 250 agents, not 0"):
             async with local_cluster(0):

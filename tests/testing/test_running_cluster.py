@@ -66,11 +66,11 @@ def test_what_goes_wrong_is_said() -> None:
     with running_cluster(1, elects=False) as cluster:
         host, port = cluster.http("s1")
         assert cluster.http_url("s1") == f"http://{host}:{port}"
-        with pytest.raises(UsageError, match="no agent called 's7' is running: there are s1"):
+        with pytest.raises(UsageError, match=r"agent 's7' is not running \(running: s1"):
             cluster.http_url("s7")
-        with pytest.raises(OperationError, match="did not come true"):
+        with pytest.raises(OperationError, match="was not met"):
             cluster.wait_until(lambda: False, 0.1)
-    with pytest.raises(UsageError, match="the cluster has ended"):
+    with pytest.raises(UsageError, match="the cluster has shut down"):
         cluster.stop("s1")
     with pytest.raises(UsageError, match="1 to 250 agents, not 0"), running_cluster(0):
         pytest.fail("the cluster started")

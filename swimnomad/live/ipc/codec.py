@@ -1,7 +1,7 @@
-"""The wire format: MessagePack objects one after the other, with nothing between them.
+"""The Serf RPC wire format: a sequence of MessagePack objects without framing.
 
-A request is a header and, for most commands, a body; so are an answer and a record of a stream.
-Unlike in gossip, text is written as text and bytes as bytes. Either form is read for both.
+Requests, responses and stream records consist of a header and usually a body. Unlike gossip
+messages, they use distinct MessagePack types for strings and bytes; either is accepted on input.
 
 Source: serf v0.9.5, client/const.go; cmd/serf/command/agent/ipc.go, Send.
 """
@@ -18,16 +18,16 @@ from swimnomad.nomad.api.fields import ApiRecord, As, Int, Named
 from swimnomad.protocol.wire.dialect import TEXT, U8, U64, Field, Schema, load_untrusted
 
 REQUEST_BYTES_MAX: Final = 1 << 20
-"""Longest header or body of a client. What gossip carries is far shorter."""
+"""Maximum size of a request header or body, well above any gossip payload."""
 
 pack: Final[Callable[[object], bytes]] = msgpack.Packer(
     use_bin_type=True, unicode_errors="surrogateescape"
 ).pack
-"""MessagePack of plain objects; dictionaries keep their order."""
+"""Encoder from plain objects to MessagePack, preserving dict order."""
 
 
 class IpcHeader(Value, frozen=True):
-    """Begins a request: the answer repeats `seq`, which the client chooses."""
+    """A request header. The response echoes the client's sequence number `seq`."""
 
     command: str = ""
     seq: int = 0
@@ -39,10 +39,10 @@ _HEADER = Schema(
 
 
 def read_header_untrusted(data: bytes, last: IpcHeader) -> IpcHeader:
-    """The header of a request. Missing fields are as in the `last` one, as in Serf.
+    """Decode a request header. As in Serf, missing fields keep their values from `last`.
 
     Raises:
-        MalformedMessage: If it is no header.
+        MalformedMessage: The data is not a valid header.
     """
     record = load_untrusted(data)
     if isinstance(record, dict):
@@ -51,28 +51,28 @@ def read_header_untrusted(data: bytes, last: IpcHeader) -> IpcHeader:
 
 
 def answer(seq: int, error: str = "", body: object = None) -> bytes:
-    """An answer or a record of a stream; with `body` None the header alone."""
+    """Encode a response or stream record; only the header is sent if `body` is None."""
     header = pack({"Error": error, "Seq": seq})
     return header if body is None else header + pack(body)
 
 
-# --- bodies of requests ---------------------------------------------------------------------------
+# --- request bodies -------------------------------------------------------------------------------
 
 
 class Handshake(ApiRecord, frozen=True):
-    """`handshake`."""
+    """The body of a `handshake` request."""
 
     version: Int
 
 
 class Auth(ApiRecord, frozen=True):
-    """`auth`."""
+    """The body of an `auth` request."""
 
     key: Annotated[str, Named("AuthKey")]
 
 
 class SendEvent(ApiRecord, frozen=True):
-    """`event`."""
+    """The body of an `event` request."""
 
     name: str
     payload: bytes | None
@@ -80,21 +80,21 @@ class SendEvent(ApiRecord, frozen=True):
 
 
 class IpcForceLeave(ApiRecord, frozen=True):
-    """`force-leave`."""
+    """The body of a `force-leave` request."""
 
     node: str
     prune: bool
 
 
 class IpcJoin(ApiRecord, frozen=True):
-    """`join`; with `replay` also events from before the join are delivered."""
+    """The body of a `join` request. `replay` also delivers events from before the join."""
 
     addresses: Annotated[tuple[str, ...] | None, Named("Existing")]
     replay: bool
 
 
 class IpcMemberFilter(ApiRecord, frozen=True):
-    """`members-filtered`: expressions for the whole of each value; empty ones restrict nothing."""
+    """The body of a `members-filtered` request: anchored regexes, where empty matches all."""
 
     tags: Mapping[str, str]
     status: str
@@ -102,32 +102,32 @@ class IpcMemberFilter(ApiRecord, frozen=True):
 
 
 class ChangeTags(ApiRecord, frozen=True):
-    """`tags`: these are removed, then those set."""
+    """The body of a `tags` request. Deletions are applied before updates."""
 
     tags: Mapping[str, str]
     remove: Annotated[tuple[str, ...] | None, Named("DeleteTags")]
 
 
 class IpcStream(ApiRecord, frozen=True):
-    """`stream`; see `records.EventFilter`."""
+    """The body of a `stream` request; see `records.EventFilter`."""
 
     events: Annotated[str, Named("Type")]
 
 
 class Monitor(ApiRecord, frozen=True):
-    """`monitor`."""
+    """The body of a `monitor` request."""
 
     level: Annotated[str, Named("LogLevel")]
 
 
 class Stop(ApiRecord, frozen=True):
-    """`stop`: ends the stream or monitor that was opened with this number."""
+    """The body of a `stop` request, naming the stream or monitor by its sequence number."""
 
     seq: Annotated[int, Named("Stop")]
 
 
 class IpcQuery(ApiRecord, frozen=True):
-    """`query`; `timeout_ns` of 0 takes the default."""
+    """The body of a `query` request. A `timeout_ns` of 0 selects the default timeout."""
 
     nodes: Annotated[tuple[str, ...] | None, Named("FilterNodes")]
     tags: Annotated[Mapping[str, str], Named("FilterTags")]
@@ -139,20 +139,20 @@ class IpcQuery(ApiRecord, frozen=True):
 
 
 class Respond(ApiRecord, frozen=True):
-    """`respond`: answers the query that a stream gave this number."""
+    """The body of a `respond` request. `id` comes from the query's stream record."""
 
     id: int
     payload: bytes | None
 
 
 class IpcKey(ApiRecord, frozen=True):
-    """`install-key`, `use-key`, `remove-key`; in base64."""
+    """The body of an `install-key`, `use-key` or `remove-key` request; `key` is base64."""
 
     key: str
 
 
 class WhichNode(ApiRecord, frozen=True):
-    """`get-coordinate`."""
+    """The body of a `get-coordinate` request."""
 
     node: str
 
@@ -179,4 +179,4 @@ BODIES: Final[Mapping[str, type[ApiRecord] | None]] = {
     "stats": None,
     "get-coordinate": WhichNode,
 }
-"""Every command, and its body; None for those without."""
+"""The body type of each command, or None if it has no body."""

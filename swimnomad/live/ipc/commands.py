@@ -1,7 +1,7 @@
-"""Commands with a single answer.
+"""Handlers for Serf RPC commands that return a single response.
 
-Each takes the context and the body of the request, and returns the body of the answer, or None.
-`CommandFailed` has the text of a failure, and a body where clients expect one.
+Each takes the context and the request body, and returns the response body or None. On failure it
+raises `CommandFailed`, with a body if clients expect one.
 
 Source: serf v0.9.5, cmd/serf/command/agent/ipc.go, handleRequest and what it calls.
 """
@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 from swimnomad.errors import KeyringError, SwimnomadError, UsageError
 from swimnomad.live.ipc import codec
 from swimnomad.live.ipc.records import (
-    NOWHERE,
+    NO_COORDINATE,
     Record,
     coordinate_record,
     keys_record,
@@ -31,9 +31,9 @@ from swimnomad.protocol.serf.query_filters import WholePattern
 
 
 class IpcContext(NamedTuple):
-    """What command handlers need.
+    """The dependencies of Serf RPC command handlers.
 
-    With `gathers` events are sent in batches, see `gathering`.
+    `gathers` enables event coalescing; see `gathering.py`.
     """
 
     agent: Agent
@@ -43,7 +43,7 @@ class IpcContext(NamedTuple):
 
 
 class CommandFailed(SwimnomadError):
-    """A command failed, at least on some members; `body` is sent with the answer."""
+    """A command failed on some or all members. `body` is sent along with the error."""
 
     def __init__(self, text: str, body: Record | None = None) -> None:
         super().__init__(text)
@@ -51,7 +51,7 @@ class CommandFailed(SwimnomadError):
 
 
 class FilterInvalid(CommandFailed):
-    """An expression of a filter is invalid: the connection ends after the answer."""
+    """A filter regex is invalid. The connection is closed after the error is sent."""
 
 
 async def send_event(context: IpcContext, request: codec.SendEvent) -> None:
@@ -61,12 +61,12 @@ async def send_event(context: IpcContext, request: codec.SendEvent) -> None:
 
 
 async def force_leave(context: IpcContext, request: codec.IpcForceLeave) -> None:
-    """Turn a failed member into a left one, or forget it."""
+    """Mark a failed member as left, or remove it if `prune` is set."""
     await context.agent.force_leave(request.node, prune=request.prune)
 
 
 async def join(context: IpcContext, request: codec.IpcJoin) -> Record:
-    """Join others; the answer has the number that could be reached."""
+    """Join the given addresses and return how many were reached."""
     report = await context.agent.join(request.addresses or (), replay=request.replay)
     body: Record = {"Num": report.joined}
     if report.error:
@@ -75,12 +75,12 @@ async def join(context: IpcContext, request: codec.IpcJoin) -> Record:
 
 
 async def members(context: IpcContext, request: None) -> Record:
-    """All members."""
+    """List all members."""
     return members_record(context.serf.members.values())
 
 
 async def members_filtered(context: IpcContext, request: codec.IpcMemberFilter) -> Record:
-    """Members whose whole name, status and tags match."""
+    """List the members whose name, status and tags fully match the filter."""
     try:
         found = _matching(request, tuple(context.serf.members.values()))
     except UsageError as error:
@@ -102,7 +102,7 @@ def _matching(wanted: codec.IpcMemberFilter, found: Sequence[Member]) -> list[Me
 
 
 async def change_tags(context: IpcContext, request: codec.ChangeTags) -> None:
-    """Change the agent's own tags, which include those that make it a Nomad server."""
+    """Update the agent's tags, including those that identify it as a Nomad server."""
     tags = dict(context.serf.local_member.tags)
     for tag in request.remove or ():
         tags.pop(tag, None)
@@ -131,7 +131,7 @@ async def change_keys(
 
 
 async def stats(context: IpcContext, request: None) -> Record:
-    """Statistics of the agent in sections, all as text."""
+    """Return the agent's statistics as strings, grouped by section."""
     described = context.agent.describe_self()["stats"]
     assert isinstance(described, dict)
     runtime = dict(described["runtime"])
@@ -147,13 +147,13 @@ async def stats(context: IpcContext, request: None) -> Record:
 
 
 async def get_coordinate(context: IpcContext, request: codec.WhichNode) -> Record:
-    """The network coordinate of a node."""
+    """Return the network coordinate of a node."""
     known = context.serf.coordinates
     if known is None:
         text = "Coordinates are disabled: start the agent with gossip { coordinates = true }"
-        raise CommandFailed(text, NOWHERE)
+        raise CommandFailed(text, NO_COORDINATE)
     found = known.get(request.node)
-    return NOWHERE if found is None else coordinate_record(found)
+    return NO_COORDINATE if found is None else coordinate_record(found)
 
 
 class IpcCommand(NamedTuple):
@@ -182,5 +182,5 @@ COMMANDS: Final[Mapping[str, IpcCommand]] = {
     "remove-key": _key_command(KeyAction.REMOVE),
     "list-keys": _key_command(KeyAction.LIST),
     "stats": IpcCommand(stats, {}),
-    "get-coordinate": IpcCommand(get_coordinate, NOWHERE),
+    "get-coordinate": IpcCommand(get_coordinate, NO_COORDINATE),
 }

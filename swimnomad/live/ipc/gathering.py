@@ -1,12 +1,12 @@
-"""Gathers events into batches, as a Serf agent does.
+"""Event coalescing, as done by Serf agents.
 
-A member that fails and returns within a moment then causes no event, and a restart of many members
-causes a few. The first event of a batch starts a period, each further one a shorter time of quiet.
-When either is over, the batch is sent. Events that no gatherer takes are sent at once.
+Coalescing hides a member that fails and returns quickly, and turns a mass restart into a few
+events. A batch is flushed a fixed period after its first event, or earlier after a quiet interval
+with no events. Events that cannot be coalesced are sent immediately.
 
-Members: the latest event of each counts, unless it is the one that was sent last; those of one kind
-go together. User events: only the newest of each name, if the sender allows it. The time is passed
-in (seconds, monotonic).
+For member events, the latest one per member is kept unless it repeats the last one sent, and events
+of the same kind are grouped. For user events that allow coalescing, only the newest of each name is
+kept. Callers pass in the monotonic time in seconds.
 
 Source: serf v0.9.5, serf/coalesce.go, coalesce_member.go, coalesce_user.go.
 """
@@ -28,13 +28,13 @@ from swimnomad.protocol.serf.events import (
 from swimnomad.protocol.swim.effects import Event
 
 PERIOD: Final = 3.0
-"""Seconds that a batch lasts at most; this and the next are those of `serf agent`."""
+"""Maximum duration of a batch in seconds, as in `serf agent`."""
 QUIET: Final = 1.0
-"""Seconds without an event that end it earlier."""
+"""Seconds without events after which a batch is flushed early, as in `serf agent`."""
 
 
 class MemberBatch(Value, frozen=True):
-    """The same has happened to these members."""
+    """A group of members that had the same kind of event."""
 
     kind: type[MemberEvent]
     members: tuple[Member, ...]
@@ -42,11 +42,11 @@ class MemberBatch(Value, frozen=True):
 
 Gathered = MemberBatch | UserEventReceived
 StreamEvent = Gathered | QueryReceived
-"""Everything that event streams contain."""
+"""Any event that an event stream can deliver."""
 
 
 class Gatherer(ABC):
-    """Keeps events until their batch is over."""
+    """Base class for buffers that coalesce events until a batch is flushed."""
 
     def __init__(self, period: float = PERIOD, quiet: float = QUIET) -> None:
         self._period, self._quiet = period, quiet
@@ -54,11 +54,11 @@ class Gatherer(ABC):
 
     @property
     def deadline(self) -> float:
-        """When to `flush`; infinity for never."""
+        """The time at which to call `flush`; infinite if nothing is buffered."""
         return min(self._ends, self._quiet_ends)
 
     def take(self, event: Event, now: float) -> bool:
-        """Keep an event for later; False if it is none of those gathered here."""
+        """Buffer an event, or return False if this gatherer does not handle it."""
         if not self._keep(event):
             return False
         self._ends = min(self._ends, now + self._period)
@@ -78,12 +78,12 @@ class Gatherer(ABC):
 
 
 class MemberGatherer(Gatherer):
-    """Gathers what happens to members."""
+    """A coalescing buffer for member events."""
 
     def __init__(self, period: float = PERIOD, quiet: float = QUIET) -> None:
         super().__init__(period, quiet)
         self._latest: dict[str, MemberEvent] = {}
-        self._told: dict[str, type[MemberEvent]] = {}
+        self._last_sent: dict[str, type[MemberEvent]] = {}
 
     def _keep(self, event: Event) -> bool:
         if not isinstance(event, MemberEvent):
@@ -95,15 +95,15 @@ class MemberGatherer(Gatherer):
         batches: dict[type[MemberEvent], list[Member]] = {}
         for name, event in self._latest.items():
             kind = type(event)
-            if kind is not self._told.get(name) or kind is MemberUpdated:
-                self._told[name] = kind
+            if kind is not self._last_sent.get(name) or kind is MemberUpdated:
+                self._last_sent[name] = kind
                 batches.setdefault(kind, []).append(event.member)
         self._latest.clear()
         return [MemberBatch(kind, tuple(members)) for kind, members in batches.items()]
 
 
 class UserEventGatherer(Gatherer):
-    """Gathers user events whose senders allow it."""
+    """A coalescing buffer for user events that have the `coalesce` flag."""
 
     def __init__(self, period: float = PERIOD, quiet: float = QUIET) -> None:
         super().__init__(period, quiet)
@@ -126,27 +126,27 @@ class UserEventGatherer(Gatherer):
 
 
 class Batches:
-    """The events of one stream, some of them gathered first."""
+    """The coalescing stage of one event stream."""
 
     def __init__(self, *gatherers: Gatherer) -> None:
-        """Without gatherers every event is returned at once."""
+        """Use the given gatherers; with none, every event passes through immediately."""
         self._gatherers = gatherers
 
     @property
     def deadline(self) -> float:
-        """When to call `receive` even if nothing happens; infinity for never."""
+        """The time at which to call `receive` even without an event; may be infinite."""
         return min((one.deadline for one in self._gatherers), default=math.inf)
 
     def receive(self, event: Event | None, now: float) -> list[StreamEvent]:
-        """Take an event, if there is one; return those to send now."""
-        told: list[StreamEvent] = []
+        """Process an optional event and return the events that are ready to send."""
+        ready: list[StreamEvent] = []
         for gatherer in self._gatherers:
             if gatherer.deadline <= now:
-                told += gatherer.flush()
+                ready += gatherer.flush()
         if event is None or any(gatherer.take(event, now) for gatherer in self._gatherers):
-            return told
+            return ready
         if isinstance(event, MemberEvent):
-            told.append(MemberBatch(type(event), (event.member,)))
+            ready.append(MemberBatch(type(event), (event.member,)))
         elif isinstance(event, UserEventReceived | QueryReceived):
-            told.append(event)
-        return told
+            ready.append(event)
+        return ready

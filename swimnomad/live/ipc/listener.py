@@ -1,4 +1,4 @@
-"""Listens for clients of the agent RPC, and serves each of them.
+"""The TCP listener for Serf RPC clients.
 
 Source: serf v0.9.5, cmd/serf/command/agent/ipc.go, listen.
 """
@@ -16,7 +16,7 @@ from swimnomad.live.ipc.commands import IpcContext
 from swimnomad.live.ipc.session import Session
 
 CLIENTS_MAX: Final = 256
-"""Connections at one time; further ones are closed at once."""
+"""Maximum concurrent connections; further ones are closed immediately."""
 
 _log = logging.getLogger("swimnomad.ipc.listener")
 
@@ -28,22 +28,22 @@ async def serve_ipc(
     auth_key: str = "",
     task_status: trio.TaskStatus[Address] = trio.TASK_STATUS_IGNORED,
 ) -> None:
-    """Serve the agent RPC until cancelled; then every connection is closed.
+    """Serve Serf RPC until cancelled, then close all connections.
 
     Args:
-        context: What handlers need.
-        wanted: Where to listen; port 0 lets the system choose.
-        auth_key: The key that clients must send; empty for none.
-        task_status: Where the address is reported to.
+        context: Passed to the command handlers.
+        wanted: The listen address; port 0 picks a free port.
+        auth_key: The token that clients must send; empty disables authentication.
+        task_status: Receives the bound address.
 
     Raises:
-        UsageError: The address cannot be listened on.
+        UsageError: The address cannot be bound.
     """
     try:
         listeners = await trio.open_tcp_listeners(wanted.port, host=wanted.host)
     except OSError as error:
         raise UsageError(
-            f"cannot listen for Serf's clients on {wanted}: {error_text(error)}"
+            f"cannot listen for Serf RPC clients on {wanted}: {error_text(error)}"
         ) from None
     clients = trio.CapacityLimiter(CLIENTS_MAX)
 
@@ -52,7 +52,7 @@ async def serve_ipc(
             try:
                 clients.acquire_nowait()
             except trio.WouldBlock:
-                _log.warning("%d clients of Serf's RPC are too many: one is sent away", CLIENTS_MAX)
+                _log.warning("rejected a Serf RPC connection: limit of %d reached", CLIENTS_MAX)
                 return
             try:
                 await Session(connection, context, auth_key).run()

@@ -1,4 +1,4 @@
-"""Members, events and keys as plain objects, with their fields in Serf's order.
+"""Serf RPC response bodies as plain dicts, with fields in Serf's order.
 
 Source: serf v0.9.5, client/const.go; cmd/serf/command/agent/ipc.go.
 """
@@ -39,25 +39,23 @@ _MEMBER_EVENTS: Final[Mapping[type[MemberEvent], str]] = {
 _NAMED: Final = ("user", "query")
 """Events that a filter may restrict to one name, as `user:deploy`."""
 
-NOWHERE: Final[Record] = {
+NO_COORDINATE: Final[Record] = {
     "Coord": {"Adjustment": 0.0, "Error": 0.0, "Height": 0.0, "Vec": None},
     "Ok": False,
 }
-"""The answer for a node whose coordinate is not known."""
+"""The response for a node whose coordinate is unknown."""
 
 
 def member_record(member: Member) -> Record:
-    """One member: as in Nomad's API, but for the address, which is bytes here."""
+    """Encode a member as in Nomad's API, except that the address is bytes."""
     return {**to_json(MemberRecord.of(member)), "Addr": member.ip}
 
 
 def members_record(members: Iterable[Member]) -> Record:
-    """A list of members."""
     return {"Members": [member_record(member) for member in members]}
 
 
 def coordinate_record(coordinate: Coordinate) -> Record:
-    """A network coordinate."""
     place = {
         "Adjustment": coordinate.adjustment,
         "Error": coordinate.error,
@@ -68,7 +66,7 @@ def coordinate_record(coordinate: Coordinate) -> Record:
 
 
 def keys_record(outcome: KeysFinished | None, *, is_list: bool) -> Record:
-    """The outcome of a key command; None if it was never sent."""
+    """Encode the result of a keyring command; `outcome` is None if it was never sent."""
     outcome = outcome or KeysFinished(0)
     return {
         "Keys": dict(outcome.keys) if is_list else None,
@@ -80,12 +78,12 @@ def keys_record(outcome: KeysFinished | None, *, is_list: bool) -> Record:
 
 
 def member_event_record(batch: MemberBatch) -> Record:
-    """Member events as a record of a stream."""
+    """Encode a batch of member events as a stream record."""
     return {"Event": _MEMBER_EVENTS[batch.kind], **members_record(batch.members)}
 
 
 def user_event_record(event: UserEventReceived) -> Record:
-    """A user event as a record of a stream."""
+    """Encode a user event as a stream record."""
     return {
         "Coalesce": event.coalesce,
         "Event": "user",
@@ -96,7 +94,7 @@ def user_event_record(event: UserEventReceived) -> Record:
 
 
 def query_record(query: QueryReceived, number: int) -> Record:
-    """A query as a record of a stream; `respond` answers it by this number."""
+    """Encode a query as a stream record; `number` is the ID to pass to `respond`."""
     return {
         "Event": "query",
         "ID": number,
@@ -107,21 +105,21 @@ def query_record(query: QueryReceived, number: int) -> Record:
 
 
 def reply_record(kind: str, node: str = "", payload: bytes | None = None) -> Record:
-    """An `ack` or a `response` of a node to a query, or `done` at its end."""
+    """Encode a query's `ack`, `response` or final `done` record."""
     return {"From": node, "Payload": payload or None, "Type": kind}
 
 
 class EventFilter(Value, frozen=True):
-    """The kinds of events that a stream contains, some restricted to one name."""
+    """The event types that a stream subscribes to, each optionally limited to one name."""
 
     wanted: tuple[tuple[str, str], ...]
 
     @classmethod
     def parse(cls, text: str) -> EventFilter:
-        """Read kinds with commas between them: `member-join,user:deploy`, `*` or nothing for all.
+        """Parse a filter such as `member-join,user:deploy`; `*` or "" matches all events.
 
         Raises:
-            UsageError: There is no such kind.
+            UsageError: An event type is unknown.
         """
         wanted: list[tuple[str, str]] = []
         for part in (text or "*").split(","):
@@ -132,13 +130,13 @@ class EventFilter(Value, frozen=True):
             wanted.append((kind, name))
         return cls(tuple(wanted))
 
-    def wants(self, told: StreamEvent) -> bool:
-        """Whether the event passes."""
-        match told:
+    def wants(self, item: StreamEvent) -> bool:
+        """Return whether an event matches the filter."""
+        match item:
             case MemberBatch():
-                kind, name = _MEMBER_EVENTS[told.kind], ""
+                kind, name = _MEMBER_EVENTS[item.kind], ""
             case UserEventReceived():
-                kind, name = "user", told.name
+                kind, name = "user", item.name
             case QueryReceived():
-                kind, name = "query", told.name
+                kind, name = "query", item.name
         return any(one in ("*", kind) and only in ("", name) for one, only in self.wanted)

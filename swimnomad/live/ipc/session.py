@@ -1,8 +1,7 @@
-"""One connection of a client: its requests in order, and its streams beside them.
+"""A Serf RPC client connection: sequential requests and concurrent streams.
 
-Everything that is sent goes through one bounded queue of whole answers and records. So a stream can
-be stopped at any moment without half a record on the wire, and a client that does not read delays
-only its own streams.
+All output passes through one bounded queue of complete messages. A stream can therefore be
+cancelled without leaving a partial record on the wire, and a slow client delays only itself.
 
 Source: serf v0.9.5, cmd/serf/command/agent/ipc.go, handleClient, handleRequest.
 """
@@ -29,14 +28,14 @@ from swimnomad.protocol.wire.objects import ObjectSplitter
 VERSION: Final = 1
 READ_BYTES: Final = 65_536
 OUTBOX_MAX: Final = 512
-"""Answers and records that wait for a slow client. Beyond that its streams wait and lose events."""
+"""Messages queued for a slow client; beyond this, its streams block and drop events."""
 LINGER: Final = 1.0
-"""Seconds for the last answers to be sent when a session ends."""
+"""Seconds allowed for flushing the last responses when a session ends."""
 STREAMS_MAX: Final = 64
-"""Streams of one client."""
+"""Maximum concurrent streams per client."""
 
 StreamHandler = Callable[..., Awaitable[None]]
-"""One of `streams`."""
+"""A stream handler from `streams.py`."""
 
 _log = logging.getLogger("swimnomad.ipc.session")
 
@@ -46,10 +45,10 @@ class SessionOver(Exception):
 
 
 class Session:
-    """Serves one connection; `run` returns at its end."""
+    """The server side of one Serf RPC connection."""
 
     def __init__(self, connection: trio.abc.Stream, context: IpcContext, auth_key: str) -> None:
-        """Begin a session; `auth_key` is empty if none is needed."""
+        """Create a session; an empty `auth_key` disables authentication."""
         self._connection = connection
         self._context = context
         self._auth_key = auth_key
@@ -73,29 +72,29 @@ class Session:
         }
 
     async def run(self) -> None:
-        """Serve until the client disconnects; its streams end with it."""
-        async with trio.open_nursery() as everything:
-            everything.start_soon(self._write, everything.cancel_scope)
-            async with trio.open_nursery() as self._beside:
+        """Serve requests until the client disconnects, then cancel its streams."""
+        async with trio.open_nursery() as connection_tasks:
+            connection_tasks.start_soon(self._write, connection_tasks.cancel_scope)
+            async with trio.open_nursery() as self._stream_tasks:
                 with suppress(SessionOver):
                     await self._serve_requests()
-                self._beside.cancel_scope.cancel()
+                self._stream_tasks.cancel_scope.cancel()
             self._outbox.close()
-            everything.cancel_scope.deadline = trio.current_time() + LINGER
+            connection_tasks.cancel_scope.deadline = trio.current_time() + LINGER
 
-    async def _write(self, everything: trio.CancelScope) -> None:
+    async def _write(self, connection_tasks: trio.CancelScope) -> None:
         async for data in self._outgoing:
             try:
                 await self._connection.send_all(data)
             except (trio.BrokenResourceError, trio.ClosedResourceError):
-                everything.cancel()
+                connection_tasks.cancel()
                 return
 
     async def _next_object(self) -> bytes:
-        """The next object that the client sends.
+        """Read the next MessagePack object from the client.
 
         Raises:
-            SessionOver: The client has disconnected, or sent something else.
+            SessionOver: The client disconnected or sent malformed data.
         """
         while not self._objects:
             try:
@@ -117,11 +116,7 @@ class Session:
                 raise SessionOver from None
 
     async def _serve(self, header: codec.IpcHeader) -> None:
-        """Read the body of one request and answer it.
-
-        A request that is refused for want of the key is read to its end. Serf leaves the body,
-        takes it for the next request, and answers twice.
-        """
+        """Read the body of one request and respond to it."""
         name, seq = header.command, header.seq
         if not self._is_handshake_done and name != "handshake":
             await self._answer(seq, "Handshake required")
@@ -130,6 +125,8 @@ class Session:
             await self._answer(seq, "Unsupported command")
             raise SessionOver
         body = codec.BODIES[name]
+        # Consume the body before the auth check. Serf does not, so it parses the body as the
+        # next header and responds twice.
         request = body and codec_of(body).decode_untrusted(await self._next_object())
         if not self._is_trusted and name not in ("handshake", "auth"):
             await self._answer(seq, "Authentication required")
@@ -145,8 +142,8 @@ class Session:
                 raise SessionOver from None
         except SwimnomadError as error:
             await self._fail(header, str(error))
-        except Exception:  # No request may end the agent.
-            _log.exception("the command %r raised", name)
+        except Exception:  # A bug in one handler must not crash the agent.
+            _log.exception("command %r failed unexpectedly", name)
             await self._fail(header, "internal error")
 
     async def _fail(self, header: codec.IpcHeader, error: str) -> None:
@@ -169,7 +166,7 @@ class Session:
             text.encode("utf-8", "surrogateescape") for text in (request.key, self._auth_key)
         )
         if not self._is_trusted and not hmac.compare_digest(given, wanted):
-            _log.warning("a client gave an invalid authentication token")
+            _log.warning("a client sent an invalid authentication token")
             raise CommandFailed("Invalid authentication token")
         self._is_trusted = True
         await self._answer(seq)
@@ -192,7 +189,9 @@ class Session:
         await self._answer(seq)
 
     async def _query(self, seq: int, request: codec.IpcQuery) -> None:
-        await self._beside.start(self._run_beside, seq, trio.CancelScope(), stream_replies, request)
+        await self._stream_tasks.start(
+            self._run_stream, seq, trio.CancelScope(), stream_replies, request
+        )
 
     async def _respond(self, seq: int, request: codec.Respond) -> None:
         await self._queries.answer(request.id, request.payload or b"")
@@ -207,15 +206,15 @@ class Session:
         if seq in self._streams:
             raise CommandFailed("Stream with given sequence exists")
         if len(self._streams) >= STREAMS_MAX:
-            raise CommandFailed(f"a client may have {STREAMS_MAX} streams at a time")
+            raise CommandFailed(f"too many open streams (limit {STREAMS_MAX} per client)")
         scope = self._streams[seq] = trio.CancelScope()
         try:
-            await self._beside.start(self._run_beside, seq, scope, handler, *arguments)
+            await self._stream_tasks.start(self._run_stream, seq, scope, handler, *arguments)
         except SwimnomadError:
             del self._streams[seq]
             raise
 
-    async def _run_beside(
+    async def _run_stream(
         self,
         seq: int,
         scope: trio.CancelScope,
@@ -223,7 +222,7 @@ class Session:
         *arguments: object,
         task_status: trio.TaskStatus[None],
     ) -> None:
-        """Run the handler of a stream, which answers the request `seq` and then sends records."""
+        """Run a stream handler, which acknowledges request `seq` and then sends records."""
         is_answered = False
 
         async def send(record: Record | None) -> None:
@@ -236,6 +235,6 @@ class Session:
         try:
             with scope:
                 await handler(self._context, send, *arguments)
-        except SwimnomadError:  # Once it is answered, this means that the agent stops.
+        except SwimnomadError:  # After the acknowledgement, this means the agent is stopping.
             if not is_answered:
                 raise

@@ -1,7 +1,7 @@
-"""Streams: events, log lines, and replies to a client's query.
+"""Handlers for streaming Serf RPC commands: events, logs and query replies.
 
-Each handler gets a function `send`. It calls it with None when the stream is open, which answers
-the request, and then with each record. An error before that fails the request.
+Each handler calls `send(None)` to acknowledge the request once the stream is open, then `send` with
+each record. An error before the acknowledgement fails the request.
 
 Source: serf v0.9.5, cmd/serf/command/agent, ipc_event_stream.go, ipc_log_stream.go,
 ipc_query_response_stream.go.
@@ -51,14 +51,14 @@ from swimnomad.protocol.wire.serf_bodies import NodeFilter, QueryFilter, TagFilt
 SendRecord = Callable[[Record | None], Awaitable[None]]
 
 LEVELS: Final = {"TRACE": "trace", "DEBUG": "debug", "INFO": "info", "WARN": "warn", "ERR": "error"}
-"""Serf's names of log levels, and ours."""
+"""The swimnomad log level for each Serf log level."""
 QUERIES_MAX: Final = 1024
-"""Queries that one client may still answer; older ones make room."""
+"""Maximum pending queries per client; the oldest are evicted."""
 NANOSECONDS: Final = 1_000_000_000
 
 
 class OpenQueries:
-    """The queries that one client has received and may answer, by numbers of its own."""
+    """The queries that a client has received and can respond to, by per-client ID."""
 
     def __init__(self, agent: Agent) -> None:
         self._agent = agent
@@ -66,7 +66,7 @@ class OpenQueries:
         self._last_number = 0
 
     def add(self, query: QueryReceived) -> int:
-        """Remember a query; return its number."""
+        """Register a query and return its ID."""
         self._last_number += 1
         self._waiting[self._last_number] = query
         if len(self._waiting) > QUERIES_MAX:
@@ -77,8 +77,8 @@ class OpenQueries:
         """Answer a query.
 
         Raises:
-            CommandFailed: There is none of that number.
-            OperationError: Its time is up, or it has been answered.
+            CommandFailed: No query has this ID.
+            OperationError: The query has timed out or was already answered.
         """
         query = self._waiting.get(number)
         if query is None:
@@ -89,7 +89,7 @@ class OpenQueries:
 async def stream_events(
     context: IpcContext, send: SendRecord, events: EventFilter, queries: OpenQueries
 ) -> None:
-    """Send events from now on, in batches if the agent gathers them."""
+    """Stream new events, coalescing them if the agent is configured to."""
     batches = Batches(UserEventGatherer(), MemberGatherer()) if context.gathers else Batches()
     services = context.services
     with context.agent.monitors.one_more():
@@ -104,23 +104,23 @@ async def stream_events(
                     except trio.EndOfChannel:
                         is_over = True
                 now = math.inf if is_over else services.now()
-                for told in filter(events.wants, batches.receive(event, now)):
-                    await send(_event_record(told, queries))
+                for item in filter(events.wants, batches.receive(event, now)):
+                    await send(_event_record(item, queries))
 
 
-def _event_record(told: StreamEvent, queries: OpenQueries) -> Record:
-    match told:
+def _event_record(item: StreamEvent, queries: OpenQueries) -> Record:
+    match item:
         case QueryReceived():
-            return query_record(told, queries.add(told))
+            return query_record(item, queries.add(item))
         case MemberBatch():
-            return member_event_record(told)
+            return member_event_record(item)
         case UserEventReceived():
-            return user_event_record(told)
+            return user_event_record(item)
 
 
 @asynccontextmanager
 async def _event_channel(services: Services) -> AsyncIterator[trio.MemoryReceiveChannel[Event]]:
-    """Events from now on. None is lost if a wait for the next one is cancelled."""
+    """Yield a channel of new events; cancelling a receive never loses an event."""
     sender, receiver = trio.open_memory_channel[Event](0)
 
     async def pump() -> None:
@@ -130,13 +130,13 @@ async def _event_channel(services: Services) -> AsyncIterator[trio.MemoryReceive
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(pump)
-        await trio.lowlevel.checkpoint()  # The pump subscribes in its first turn.
+        await trio.lowlevel.checkpoint()  # Let the pump subscribe before continuing.
         yield receiver
         nursery.cancel_scope.cancel()
 
 
 async def stream_log(context: IpcContext, send: SendRecord, level: str) -> None:
-    """Send log lines, beginning with the last ones from before."""
+    """Stream log lines, starting with the recent backlog."""
     wanted = level.upper()
     if wanted not in LEVELS:
         raise CommandFailed(f"Unknown log level: {wanted}")
@@ -153,37 +153,37 @@ async def stream_log(context: IpcContext, send: SendRecord, level: str) -> None:
 
 
 async def stream_replies(context: IpcContext, send: SendRecord, request: codec.IpcQuery) -> None:
-    """Send a query, then each reply as it comes, and `done` at the end."""
-    asked = _Asked(context, request)
+    """Send a query and stream its replies, followed by a `done` record."""
+    query = _PendingQuery(context, request)
     async with trio.open_nursery() as nursery, open_events(context.services) as source:
-        nursery.start_soon(asked.execute)
-        with asked.waiting:
+        nursery.start_soon(query.execute)
+        with query.waiting:
             async for _, event in source:
                 match event:
-                    case QuerySent() if event.command == asked.number:
-                        asked.ltime = event.ltime
+                    case QuerySent() if event.command == query.number:
+                        query.ltime = event.ltime
                         await send(None)
-                    case QueryReplied() if event.ltime == asked.ltime:
+                    case QueryReplied() if event.ltime == query.ltime:
                         kind = "ack" if event.payload is None else "response"
                         await send(reply_record(kind, event.node, event.payload))
-                    case QueryFinished() if event.operation == asked.number:
+                    case QueryFinished() if event.operation == query.number:
                         break
-                    case EventsLost() if asked.is_over:
+                    case EventsLost() if query.is_over:
                         break
-    if asked.ltime is None:
-        raise CommandFailed(asked.error)
+    if query.ltime is None:
+        raise CommandFailed(query.error)
     await send(reply_record("done"))
 
 
-class _Asked:
-    """A query on its way.
+class _PendingQuery:
+    """A query in progress.
 
     Attributes:
-        number: Of the command; None before the core has it.
-        ltime: Of the query; None unless it was sent.
-        is_over: Whether its outcome is known.
-        error: Why it was refused, or is over before its time.
-        waiting: Cancelled if the core never had the command, so that no event will come.
+        number: The operation ID; None until the core has received the command.
+        ltime: The query's Lamport time; None until it is sent.
+        is_over: Whether the outcome is known.
+        error: Why the query was rejected or ended early.
+        waiting: Cancelled if the core never received the command, since no event will follow.
     """
 
     def __init__(self, context: IpcContext, request: codec.IpcQuery) -> None:
@@ -196,7 +196,7 @@ class _Asked:
         self.waiting = trio.CancelScope()
 
     async def execute(self) -> None:
-        """Give the query to the core, and wait for its outcome."""
+        """Submit the query to the core and wait for its outcome."""
         try:
             outcome = await self._context.services.execute(self._command)
             assert isinstance(outcome, QueryFinished)

@@ -1,5 +1,6 @@
-"""The port of 4647: one first byte, then multiplexed sessions, calls and streaming calls.
+"""Nomad's RPC protocol (port 4647): multiplexed sessions, calls and streaming calls.
 
-The conversations (`yamux`, `calls`, `streaming`) take bytes and give bytes; they know no socket,
-clock or task. The ends that move the bytes and keep the time stand beside them.
+Start with `listener.py` for the server side and `pool.py` for the client side. `yamux/`, `calls.py`
+and `streaming.py` are sans-I/O state machines; the other modules drive them with trio. `raft/`
+carries Raft messages over the same port.
 """

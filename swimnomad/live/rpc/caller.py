@@ -1,8 +1,8 @@
-"""Calls over one session: each takes a stream, those that worked are kept for the next.
+"""The client side of calls on one session, with reuse of idle streams.
 
-A failure says whether the call may have happened. It certainly has not as long as its request was
-not handed to the session whole, since a server acts on nothing less, and if the answer is one that
-servers give before they act. In all other cases it may have.
+Every failure reports whether the call may have taken effect. It has not if the request was not
+fully handed to the session, or if the error is one that servers return before acting. In all other
+cases the outcome is indeterminate.
 
 Source: nomad v1.0.4, helper/pool/pool.go, RPC, StreamingRPC; nomad/client_rpc.go, NodeRpc.
 """
@@ -39,7 +39,7 @@ from swimnomad.live.rpc.streaming import (
 from swimnomad.live.tls.failures import describe_failure, is_refusal
 
 DEADLINE_REACHED: Final = "rpc error: i/o deadline reached"
-"""The error of a call that got no answer in its time."""
+"""The error returned when a call times out."""
 
 _GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError)
 
@@ -75,10 +75,9 @@ _RELAYED: Final = "rpc error: "
 
 
 def was_refused(text: str) -> bool:
-    """Whether an error that a server answered with means that nothing was done.
+    """Return whether a server's error guarantees that the call had no effect.
 
-    Such errors are sent before a method acts, by the server or one that it relayed to. Any other
-    text leaves that open.
+    These errors are raised before a method acts, by the server or by one that it forwarded to.
     """
     while text.startswith(_RELAYED):
         text = text.removeprefix(_RELAYED)
@@ -89,11 +88,11 @@ def was_refused(text: str) -> bool:
 
 
 class CallLine:
-    """A stream of a session for calls, one after another.
+    """A session stream that carries calls sequentially.
 
     Attributes:
-        stream: Where the bytes go.
-        calls: The conversation on it.
+        stream: The underlying stream.
+        calls: Its request and response state.
     """
 
     __slots__ = ("_sent_when", "calls", "stream")
@@ -105,28 +104,27 @@ class CallLine:
 
     @property
     def may_have_happened(self) -> bool:
-        """Whether the other side may have the whole request of the call under way."""
+        """Whether the peer may have received the whole of the current request."""
         return self.stream.sent_bytes >= self._sent_when
 
     def renew(self) -> None:
-        """Another call begins."""
+        """Reset the state for the next call."""
         self._sent_when = math.inf
 
     async def send_request(self, request: bytes) -> None:
-        """Send the bytes after which the other side may act."""
+        """Send a request, noting the point at which the peer could act on it."""
         self._sent_when = self.stream.sent_bytes + len(request)
         await self.stream.send_all(request)
 
 
 class SessionCaller:
-    """Makes calls on one session.
+    """An RPC client on top of one session.
 
     Args:
-        session: Where streams are opened. Somebody else drives it.
-        sequences: Numbers for calls; all callers of a process share one counter.
+        session: The session to open streams on. The owner must run it.
+        sequences: The source of sequence numbers, shared by all callers.
         limits: See `RpcLimits`.
-        idle_streams: Streams kept for later calls; 0 to close each after its call, as a server
-            does that calls a client back.
+        idle_streams: Number of streams kept for reuse. Servers that call a client back use 0.
     """
 
     def __init__(
@@ -145,19 +143,19 @@ class SessionCaller:
 
     @property
     def idle_count(self) -> int:
-        """Streams kept for later calls."""
+        """The number of idle streams kept for reuse."""
         return len(self._idle)
 
     @property
     def busy_count(self) -> int:
-        """Streams in use, by either side."""
+        """The number of streams in use by either side."""
         return self.session.stream_count - len(self._idle)
 
     async def line(self) -> CallLine:
-        """A stream for a call: a kept one, or a new one.
+        """Return a stream for a call, reusing an idle one if possible.
 
         Raises:
-            SessionClosed: The session opens no streams.
+            SessionClosed: The session cannot open streams.
         """
         while self._idle:
             line = self._idle.pop()
@@ -168,9 +166,9 @@ class SessionCaller:
         return CallLine(await self.session.open(), self._limits)
 
     async def call(self, line: CallLine, method: str, arguments: bytes) -> bytes:
-        """Make a call on a stream and keep or close the stream; the reply.
+        """Make a call and return the reply, then pool or close the stream.
 
-        Cancellation cuts the stream off; the line's `may_have_happened` tells how far it has come.
+        Cancellation resets the stream. Check `line.may_have_happened` afterwards.
 
         Raises:
             RpcFailed: The call failed.
@@ -202,7 +200,7 @@ class SessionCaller:
                 return reply
 
     def _settle(self, line: CallLine, reply: RpcReplyReceived | None) -> None:
-        """Keep the stream if its call went well, else close it or cut it off."""
+        """Pool the stream after a successful call; otherwise close or reset it."""
         if reply is None:
             line.stream.reset()
         elif (
@@ -217,10 +215,10 @@ class SessionCaller:
             line.stream.close()
 
     def _lost(self, line: CallLine, error: Exception) -> RpcFailed:
-        """The error of a call whose stream broke."""
+        """Build the error for a call whose stream broke."""
         failure = self.session.failure
         if failure is not None and is_refusal(failure):
-            # With TLS 1.3 a refused dialler has sent before it learns of that.
+            # With TLS 1.3, a client sends its request before it learns that it was rejected.
             return RpcFailed(no_connection(describe_failure(failure)))
         text = str(error)
         if self.session.ended.is_set() or text == "EOF":
@@ -235,12 +233,12 @@ class SessionCaller:
 
         Args:
             method: A streaming method.
-            request: One object.
-            deadline: When the other side has to have accepted, in trio's time.
+            request: The encoded request.
+            deadline: The trio time by which the peer must accept the call.
 
         Raises:
-            SessionClosed: The session opens no streams.
-            RpcFailed: The other side does not accept the call.
+            SessionClosed: The session cannot open streams.
+            RpcFailed: The peer rejected the call.
         """
         async with self._opened(method, request, deadline) as (line, rest):
             yield StreamingCall(line.stream, rest, self._limits)
@@ -249,7 +247,7 @@ class SessionCaller:
     async def transfer(
         self, method: str, request: bytes, *, deadline: float = math.inf
     ) -> AsyncIterator[TransferCall]:
-        """As `stream`, for a method that moves files."""
+        """Make a streaming call that transfers a file; see `stream`."""
         async with self._opened(method, request, deadline) as (line, rest):
             yield TransferCall(line.stream, rest)
 
@@ -257,7 +255,7 @@ class SessionCaller:
     async def _opened(
         self, method: str, request: bytes, deadline: float
     ) -> AsyncIterator[tuple[CallLine, bytes]]:
-        """A streaming call that was accepted, and what has come of the answer already."""
+        """Open a streaming call; yield its stream and any response bytes already read."""
         line = CallLine(await self.session.open(), self._limits)
         try:
             with trio.move_on_at(deadline) as opening:
@@ -274,7 +272,7 @@ class SessionCaller:
             line.stream.close()
 
     async def _open_streaming(self, line: CallLine, method: str, request: bytes) -> bytes:
-        """Shake hands and send the request; what has come of the answer already."""
+        """Do the handshake, send the request and return any response bytes already read."""
         handshake = ClientHandshake()
         await line.stream.send_all(bytes((STREAMING,)) + handshake.header(method))
         answer: HandshakeAnswered | None = None
@@ -284,20 +282,20 @@ class SessionCaller:
                 raise trio.BrokenResourceError("EOF")
             answer = handshake.receive(data)
         if answer.error:
-            raise RpcFailed(answer.error)  # told before there was a request
+            raise RpcFailed(answer.error)  # rejected before the request was sent
         await line.send_request(request)
         return answer.rest
 
 
 class TransferCall:
-    """Both directions of a call that moves files (`service.Transfer`)."""
+    """The client side of a file transfer (`service.FileTransfer`)."""
 
     def __init__(self, stream: MuxStream, rest: bytes) -> None:
         self._stream = stream
         self._rest = rest
 
     async def receive(self) -> bytes:
-        """The next bytes of the answer; none at all at its end."""
+        """Return the next bytes of the response, or b"" at its end."""
         rest, self._rest = self._rest, b""
         return rest or await self._stream.receive_some()
 
@@ -307,10 +305,10 @@ class TransferCall:
 
 
 class StreamingCall:
-    """What a streaming call brings: iterate over its payloads.
+    """An async iterator over the payloads of a streaming call.
 
-    A payload of None is a heartbeat of plain streams. The iteration ends when the other side
-    closes; an error of the other side, or a lost connection, is an `RpcFailed`.
+    A payload of None is a heartbeat. Iteration ends when the peer closes the stream. A remote error
+    or a lost connection raises `RpcFailed`.
     """
 
     def __init__(self, stream: MuxStream, rest: bytes, limits: RpcLimits) -> None:
@@ -320,11 +318,9 @@ class StreamingCall:
         self._rest = rest
 
     def __aiter__(self) -> StreamingCall:
-        """The call is its own iterator."""
         return self
 
     async def __anext__(self) -> bytes | None:
-        """The next payload."""
         while not self._ready:
             data = self._rest or await self._receive()
             self._rest = b""

@@ -1,9 +1,9 @@
-"""Requests and responses on one connection or stream, both sides, without I/O.
+"""Sans-I/O framing of RPC requests and responses, for both client and server.
 
-A request is two MessagePack objects, header and arguments; a response is two, header and reply, or
-header and an empty map if the header holds an error. There are no lengths and no separators. The
-server answers in the order of the requests, one at a time; a caller who wants more opens more
-streams. Arguments and replies are not looked into here: they pass as the bytes of one object.
+A request is two MessagePack objects: a header and the arguments. A response is a header and the
+reply, or an empty map if the header has an error. There are no length prefixes or separators. The
+server responds to one request at a time, in order, so concurrent calls need separate streams.
+Arguments and replies are opaque bytes here.
 
 Source: hashicorp/net-rpc-msgpackrpc, codec.go.
 """
@@ -20,16 +20,15 @@ from swimnomad.protocol.wire.dialect import TEXT, U64, Field, Schema, pack
 from swimnomad.protocol.wire.objects import OBJECT_BYTES_MAX, ObjectSplitter
 
 EMPTY: Final = b"\x80"
-"""The empty map: arguments or reply of methods that have none, and the reply behind an error."""
+"""The empty map, used for empty arguments, empty replies and the body of an error."""
 
 _OUTSTANDING_MAX: Final = 4096
 
 
 class CallReceived(Value, frozen=True):
-    """A peer calls a method.
+    """A method call received from a peer.
 
-    `arguments` are the bytes of one MessagePack object, `position` says at which byte of the
-    conversation they began.
+    `arguments` is one MessagePack object, and `position` is its byte offset in the stream.
     """
 
     sequence: int
@@ -39,7 +38,7 @@ class CallReceived(Value, frozen=True):
 
 
 class RpcReplyReceived(Value, frozen=True):
-    """The answer to a request: the bytes of one object, or the text of an error."""
+    """A response to a call: an encoded reply or an error message."""
 
     sequence: int
     method: str
@@ -74,10 +73,10 @@ _RESPONSE_HEADER: Final = Schema(
 
 
 class ServerCalls:
-    """The answering side of one connection or stream.
+    """The server side of one connection or stream.
 
     Args:
-        message_bytes_max: Longest header and longest arguments accepted.
+        message_bytes_max: Maximum size of a header or of the arguments.
     """
 
     def __init__(self, message_bytes_max: int = OBJECT_BYTES_MAX) -> None:
@@ -88,20 +87,20 @@ class ServerCalls:
 
     @property
     def is_broken(self) -> bool:
-        """Whether what follows the requests given so far is malformed: close behind the answers."""
+        """Whether malformed data follows the requests so far; close after responding to them."""
         return self._failure is not None or self._objects.is_broken
 
     @property
     def is_idle(self) -> bool:
-        """Whether no request is half received: the peer may close without harm."""
+        """Whether no request is partly received, so that the peer may close cleanly."""
         return self._header is None and not self._objects.buffered_bytes and not self.is_broken
 
     def receive(self, data: bytes) -> list[CallReceived]:
-        """Take the next bytes; the requests they complete, to be answered in this order.
+        """Consume bytes and return the completed requests, in the order to respond to them.
 
         Raises:
-            MalformedMessage: At what is no request: close without an answer. After whole requests
-                `is_broken` says so, and the next call raises it.
+            MalformedMessage: The data is invalid; close without responding. If valid requests
+                precede it, `is_broken` is set and the next call raises instead.
         """
         if self._failure is not None:
             raise self._failure
@@ -124,7 +123,7 @@ class ServerCalls:
         return calls
 
     def answer(self, call: CallReceived, body: bytes) -> bytes:
-        """The response; `body` is one object."""
+        """Encode a successful response around an already encoded `body`."""
         return b"".join(
             (
                 b"\x83\xa5Error\xa0\xa3Seq",
@@ -136,9 +135,9 @@ class ServerCalls:
         )
 
     def refuse(self, call: CallReceived, failure: RpcFailed | str) -> bytes:
-        """The response that tells an error.
+        """Encode an error response.
 
-        After one whose `ends_conversation` is true the stream is to be closed.
+        The caller must then close the stream if `failure.ends_conversation` is true.
         """
         if isinstance(failure, BadArguments):
             text = failure.text_at(call.position)
@@ -159,10 +158,10 @@ class ServerCalls:
 
 
 class ClientCalls:
-    """The calling side of one connection or stream.
+    """The client side of one connection or stream.
 
     Args:
-        message_bytes_max: Longest header and longest reply accepted.
+        message_bytes_max: Maximum size of a header or reply.
     """
 
     def __init__(self, message_bytes_max: int = OBJECT_BYTES_MAX) -> None:
@@ -173,7 +172,7 @@ class ClientCalls:
 
     @property
     def is_idle(self) -> bool:
-        """Whether every request was answered: the stream may be used for the next call."""
+        """Whether every request has its response, so that the stream can be reused."""
         return not (
             self._outstanding
             or self._objects.buffered_bytes
@@ -182,24 +181,26 @@ class ClientCalls:
         )
 
     def request(self, sequence: int, method: str, arguments: bytes = EMPTY) -> bytes:
-        """The bytes of a request; `arguments` are one object.
+        """Encode a request around already encoded `arguments`.
 
         Raises:
-            UsageError: If too many requests wait for their answer.
+            UsageError: If too many requests are outstanding.
         """
         if len(self._outstanding) >= _OUTSTANDING_MAX:
-            raise UsageError(f"at most {_OUTSTANDING_MAX} requests may wait on one stream")
+            raise UsageError(
+                f"at most {_OUTSTANDING_MAX} requests may be outstanding on one stream"
+            )
         self._outstanding.append(sequence)
         return b"".join(
             (b"\x82\xa3Seq", pack(sequence), b"\xadServiceMethod", pack(method), arguments)
         )
 
     def receive(self, data: bytes) -> list[RpcReplyReceived]:
-        """Take the next bytes; the answers they complete.
+        """Consume bytes and return the completed responses.
 
         Raises:
-            MalformedMessage: At what is no response, or answers another request: the stream is
-                of no more use. Behind whole answers it is raised by the next call.
+            MalformedMessage: A response is invalid or out of sequence, and the stream is unusable.
+                If valid responses precede it, the next call raises instead.
         """
         if self._failure is not None:
             raise self._failure
@@ -224,5 +225,5 @@ class ClientCalls:
     def _read_header(self, item: bytes) -> _ResponseHeader:
         header = _RESPONSE_HEADER.decode_untrusted(item)
         if not self._outstanding or self._outstanding[0] != header.sequence:
-            raise MalformedMessage(f"answer {header.sequence} was not asked for")
+            raise MalformedMessage(f"unexpected response with sequence {header.sequence}")
         return header

@@ -1,4 +1,4 @@
-"""Opening connections to servers: TCP, TLS on it where that is on, then the byte that says why.
+"""Outgoing RPC connections: TCP, optional TLS, then the protocol byte.
 
 Source: nomad v1.0.4, helper/pool/pool.go, getNewConn.
 """
@@ -23,21 +23,21 @@ from swimnomad.live.tls.failures import CertificateRefused, describe_failure
 _IP_BIND_ADDRESS_NO_PORT: Final = 24  # linux/in.h; the socket module does not name it
 
 Dial = Callable[[Address], Awaitable[trio.abc.Stream]]
-"""Connects; raises OSError."""
+"""A function that connects to an address or raises OSError."""
 
 
 class DialFailed(Exception):
-    """There is no connection; the text tells why."""
+    """A connection could not be established."""
 
 
 class Dialler:
-    """Opens connections.
+    """A factory for outgoing RPC connections.
 
     Args:
-        tls: How to speak TLS; None for plain connections.
-        source_host: Address to call from, if the system's choice will not do.
-        timeout: Seconds to connect; the TLS handshake gets as much again.
-        dial: Connects, instead of plain TCP.
+        tls: The TLS configuration; None for plaintext.
+        source_host: The local address to bind to; None lets the OS pick.
+        timeout: Seconds allowed to connect, and again for the TLS handshake.
+        dial: A replacement for `dial_tcp`.
     """
 
     def __init__(
@@ -52,15 +52,15 @@ class Dialler:
         self._dial: Dial = partial(dial_tcp, source_host=source_host) if dial is None else dial
 
     async def open(self, to: Address, region: str, first: int) -> trio.abc.Stream:
-        """A connection that has said what it is.
+        """Connect to a server and send the protocol byte.
 
         Args:
             to: The server.
-            region: Its region: with TLS, its certificate may have to name it.
-            first: The byte that says what the connection is for.
+            region: The server's region, for verifying its certificate.
+            first: The protocol byte.
 
         Raises:
-            DialFailed: There is none.
+            DialFailed: The connection or the TLS handshake failed.
         """
         try:
             with trio.fail_after(self._timeout):
@@ -76,7 +76,7 @@ class Dialler:
                 try:
                     await connection.send_all(bytes((first,)))
                 except trio.BrokenResourceError:
-                    # With TLS 1.3 a refusal comes when we believe to be through.
+                    # With TLS 1.3, rejection arrives after the handshake; read to get the alert.
                     await connection.receive_some(1)
                     raise
         except BaseException as error:
@@ -90,7 +90,7 @@ class Dialler:
 
 
 async def dial_tcp(to: Address, *, source_host: str | None = None) -> trio.SocketStream:
-    """Connect by TCP, from `source_host` if that can reach the other; raises OSError."""
+    """Open a TCP connection, binding to `source_host` if that can reach the target."""
     family = socket.AF_INET6 if ":" in to.host else socket.AF_INET
     sock = trio.socket.socket(family, socket.SOCK_STREAM)
     try:
@@ -107,7 +107,7 @@ async def dial_tcp(to: Address, *, source_host: str | None = None) -> trio.Socke
 async def _secure(
     connection: trio.abc.Stream, tls: TlsClient, to: Address, region: str
 ) -> trio.abc.Stream:
-    """Put TLS on a connection, if it is switched on."""
+    """Upgrade a connection to TLS if TLS is enabled."""
     name: str | None = None
     try:
         dialling = tls.context_for(region)
@@ -122,7 +122,7 @@ async def _secure(
 
 
 def reaches(source: str, host: str) -> bool:
-    """Whether a connection from one address can reach the other: loopback stays on loopback."""
+    """Return whether `source` can reach `host`; loopback can reach only loopback."""
     one, other = ipaddress.ip_address(source), ipaddress.ip_address(host)
     return one.version == other.version and one.is_loopback <= other.is_loopback
 
@@ -132,4 +132,4 @@ async def _bind_source(sock: trio.socket.SocketType, host: str) -> None:
         sock.setsockopt(socket.IPPROTO_IP, _IP_BIND_ADDRESS_NO_PORT, 1)
         await sock.bind((host, 0))
     except OSError:
-        pass  # The source address is a courtesy; the system's choice works as well.
+        pass  # Best effort: fall back to the source address that the OS picks.

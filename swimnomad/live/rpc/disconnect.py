@@ -1,4 +1,4 @@
-"""Work that is called off once nobody can want its outcome."""
+"""Cancellation of a request's handler when the peer disconnects."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ import trio
 
 
 class Disconnect:
-    """Watches over one body of work at a time for the peer's leaving."""
+    """A cancel scope tied to a peer's connection, for one handler at a time."""
 
     __slots__ = ("_grace", "_scope")
 
@@ -19,18 +19,18 @@ class Disconnect:
 
     @contextmanager
     def watch(self, grace: float, *, is_gone: bool, has_ended: bool) -> Iterator[trio.CancelScope]:
-        """Cancel the body if the peer is gone, or `grace` seconds after it ended its side."""
+        """Cancel the block when the peer is gone, or `grace` seconds after it half-closes."""
         assert self._scope is None, "one body at a time"
         with trio.CancelScope() as scope:
             self._scope, self._grace = scope, grace
-            self.judge(is_gone=is_gone, has_ended=has_ended)
+            self.update(is_gone=is_gone, has_ended=has_ended)
             try:
                 yield scope
             finally:
                 self._scope = None
 
-    def judge(self, *, is_gone: bool, has_ended: bool) -> None:
-        """Look at the peer again; to be called whenever something about it has changed."""
+    def update(self, *, is_gone: bool, has_ended: bool) -> None:
+        """Update the cancel scope; call this whenever the connection's state changes."""
         if self._scope is None:
             return
         if is_gone:

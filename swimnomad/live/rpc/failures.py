@@ -1,8 +1,7 @@
-"""Why a call failed, in the words every peer expects.
+"""RPC errors, with the exact messages that Nomad peers expect.
 
-An error travels as text alone. Two things are read back out of the text: whether it begins with
-the coded form `RPC Error:: 404,…`, and which well-known phrase it contains. So the phrases here
-are part of the protocol.
+Errors are sent as plain strings. Peers check them for a coded prefix (`RPC Error:: 404,…`) and for
+well-known phrases, so these messages are part of the protocol.
 
 Source: nomad v1.0.4, nomad/structs/errors.go.
 """
@@ -33,9 +32,9 @@ NODE_NOT_FOUND: Final = "node not found"
 NO_SERVERS: Final = "no servers"
 
 CONNECTION_LOST: Final = "rpc error: EOF"
-"""What a caller sees if the connection ends before the answer."""
+"""The error returned when the connection closes before the response."""
 NO_LEAD_THREAD: Final = "rpc error: lead thread didn't get connection"
-"""Why a caller got no connection that waited for another caller's attempt."""
+"""The error returned to a caller that was waiting on another caller's failed dial."""
 
 _CODED_PREFIX: Final = "RPC Error:: "
 _CODED: Final = re.compile(r"RPC Error:: ([+-]?[0-9]{1,18}),", re.ASCII)
@@ -43,36 +42,36 @@ _RELAYED_PREFIX: Final = "rpc error: "
 
 
 def coded(code: int, message: str) -> str:
-    """The coded form of an error, which relays pass on unchanged."""
+    """Format an error with a status code; forwarding servers pass this form on unchanged."""
     return f"{_CODED_PREFIX}{code},{message}"
 
 
 def parse_coded(text: str) -> tuple[int, str] | None:
-    """Code and message of an error in the coded form, else None.
+    """Return the code and message of a coded error, or None for any other error.
 
-    The form counts only at the very beginning; of nested ones this is the outer.
+    Only a prefix counts, so nested coded errors yield the outermost code.
     """
     found = _CODED.match(text)
     return None if found is None else (int(found[1]), text[found.end() :])
 
 
 def relayed(text: str) -> str:
-    """What the caller of a remote server sees of that server's error: each hop adds a prefix."""
+    """Add the prefix that each RPC hop puts on an uncoded remote error."""
     return text if text.startswith(_CODED_PREFIX) else _RELAYED_PREFIX + text
 
 
 def no_connection(text: str) -> str:
-    """The error for a peer that could not be reached; `text` tells why."""
+    """Format the error for an unreachable peer, with `text` as the cause."""
     return f"{_RELAYED_PREFIX}failed to get conn: {text}"
 
 
 def no_stream(text: str) -> str:
-    """The error for a session that opens no stream; `text` tells why."""
+    """Format the error for a stream that could not be opened, with `text` as the cause."""
     return f"{_RELAYED_PREFIX}failed to start stream: {text}"
 
 
 def unknown_streaming_method(method: str) -> str:
-    """The answer to a streaming handshake that names a method nobody offers."""
+    """Format the error for a streaming handshake that names an unknown method."""
     return f"{UNKNOWN_STREAMING_METHOD}: {quoted(method)}"
 
 
@@ -103,7 +102,7 @@ def _escaped(character: str) -> str:
 
 
 def quoted(text: str) -> str:
-    """The text in double quotes with Go's escapes, as `%q` writes it."""
+    """Quote and escape a string like Go's `%q`."""
     return '"' + "".join(map(_escaped, text)) + '"'
 
 
@@ -111,8 +110,8 @@ class RpcFailed(OperationError):
     """A call did not succeed.
 
     Attributes:
-        text: The error as it travels.
-        code: The number in it if it has the coded form, or that of a streaming error.
+        text: The error message as sent on the wire.
+        code: The status code of a coded or streaming error.
         may_have_happened: False if the call certainly had no effect.
     """
 
@@ -137,10 +136,10 @@ class UnknownMethod(RpcFailed):
 
 
 def unknown_method(method: str, services: Container[str]) -> UnknownMethod:
-    """The error for a method that is not offered.
+    """Build the error for an unknown method.
 
     Args:
-        method: As the peer wrote it, `Service.Method`.
+        method: The `Service.Method` name that the peer sent.
         services: The services that have at least one method.
     """
     service, dot, _ = method.rpartition(".")
@@ -154,8 +153,8 @@ class BadArguments(RpcFailed):
     """The arguments of a call do not decode; the peer is sent an error and the stream closed.
 
     Args:
-        detail: What is wrong with them.
-        offset: Bytes of the arguments that had been read by then.
+        detail: The decoding error.
+        offset: The error's byte offset within the arguments.
     """
 
     ends_conversation = True
@@ -166,16 +165,16 @@ class BadArguments(RpcFailed):
         self.offset = offset
 
     def text_at(self, position: int) -> str:
-        """The error as it travels, for arguments that began at that byte of the conversation."""
+        """Return the wire message, given the arguments' byte offset in the stream."""
         return f"msgpack decode error [pos {position + self.offset}]: {self.detail}"
 
 
 class SessionClosed(RpcFailed):
-    """The session opens no more streams: it has ended, or the peer asked for no more."""
+    """The session cannot open streams: it has ended, or the peer sent a go-away."""
 
 
 class StreamsExhausted(RpcFailed):
-    """No stream can be opened now: too many wait for their answer, or all ids are used up."""
+    """No stream can be opened: too many are unacknowledged, or the IDs have run out."""
 
 
 class StreamClosed(RpcFailed):

@@ -1,4 +1,4 @@
-"""Faults between RPC and its connections: what is blocked stalls, as if its packets were lost."""
+"""Fault injection for RPC connections: blocked traffic stalls, as if packets were lost."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from swimnomad.live.rpc.dialling import Dial, dial_tcp
 
 
 class StreamFaults(Protocol):
-    """What the fault shim does to connections."""
+    """The fault injector's interface for TCP connections."""
 
     async def hold_stream(self, inbound: bool, remote: str, data: bytes) -> None:
-        """Return when the fault rules let these bytes (none: the connection itself) pass."""
+        """Wait until the fault rules allow `data`; empty data represents a connect or EOF."""
 
 
 class FaultyStream(trio.abc.HalfCloseableStream):
-    """A connection whose bytes wait until the fault rules let them pass, in each direction.
+    """A connection that holds data in either direction until the fault rules allow it.
 
     Args:
-        connection: The connection itself.
-        remote: Host at its other end, which the rules name.
-        faults: The rules.
+        connection: The underlying connection.
+        remote: The peer's host, which the rules match on.
+        faults: The fault rules.
     """
 
     def __init__(
@@ -34,32 +34,32 @@ class FaultyStream(trio.abc.HalfCloseableStream):
         self._faults = faults
 
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
-        """Send bytes once they may pass."""
+        """Send data once the fault rules allow it."""
         await self._faults.hold_stream(False, self._remote, bytes(data))
         await self._connection.send_all(data)
 
     async def wait_send_all_might_not_block(self) -> None:
-        """Whether the connection would take more; the rules are asked when there is something."""
+        """Wait until the underlying connection is writable, ignoring the fault rules."""
         await self._connection.wait_send_all_might_not_block()
 
     async def send_eof(self) -> None:
-        """Say that nothing more comes, once that may pass."""
+        """Half-close the connection once the fault rules allow it."""
         await self._faults.hold_stream(False, self._remote, b"")
         await self._connection.send_eof()
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes | bytearray:
-        """Receive bytes once they may pass; so does the end of the connection."""
+        """Receive data or EOF once the fault rules allow it."""
         data = await self._connection.receive_some(max_bytes)
         await self._faults.hold_stream(True, self._remote, bytes(data))
         return data
 
     async def aclose(self) -> None:
-        """Close at once."""
+        """Close the connection immediately, ignoring the fault rules."""
         await self._connection.aclose()
 
 
 def faulty_dial(faults: StreamFaults, source_host: str | None) -> Dial:
-    """Connects by TCP with fault rules in between: what is blocked does not connect either."""
+    """Return a dial function that applies the fault rules to connects as well as data."""
 
     async def dial(to: Address) -> trio.abc.Stream:
         await faults.hold_stream(False, to.host, b"")

@@ -1,8 +1,7 @@
-"""Every bound and time of the RPC ends in one value.
+"""Resource limits and timeouts for RPC.
 
-The configuration of an agent knows two of them by Nomad's names: `limits.rpc_handshake_timeout`
-and `limits.rpc_max_conns_per_client`. The others Nomad has no names for, either because they are
-fixed there or because it has no such limit.
+Nomad exposes two of them: `limits.rpc_handshake_timeout` and `limits.rpc_max_conns_per_client`. The
+others are either constants in Nomad or do not exist there.
 
 Source: nomad v1.0.4, nomad/structs/config/limits.go, helper/pool/pool.go.
 """
@@ -16,58 +15,60 @@ from swimnomad.live.rpc.yamux.session import YamuxLimits
 from swimnomad.protocol.wire.objects import OBJECT_BYTES_MAX
 
 STREAMING_RESERVE: Final = 20
-"""Connections of one client address that streaming calls may not take."""
+"""Connections per client address that are reserved for non-streaming calls."""
 REPLY_FACTOR: Final = 16
-"""How many times larger than a request a reply may be."""
+"""Ratio of the maximum reply size to the maximum request size."""
 REPLY_BYTES_MAX: Final = REPLY_FACTOR * OBJECT_BYTES_MAX
 """Largest list that a server sends; it fits the allocations of 1,000 fake jobs."""
 
 
 class RpcLimits(Value, frozen=True):
-    """Limits of a listener, of a pool and of the sessions of both. Durations are in seconds."""
+    """Limits for RPC listeners, pools and sessions. Durations are in seconds."""
 
     handshake_timeout: float = 5.0
-    """For the first byte of a connection, and once more for the TLS handshake; 0 for no limit."""
+    """Timeout for the protocol byte, and again for the TLS handshake; 0 disables it."""
     connections_per_client: int = 100
-    """Connections from one client address; one more is closed at once. 0 for no limit."""
+    """Maximum connections from one client address; 0 for no limit."""
     connections_max: int = 4096
-    """Connections from all clients together; one more is closed at once."""
+    """Maximum connections from all clients combined."""
     handshakes_max: int = 1024
-    """Connections that have not said what they are yet; one more is closed at once."""
+    """Maximum connections that have not yet completed the handshake."""
     streams_per_session: int = 1024
-    """Live streams that a peer may have on one session; one more is reset."""
+    """Maximum open streams per session; further ones are reset."""
     unread_bytes_max: int = 64 * 1024 * 1024
-    """Bytes received on one session that nobody has read; more end the session."""
+    """Maximum unread bytes per session; exceeding it ends the session."""
     message_bytes_max: int = OBJECT_BYTES_MAX
-    """Bytes of one request or piece of a stream; a reply may have `REPLY_FACTOR` times as many."""
+    """Maximum size of a request or stream chunk; replies may be `REPLY_FACTOR` times larger."""
     unfinished_bytes_max: int = 256 * 1024 * 1024
-    """Bytes of all requests of a listener that are not whole yet; who exceeds it is cut off."""
+    """Maximum bytes of partial requests per listener; the peer that exceeds it is dropped."""
     stall_timeout: float = 60.0
-    """How long a peer may make no progress within a request, or in taking an answer."""
+    """How long a peer may stall while sending a request or reading a response."""
     departure_grace: float = 5.0
-    """How long a call goes on whose caller has ended its sending side: tools that send, say that
-    they are done and then read do exist; a Go program that does so is gone."""
+    """How long a call continues after its caller half-closes.
+
+    Some tools half-close and then read the reply, whereas for a Go client it means a disconnect.
+    """
     keep_alive_interval: float = 30.0
-    """Between two pings on a session."""
+    """Interval between keep-alive pings on a session."""
     keep_alive_timeout: float = 10.0
-    """For the answer to a ping."""
+    """Timeout for the reply to a keep-alive ping."""
     write_timeout: float = 10.0
-    """For one write on the connection of a session."""
+    """Timeout for one write on a session's connection."""
     dial_timeout: float = 10.0
-    """For connecting to a server; the TLS handshake gets as much again."""
+    """Timeout for connecting to a server, and again for the TLS handshake."""
     idle_streams: int = 64
-    """Streams of one session kept for later calls; 2 is what a client agent keeps."""
+    """Idle streams kept per session for reuse; client agents keep 2."""
     idle_timeout: float = 120.0
-    """How long a session without calls is kept; 300 on a client agent."""
+    """How long an idle session stays open; client agents use 300 s."""
 
     @property
     def streaming_per_client(self) -> int:
-        """Connections of one client address that carry a streaming call; 0 for no limit."""
+        """Maximum streaming connections from one client address; 0 for no limit."""
         limit = self.connections_per_client
         return max(limit - STREAMING_RESERVE, 1) if limit else 0
 
     def of_session(self) -> YamuxLimits:
-        """The limits of one session."""
+        """Return the limits for a yamux session."""
         return YamuxLimits(
             streams_max=self.streams_per_session,
             unread_bytes_max=self.unread_bytes_max,

@@ -1,4 +1,4 @@
-"""The connections that peers opened, as ways to call them back.
+"""Reverse calls to client nodes over the sessions that they opened.
 
 Source: nomad v1.0.4, nomad/client_rpc.go, NodeRpc, NodeStreamingRpc.
 """
@@ -31,12 +31,12 @@ _RELAYED: Final = "rpc error: "
 
 
 class SessionLink:
-    """One session that a peer opened (`nomad.node_links.NodeLink`).
+    """A `NodeLink` over a session that the peer opened.
 
     A stream is opened for every call and closed after it.
 
     Attributes:
-        established: When the peer first asked something over it (seconds since the epoch).
+        established: Unix time of the peer's first request on this session.
     """
 
     def __init__(
@@ -63,10 +63,10 @@ class SessionLink:
         return self._session.is_open
 
     async def ask(self, request: Request[Reply]) -> Reply:
-        """Ask the peer. Its errors come back as it said them, without a prefix.
+        """Call the peer. Its errors are passed on without the `rpc error:` prefix.
 
         Raises:
-            RpcFailed: It refused, or is gone.
+            RpcFailed: The peer returned an error or disconnected.
         """
         name, arguments = encode_request(request)
         try:
@@ -82,22 +82,22 @@ class SessionLink:
 
     @asynccontextmanager
     async def stream(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
-        """The log of the peer; see `nomad.node_links.NodeLink.stream`.
+        """Stream the peer's log; see `NodeLink.stream`.
 
         Raises:
-            StreamFailed: From the entry or the pieces.
+            RemoteStreamFailed: Opening or reading the stream failed.
         """
         async with stream_log(self._caller.stream, request) as pieces:
             yield pieces
 
 
 class PeerLinks:
-    """The links of all sessions that peers have with this agent.
+    """The `SessionLink` of each session that a peer has open with this agent.
 
     Args:
         forget: Called with every link whose session has ended.
         limits: See `RpcLimits`.
-        wall_time: Seconds since the epoch.
+        wall_time: Returns the current Unix time.
     """
 
     def __init__(
@@ -114,7 +114,6 @@ class PeerLinks:
         self._nursery: trio.Nursery | None = None
 
     def __len__(self) -> int:
-        """Sessions that have a link."""
         return len(self._links)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
@@ -127,10 +126,10 @@ class PeerLinks:
             self._nursery = None
 
     def link_of(self, peer: Peer) -> SessionLink | None:
-        """The link to a peer; None over a connection that carries one stream only.
+        """Return the link to a peer, or None if its connection is not multiplexed.
 
-        A real server goes down when it has to call back over such a one; here the node counts as
-        not connected.
+        Nomad crashes if it must call back over such a connection. Here the node is treated as
+        disconnected.
         """
         session = peer.session
         if session is None or session.ended.is_set() or self._nursery is None:

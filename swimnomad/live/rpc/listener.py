@@ -1,9 +1,9 @@
-"""Accepts RPC connections and hands each to what its first byte asks for.
+"""The RPC listener, which dispatches each connection on its first byte.
 
     0x01 calls  0x02 Raft  0x03, 0x06 multiplexed  0x04 TLS, then one of the others  0x05 streaming
 
-A connection is closed without a word if its client holds too many, if it does not say in time what
-it is, or says something that is not allowed; the log tells which. Log lines are Nomad's.
+A connection is closed silently if its client has too many open, or if the protocol byte is late or
+invalid. The reason is logged, using Nomad's messages.
 
 Source: nomad v1.0.4, nomad/rpc.go, listen, handleConn.
 """
@@ -54,7 +54,7 @@ _TEMPORARY: Final = {
 _ACCEPTS_PER_WAKE: Final = 16
 
 RaftHandler = Callable[[trio.abc.Stream, Address], Awaitable[None]]
-"""Takes over a connection whose first byte was 0x02; it is closed when the handler returns."""
+"""A handler for Raft (0x02) connections; the connection is closed when it returns."""
 
 
 async def serve_rpc(
@@ -68,21 +68,21 @@ async def serve_rpc(
     faults: StreamFaults | None = None,
     task_status: trio.TaskStatus[Address] = trio.TASK_STATUS_IGNORED,
 ) -> None:
-    """Serve RPC until cancelled; then every connection is closed.
+    """Serve RPC until cancelled, then close all connections.
 
     Args:
-        listen: A listening socket, which is closed at the end, or where to listen; port 0 lets the
-            system choose.
-        service: What answers calls.
+        listen: A listening socket, which is closed on exit, or an address to bind; port 0 picks a
+            free port.
+        service: The provider of RPC methods.
         limits: See `RpcLimits`.
-        tls: What connections need to know to become TLS ones; None for no TLS.
-        raft: Takes Raft connections; without it they are closed.
-        log: Where log lines go.
-        faults: What stands between us and the connections; None for nothing.
-        task_status: Where the address is reported to.
+        tls: The TLS configuration; None disables TLS.
+        raft: The handler for Raft connections; without one, they are closed.
+        log: The log sink.
+        faults: Fault rules to apply to connections, if any.
+        task_status: Receives the bound address.
 
     Raises:
-        UsageError: The address cannot be listened on.
+        UsageError: The address cannot be bound.
     """
     listener = listen if isinstance(listen, socket.socket) else open_listener(listen)
     with listener:
@@ -95,10 +95,10 @@ async def serve_rpc(
 
 
 def open_listener(wanted: Address) -> socket.socket:
-    """A listening socket.
+    """Create a listening TCP socket.
 
     Raises:
-        UsageError: The address cannot be listened on: in use, not ours, or not permitted.
+        UsageError: The address is in use, not local, or not permitted.
     """
     family = socket.AF_INET6 if ":" in wanted.host else socket.AF_INET
     listener = socket.socket(family, socket.SOCK_STREAM)
@@ -115,10 +115,10 @@ def open_listener(wanted: Address) -> socket.socket:
 async def accept_forever(
     listener: socket.socket, acceptor: Acceptor, nursery: trio.Nursery
 ) -> None:
-    """Accept connections; ends only by cancellation.
+    """Accept connections until cancelled.
 
-    After an error the listener pauses, doubling from 5 ms to 1 s, or to 5 s for errors that do not
-    look as if they would pass.
+    After an error, back off exponentially from 5 ms up to 1 s, or up to 5 s if the error does not
+    look temporary.
     """
     pause = 0.0
     while True:
@@ -153,14 +153,14 @@ async def _serve_socket(sock: socket.socket, remote: Address, acceptor: Acceptor
                 trio.SocketStream(trio.socket.from_stdlib_socket(sock)), remote
             )
             local = address_of(sock.getsockname())
-        except OSError:  # gone before we looked
+        except OSError:  # the peer has already disconnected
             acceptor.leave(remote)
             return
         await acceptor.serve(connection, remote, local)
 
 
 class Acceptor:
-    """Every open connection passes here: counted, asked what it is, handed on."""
+    """Enforces connection limits and dispatches each connection by its protocol byte."""
 
     def __init__(
         self,
@@ -182,22 +182,22 @@ class Acceptor:
 
     @property
     def open_count(self) -> int:
-        """Connections served."""
+        """The number of open connections."""
         return self._open_count
 
     @property
     def handshakes(self) -> int:
-        """Of these, the ones that have not said what they are."""
+        """The number of open connections that are still in the handshake."""
         return self._handshakes
 
     def hold(self, connection: trio.SocketStream, remote: Address) -> trio.abc.Stream:
-        """The connection with the fault rules in between, if there are any."""
+        """Wrap a connection with the fault rules, if there are any."""
         if self._faults is None:
             return connection
         return FaultyStream(connection, remote.host, self._faults)
 
     def admits(self, remote: Address) -> bool:
-        """Whether one more connection of a client may come in; a refusal is logged."""
+        """Return whether the limits allow another connection from `remote`; log if not."""
         limits = self._limits
         limit = limits.connections_per_client
         if limit and self._open[remote.host] >= limit:
@@ -215,44 +215,44 @@ class Acceptor:
         return True
 
     def enter(self, remote: Address) -> None:
-        """Count a connection in; `serve` counts it out again, or `leave`."""
+        """Register a new connection; `serve` or `leave` must unregister it."""
         self._open[remote.host] += 1
         self._open_count += 1
         self._handshakes += 1
 
-    def leave(self, remote: Address, *, has_spoken: bool = False) -> None:
-        """Count a connection out."""
+    def leave(self, remote: Address, *, handshake_done: bool = False) -> None:
+        """Unregister a connection."""
         self._open_count -= 1
-        self._handshakes -= not has_spoken
+        self._handshakes -= not handshake_done
         _count_down(self._open, remote.host)
 
     async def serve(self, connection: trio.abc.Stream, remote: Address, local: Address) -> None:
-        """Serve a connection that has been counted in, to its end, and close it."""
-        visit = _Visit(self, connection, remote, local)
+        """Serve a registered connection until it ends, then close it."""
+        inbound = _Incoming(self, connection, remote, local)
         try:
-            await visit.run()
+            await inbound.run()
         except (trio.BrokenResourceError, trio.ClosedResourceError):
             pass
         finally:
-            self.leave(remote, has_spoken=visit.has_spoken)
-            await trio.aclose_forcefully(visit.connection)
+            self.leave(remote, handshake_done=inbound.handshake_done)
+            await trio.aclose_forcefully(inbound.connection)
 
 
-class _Visit:
-    """One connection on its way through the acceptor."""
+class _Incoming:
+    """The handshake and dispatch of one incoming connection."""
 
     def __init__(
         self, acceptor: Acceptor, connection: trio.abc.Stream, remote: Address, local: Address
     ) -> None:
-        self._door = acceptor
+        self._acceptor = acceptor
         self._remote = remote
         self._local = local
         self._certificate_names: tuple[str, ...] = ()
         self.connection = connection
-        self.has_spoken = False
+        self.handshake_done = False
 
     async def run(self) -> None:
-        acceptor = self._door
+        acceptor = self._acceptor
         limit = acceptor._limits.handshake_timeout or math.inf
         first = await self._first_byte(limit)
         tls = (
@@ -266,7 +266,7 @@ class _Visit:
                 return
             if not await self._upgrade(tls, limit):
                 return
-            self._speak()
+            self._end_handshake()
             first = await self._first_byte(math.inf)
             if first == TLS:
                 text = "TLS connection attempting to establish inner TLS connection"
@@ -275,20 +275,20 @@ class _Visit:
         elif first is not None and tls is not None and tls.required:
             self._log("warn", "non-TLS connection attempted with RequireTLS set")
             return
-        self._speak()
+        self._end_handshake()
         if first is not None:
             await self._dispatch(first)
 
     def _log(self, level: Level, text: str, **pairs: object) -> None:
-        self._door.log(level, text, remote_addr=self._remote, **pairs)
+        self._acceptor.log(level, text, remote_addr=self._remote, **pairs)
 
-    def _speak(self) -> None:
-        if not self.has_spoken:
-            self.has_spoken = True
-            self._door._handshakes -= 1
+    def _end_handshake(self) -> None:
+        if not self.handshake_done:
+            self.handshake_done = True
+            self._acceptor._handshakes -= 1
 
     async def _first_byte(self, limit: float) -> int | None:
-        """The next byte; None if it does not come."""
+        """Read one byte, or return None on timeout, error or EOF."""
         reason = "i/o timeout"
         with trio.move_on_after(limit):
             try:
@@ -297,11 +297,11 @@ class _Visit:
             except trio.BrokenResourceError as error:
                 reason = describe_failure(error)
         text = f"read tcp {self._local}->{self._remote}: {reason}"
-        self._door.log("error", "failed to read first RPC byte", error=text)
+        self._acceptor.log("error", "failed to read first RPC byte", error=text)
         return None
 
     async def _upgrade(self, tls: TlsServer, limit: float) -> bool:
-        """Put TLS on the connection; whether that worked."""
+        """Perform the TLS handshake and return whether it succeeded."""
         assert tls.context is not None
         reason = "i/o timeout"
         with trio.move_on_after(limit):
@@ -317,7 +317,7 @@ class _Visit:
         return False
 
     async def _dispatch(self, first: int) -> None:
-        acceptor, server = self._door, self._door._server
+        acceptor, server = self._acceptor, self._acceptor._server
         peer = Peer(self._remote, certificate_names=self._certificate_names)
         if first == CALLS:
             await self._serve_line(server.serve_calls, peer)
@@ -333,15 +333,15 @@ class _Visit:
             acceptor.log("error", "unrecognized RPC byte", byte=first, remote_addr=self._remote)
 
     async def _serve_streaming(self, peer: Peer) -> None:
-        streaming, host = self._door._streaming, self._remote.host
-        limit = self._door._limits.streaming_per_client
+        streaming, host = self._acceptor._streaming, self._remote.host
+        limit = self._acceptor._limits.streaming_per_client
         if limit and streaming[host] >= limit:
             text = "rejecting client for exceeding maximum streaming RPC connections"
             self._log("error", text, stream_limit=limit)
             return
         streaming[host] += 1
         try:
-            await self._serve_line(self._door._server.serve_streaming, peer)
+            await self._serve_line(self._acceptor._server.serve_streaming, peer)
         finally:
             _count_down(streaming, host)
 

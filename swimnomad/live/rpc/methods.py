@@ -1,4 +1,4 @@
-"""The methods an agent offers on the RPC port, and the agent's answers to them."""
+"""Dispatch of RPC methods to the agent, with request and reply encoding."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ Reply = TypeVar("Reply")
 METHODS: Final[Mapping[str, Operation]] = {
     each.name: each for each in OPERATIONS.values() if not each.is_stream
 }
-"""Methods of one request and one reply, by name."""
+"""The non-streaming methods, by name."""
 
 OF_CLIENTS: Final[Mapping[str, Operation]] = {
     name: each for name, each in METHODS.items() if issubclass(each.request, Targeted)
@@ -39,7 +39,7 @@ OF_CLIENTS: Final[Mapping[str, Operation]] = {
 """The methods that servers call on the nodes connected to them."""
 
 MONITOR: Final = "Agent.Monitor"
-"""The streaming method for logs; those of `snapshots` move files."""
+"""The name of the log streaming method."""
 _STREAMED: Final[Mapping[str, type[Streamed]]] = {
     MONITOR: AgentMonitor,
     "Event.Stream": EventStream,
@@ -49,20 +49,19 @@ NO_RECORD: Final = "only encoded map or array can be decoded into a struct"
 
 
 class Answerer(Protocol):
-    """Who answers: an agent, or what of it servers may call back."""
+    """The agent, or the subset of it that servers may call back."""
 
     async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
-        """Answer, or have it answered. Raises `OperationError`."""
+        """Handle or forward a request, raising `OperationError` on failure."""
 
     def monitor(self, request: Streamed) -> AbstractAsyncContextManager[Pieces]:
-        """The log, piece by piece. Entry and pieces raise `RemoteStreamFailed`."""
+        """Open a log or event stream; opening or reading may raise `RemoteStreamFailed`."""
 
 
 class AgentMethods:
-    """One agent as the RPC port serves it.
+    """The `RpcService` that exposes an agent's methods.
 
-    The agent asks for the rights of the token in each request; certificates were checked by the
-    transport.
+    The agent checks each request's ACL token. The transport has already checked certificates.
     """
 
     def __init__(
@@ -75,10 +74,10 @@ class AgentMethods:
         """Serve an agent.
 
         Args:
-            agent: Who answers.
-            link_of: The connection of a peer as one that a client node can be called back on.
-            methods: Those that are offered, by name.
-            on_call: Called for every call that comes.
+            agent: The handler of requests.
+            link_of: Returns the link over which a peer can be called back.
+            methods: The methods to offer, by name.
+            on_call: Called for every incoming call.
         """
         self._agent = agent
         self._link_of = link_of
@@ -91,17 +90,17 @@ class AgentMethods:
         """Carry out a call.
 
         Args:
-            method: `Service.Method` as the peer wrote it.
+            method: The `Service.Method` name that the peer sent.
             arguments: One MessagePack object.
-            peer: Who asks.
+            peer: The caller.
 
         Returns:
             The reply as one MessagePack object.
 
         Raises:
-            UnknownMethod: There is no such method; the conversation ends.
-            BadArguments: They are not those of the method; the conversation ends.
-            RpcFailed: The agent refused, or could not; the conversation goes on.
+            UnknownMethod: There is no such method; the stream is closed.
+            BadArguments: The arguments do not decode; the stream is closed.
+            RpcFailed: The agent returned an error; the stream stays open.
         """
         self._on_call()
         entry = self._methods.get(method)
@@ -115,12 +114,12 @@ class AgentMethods:
         return await encode_rpc_reply(entry, reply)
 
     def streaming(self, method: str) -> StreamingHandler | None:
-        """What serves a streaming method; None if there is no such method."""
+        """Return the handler for a streaming method, or None if there is none."""
         kind = _STREAMED.get(method)
         return None if kind is None else partial(self._stream, kind)
 
     def transfer(self, method: str) -> TransferHandler | None:
-        """What serves a method that moves files; only servers have such."""
+        """Return the handler for a file transfer method; only servers have these."""
         return self._snapshots.handler(method) if "Operator" in self._services else None
 
     async def _stream(
@@ -143,31 +142,31 @@ class AgentMethods:
 
 
 def encode_request(request: Request[Any]) -> tuple[str, bytes]:
-    """The method that a request asks for, and its arguments."""
+    """Return a request's method name and encoded arguments."""
     method = OPERATIONS[type(request)]
     return method.name, method.arguments.encode(request)
 
 
 async def decode_reply(request: Request[Reply], body: bytes, peer: Address) -> Reply:
-    """The reply to a request, which `peer` wrote.
+    """Decode the reply that `peer` sent to a request.
 
     Raises:
-        RpcFailed: It is none.
+        RpcFailed: The reply is malformed.
     """
     method = OPERATIONS[type(request)]
     try:
         reply: Reply = await decode_rpc_reply_untrusted(method, body)
     except MalformedMessage as error:
-        text = f"rpc error: {peer} answered {method.name} with nonsense: {error}"
+        text = f"rpc error: {peer} sent a malformed reply to {method.name}: {error}"
         raise RpcFailed(text, may_have_happened=True) from None
     return reply
 
 
 def decode_arguments(codec: Codec[Any], arguments: bytes) -> Request[Any]:
-    """The request in the arguments of a call.
+    """Decode the arguments of a call into a request.
 
     Raises:
-        BadArguments: They are not those of the method.
+        BadArguments: The arguments are malformed.
     """
     try:
         request: Request[Any] = codec.decode_untrusted(arguments)
@@ -178,7 +177,7 @@ def decode_arguments(codec: Codec[Any], arguments: bytes) -> Request[Any]:
 
 
 def as_rpc_failure(error: OperationError) -> RpcFailed:
-    """An error of the agent as it travels."""
+    """Convert an agent error to the error sent on the wire."""
     if isinstance(error, RpcFailed):
         return error
     return RpcFailed(str(error), may_have_happened=error.may_have_happened)

@@ -1,22 +1,21 @@
-"""A yamux session over any stream of bytes: one task reads, one writes, streams come out.
+"""A trio driver for `YamuxSession`, with one reader task and one writer task.
 
-The protocol is `YamuxSession`'s; here its bytes are moved and its streams become trio streams.
+Yamux streams are exposed as trio streams.
 
-**Writing.** A sender leaves its frames with the core and wakes the writer; the writer takes all
-there is and writes it in one go, so small frames of many streams share a system call. A sender
-waits while the peer's window is used up, which concerns its own stream alone, or while much waits
-to be written, which concerns all: then the connection itself is slow. A connection that takes
-nothing for `write_timeout` seconds ends the session, so nobody waits for it longer.
+**Writing.** A sender queues its frames and wakes the writer, which writes everything queued at
+once, so small frames from many streams share a system call. A sender blocks when its stream's
+window is exhausted, or when the session's output queue is full because the connection is slow. The
+session ends if a write stalls for `write_timeout` seconds.
 
-**Reading.** What arrives is put on the stream it belongs to and its reader woken. Nobody waits for
-a stream that is not read: the window bounds what it holds.
+**Reading.** Incoming data is appended to its stream and that stream's reader is woken. An unread
+stream never blocks the others, because the window bounds its buffer.
 
-**The end.** The connection breaks, the peer breaks a rule, or somebody calls `end`: in each case
-the core is notified, every stream wakes the tasks that wait on it, and `run` returns. What was
-received before can still be read. Frames already queued get a second to go out.
+**Shutdown.** When the connection breaks, the peer violates the protocol or `end` is called, all
+waiting tasks are woken and `run` returns. Data already received can still be read. Queued frames
+get one second to be flushed.
 
-Stream ids may come again while an old stream's object is still held by its user. So an object
-touches the core only as long as it is the one in the session's table.
+A stream ID may be reused while the old `MuxStream` is still referenced. A `MuxStream` therefore
+acts on the session only while it is the current entry in the session's table.
 
 Source: hashicorp/yamux v0.1.2, spec.md, session.go.
 """
@@ -51,17 +50,17 @@ from swimnomad.live.rpc.yamux.session import (
 
 READ_BYTES: Final = 65_536
 WRITE_BYTES: Final = 262_144
-"""Most that one write carries, and so what has to go out within one `write_timeout`."""
+"""Maximum bytes per write; each write must finish within `write_timeout`."""
 OUTPUT_BYTES_MAX: Final = 524_288
-"""Senders wait while this much has not been handed to the connection."""
+"""Size of the output queue at which senders block."""
 FRAME_BYTES: Final = 65_536
-"""Most payload one sender queues at a time, so that a small call is not behind a large one."""
+"""Maximum payload queued at a time, so that a large call does not delay small ones."""
 END_LINGER: Final = 1.0
-"""Seconds that queued frames may take to go out once the session has ended."""
+"""Seconds allowed for flushing queued frames after the session ends."""
 CLOSE_LINGER: Final = 10.0
 """Seconds after which a stream that only we have closed is reset."""
 CLOSING_MAX: Final = 4096
-"""Streams that wait for that at one time; the oldest is reset to make room."""
+"""Maximum half-closed streams awaiting that reset; the oldest is reset early."""
 
 
 class MuxStream(trio.abc.HalfCloseableStream):
@@ -72,14 +71,14 @@ class MuxStream(trio.abc.HalfCloseableStream):
 
     Attributes:
         session: The session it belongs to.
-        number: Its id there.
+        number: The yamux stream ID.
         sent_bytes: Bytes handed to the session.
     """
 
     __slots__ = (
         "_chunks",
         "_closed",
-        "_departure",
+        "_disconnect",
         "_ended",
         "_finished",
         "_is_sending",
@@ -103,7 +102,7 @@ class MuxStream(trio.abc.HalfCloseableStream):
         self._finished = False  # we send no more
         self._closed = False  # our user has closed it
         self._lost = ""  # why it is gone, if it broke
-        self._departure = Disconnect()
+        self._disconnect = Disconnect()
 
     @property
     def is_usable(self) -> bool:
@@ -113,7 +112,7 @@ class MuxStream(trio.abc.HalfCloseableStream):
     # --- receiving --------------------------------------------------------------------------------
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
-        """The next bytes, at most `max_bytes`; none at all if the peer has ended its side."""
+        """Receive up to `max_bytes` bytes, or b"" once the peer has half-closed."""
         if max_bytes is not None and operator.index(max_bytes) < 1:
             raise ValueError("max_bytes must be >= 1")
         if self._receiving.is_taken:
@@ -130,7 +129,7 @@ class MuxStream(trio.abc.HalfCloseableStream):
             return data
         if self._ended:
             return b""
-        assert self._lost, "woken for a reason"
+        assert self._lost, "woken without data, EOF or an error"
         raise trio.BrokenResourceError(self._lost)
 
     def _take(self, max_bytes: int | None) -> bytes:
@@ -181,7 +180,7 @@ class MuxStream(trio.abc.HalfCloseableStream):
         self._is_sending = True
 
     def _send_now(self, data: bytes | bytearray | memoryview) -> int:
-        """Queue what can be queued at once; the number of bytes."""
+        """Queue as much as possible without blocking and return the byte count."""
         self._check_sendable()
         session = self.session
         if session._is_congested:
@@ -223,18 +222,18 @@ class MuxStream(trio.abc.HalfCloseableStream):
             self.session._finish(self)
 
     async def aclose(self) -> None:
-        """As `close`, then let other tasks run."""
+        """Close the stream and yield to other tasks."""
         self.close()
         await trio.lowlevel.checkpoint()
 
     def close(self) -> None:
-        """Say that we are done; a peer that does not answer that is cut off later."""
+        """Close the stream; it is reset later if the peer does not close its side."""
         if not self._closed:
             self._set_closed()
             self.session._close(self)
 
     def reset(self) -> None:
-        """Cut the stream off in both directions at once."""
+        """Abort the stream in both directions immediately."""
         if not self._closed:
             self._set_closed()
             self.session._reset(self)
@@ -245,16 +244,16 @@ class MuxStream(trio.abc.HalfCloseableStream):
         self._wake()
 
     def until_peer_leaves(self, grace: float) -> AbstractContextManager[trio.CancelScope]:
-        """Cancel the body once nobody can want its outcome.
+        """Return a context that is cancelled when the peer disconnects.
 
-        At once if the stream breaks; `grace` seconds after the peer has ended its side.
+        It is cancelled immediately if the stream breaks, or `grace` seconds after a half-close.
         """
-        return self._departure.watch(grace, is_gone=bool(self._lost), has_ended=self._ended)
+        return self._disconnect.watch(grace, is_gone=bool(self._lost), has_ended=self._ended)
 
-    def _judge(self) -> None:
-        self._departure.judge(is_gone=bool(self._lost), has_ended=self._ended)
+    def _update_disconnect(self) -> None:
+        self._disconnect.update(is_gone=bool(self._lost), has_ended=self._ended)
 
-    # --- what the session tells -------------------------------------------------------------------
+    # --- session notifications --------------------------------------------------------------------
 
     def _feed(self, data: bytes) -> None:
         self._chunks.append(data)
@@ -263,13 +262,13 @@ class MuxStream(trio.abc.HalfCloseableStream):
     def _on_end(self) -> None:
         self._ended = True
         self._receiving.wake()
-        self._judge()
+        self._update_disconnect()
 
     def _on_lost(self, reason: str) -> None:
         if not self._lost:
             self._lost = reason
             self._wake()
-            self._judge()
+            self._update_disconnect()
 
     def _wake(self) -> None:
         self._receiving.wake()
@@ -280,13 +279,13 @@ class MuxSession:
     """One side of a session over `connection`, which it owns and closes.
 
     Args:
-        connection: Where the frames go. For the dialler, the first byte has been sent.
+        connection: The transport. A dialler must already have sent the protocol byte.
         role: Whether we dialled or accepted it.
         limits: See `RpcLimits`.
 
     Attributes:
         ended: Set once the session is over.
-        failure: What the connection raised, if that ended it.
+        failure: The connection error that ended the session, if any.
     """
 
     def __init__(
@@ -309,7 +308,7 @@ class MuxSession:
 
     @property
     def reason(self) -> str:
-        """Why the session ended; empty while it goes on."""
+        """Why the session ended; empty while it is open."""
         return self._core.reason
 
     @property
@@ -319,13 +318,13 @@ class MuxSession:
 
     @property
     def stream_count(self) -> int:
-        """Live streams of both sides."""
+        """The number of open streams, whichever side opened them."""
         return self._core.stream_count
 
-    # --- what the user calls ----------------------------------------------------------------------
+    # --- public interface -------------------------------------------------------------------------
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Drive the session to its end and close the connection; raises nothing of the peer's."""
+        """Run the session until it ends, then close the connection. Peer errors do not raise."""
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._write_until_ended)
@@ -355,7 +354,7 @@ class MuxSession:
         return stream
 
     async def accept(self) -> MuxStream:
-        """The next stream the peer has opened; it may be reset already.
+        """Wait for the next stream opened by the peer; it may already have been reset.
 
         Raises:
             SessionClosed: The session has ended.
@@ -376,7 +375,7 @@ class MuxSession:
         self._wake_writer()
 
     def end(self, reason: str = "session shutdown") -> None:
-        """End the session; nothing happens if it has ended."""
+        """End the session, unless it has already ended."""
         self._core.end(reason)
         if self.ended.is_set():
             return
@@ -451,7 +450,7 @@ class MuxSession:
                     stream._on_lost("stream reset")
                 self._wake_openers()
             case GoAwayReceived():
-                self._wake_openers()  # they learn that they wait in vain
+                self._wake_openers()  # so that they raise SessionClosed
             case SessionEnded(reason):
                 self.end(reason)
             case DataReceived() | PingAnswered():
@@ -534,14 +533,14 @@ class MuxSession:
                         await self._writer.wait()
 
     async def _write(self, data: bytes) -> bool:
-        """Write all of it; False if the connection is broken or too slow."""
+        """Write all data; return False if the connection breaks or times out."""
         view = memoryview(data)
         for begin in range(0, len(data), WRITE_BYTES):
             with trio.move_on_after(self._limits.write_timeout) as writing:
                 try:
                     await self._connection.send_all(view[begin : begin + WRITE_BYTES])
                 except (trio.BrokenResourceError, trio.ClosedResourceError) as error:
-                    # What the peer said last, a TLS alert for instance, tells more.
+                    # Let the reader finish: it may get a better error, such as a TLS alert.
                     with trio.move_on_after(END_LINGER):
                         await self.ended.wait()
                     self._break(error)

@@ -1,7 +1,7 @@
-"""A connection that carries one conversation, with an eye on whether the peer is still there.
+"""Non-multiplexed RPC connections, with detection of peer disconnects.
 
-On a multiplexed session the reader notices that a peer has left whatever the user of a stream is
-doing. Here a task of our own reads ahead, within bounds, for the same purpose.
+On a multiplexed session, the reader task notices a disconnect even while a handler is busy. Here a
+bounded read-ahead task does the same.
 """
 
 from __future__ import annotations
@@ -16,27 +16,27 @@ from swimnomad.live.rpc.disconnect import Disconnect
 
 READ_BYTES: Final = 65_536
 READ_AHEAD_BYTES_MAX: Final = 65_536
-"""Reading stops while this much is unread; a peer that leaves is then noticed later."""
+"""Size of the read-ahead buffer; while it is full, a disconnect goes unnoticed."""
 LINGER: Final = 1.0
-"""Seconds that a connection we close may take."""
+"""Seconds allowed for a graceful close."""
 _UNREAD_READS_MAX: Final = 16
 
 
 class ByteStream(Protocol):
-    """What a conversation needs: a `MuxStream` or a `PlainLine`."""
+    """The interface shared by `MuxStream` and `PlainLine`."""
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
-        """The next bytes; none at all once the peer sends no more."""
+        """Receive some bytes, or b"" at EOF."""
 
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
         """Send all of `data`."""
 
     def until_peer_leaves(self, grace: float) -> AbstractContextManager[trio.CancelScope]:
-        """Cancel the body if the peer is gone, `grace` seconds after it ended its side."""
+        """Cancel the block when the peer is gone, or `grace` seconds after it half-closes."""
 
 
 class PlainLine:
-    """One conversation on `connection`; `read_ahead` has to run beside it."""
+    """A non-multiplexed connection; `read_ahead` must run in a separate task."""
 
     def __init__(self, connection: trio.abc.Stream) -> None:
         self._connection = connection
@@ -46,10 +46,10 @@ class PlainLine:
         self._is_broken = False
         self._changed = trio.Event()
         self._taken = trio.Event()
-        self._departure = Disconnect()
+        self._disconnect = Disconnect()
 
     async def read_ahead(self) -> None:
-        """Read until the peer sends no more."""
+        """Fill the read-ahead buffer until EOF."""
         while True:
             try:
                 data = await self._connection.receive_some(READ_BYTES)
@@ -62,7 +62,7 @@ class PlainLine:
             else:
                 self._is_ended = True
             self._changed.set()
-            self._judge()
+            self._update_disconnect()
             if self._is_ended:
                 return
             while self._unread >= READ_AHEAD_BYTES_MAX:
@@ -70,7 +70,7 @@ class PlainLine:
                 await self._taken.wait()
 
     async def receive_some(self, max_bytes: int | None = None) -> bytes:
-        """The next bytes; none at all once the peer sends no more."""
+        """Receive some bytes, or b"" at EOF."""
         await trio.lowlevel.checkpoint()
         while not self._chunks:
             if self._is_broken:
@@ -92,21 +92,21 @@ class PlainLine:
         await self._connection.send_all(data)
 
     def until_peer_leaves(self, grace: float) -> AbstractContextManager[trio.CancelScope]:
-        """Cancel the body if the connection breaks, `grace` seconds after the peer ended its side.
+        """Cancel the block if the connection breaks, or `grace` seconds after a half-close.
 
-        A process that is gone looks the same as one that only ended its side, until we send.
+        A dead process is indistinguishable from a half-close until we send something.
         """
-        return self._departure.watch(grace, is_gone=self._is_broken, has_ended=self._is_ended)
+        return self._disconnect.watch(grace, is_gone=self._is_broken, has_ended=self._is_ended)
 
-    def _judge(self) -> None:
-        self._departure.judge(is_gone=self._is_broken, has_ended=self._is_ended)
+    def _update_disconnect(self) -> None:
+        self._disconnect.update(is_gone=self._is_broken, has_ended=self._is_ended)
 
 
 async def close_gently(connection: trio.abc.Stream) -> None:
-    """Close so that what we sent last arrives, in bounded time.
+    """Close a connection within a bounded time, without losing the last response.
 
-    Closing a socket with unread bytes resets the connection, and the reset may overtake our last
-    answer; so whatever the peer has still sent is read and discarded first.
+    Closing a socket with unread data sends a TCP reset, which can overtake the response, so pending
+    input is drained first.
     """
     with trio.move_on_after(LINGER):
         try:

@@ -1,8 +1,8 @@
-"""Outgoing calls: one session for each server, made when first needed, shared by all callers.
+"""A connection pool with one lazily opened session per server, shared by all callers.
 
-A session is dialled once however many callers wait for it, kept while calls come, and closed after
-two minutes without any. If it opens no stream any more, the caller tries once more on a fresh one.
-Nothing else is tried twice here: what may have reached the other side is the caller's to judge.
+Concurrent callers share one dial, and a session is closed after two idle minutes. If a session
+cannot open a stream, the call is retried once on a new one. Nothing else is retried, because only
+the caller knows whether it is safe to repeat a request that may have arrived.
 
 Source: nomad v1.0.4, helper/pool/pool.go.
 """
@@ -72,15 +72,15 @@ _Key = tuple[Address, str]
 
 
 class Pool:
-    """Sessions with servers.
+    """A pool of RPC sessions to servers.
 
     Args:
         limits: See `RpcLimits`.
-        tls: How to speak TLS; None for plain connections.
-        source_host: Address to call from, if the system's choice will not do.
+        tls: The TLS configuration; None for plaintext.
+        source_host: The local address to bind to; None lets the OS pick.
         service: Serves the streams that servers open on our sessions; without it they are reset.
-        log: Where log lines go.
-        dial: Connects, instead of plain TCP.
+        log: The log sink.
+        dial: A replacement for `dial_tcp`.
     """
 
     def __init__(
@@ -106,16 +106,16 @@ class Pool:
         self._nursery: trio.Nursery | None = None
 
     def offer(self, service: RpcService) -> None:
-        """Serve the streams that servers open on our sessions, those made from now on."""
+        """Serve calls that servers make back to us on sessions opened from now on."""
         self._server = RpcServer(service, self._limits, self._log)
 
     @property
     def session_count(self) -> int:
-        """Sessions that new calls would use."""
+        """The number of sessions available for new calls."""
         return len(self._sessions)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Hold the sessions; ends by cancellation, and every session and call with it."""
+        """Run the pool until cancelled, which ends all sessions and calls."""
         assert self._nursery is None, "a pool runs once"
         async with trio.open_nursery() as self._nursery:
             task_status.started()
@@ -133,17 +133,17 @@ class Pool:
         *,
         timeout: float | None = None,
     ) -> bytes:
-        """Call a method of a server; the reply, as the bytes of one object.
+        """Call a method on a server and return the encoded reply.
 
         Args:
             to: The server.
-            region: Its region: with TLS, its certificate may have to name it.
+            region: The server's region, for verifying its certificate.
             method: `Service.Method`.
-            arguments: One object.
-            timeout: Seconds for all of it, connecting included; None for no limit.
+            arguments: The encoded arguments.
+            timeout: Total time limit in seconds, including connecting; None for no limit.
 
         Raises:
-            RpcFailed: The call failed; the texts are HashiCorp's.
+            RpcFailed: The call failed; the messages match Nomad's.
         """
         line: CallLine | None = None
         with trio.move_on_after(math.inf if timeout is None else timeout):
@@ -176,12 +176,12 @@ class Pool:
             to: The server.
             region: Its region, as for `call`.
             method: A streaming method.
-            request: One object.
+            request: The encoded request.
             timeout: Seconds until the server must have accepted; the stream itself has no limit.
 
         Raises:
             RpcFailed: The server cannot be reached or does not offer the method. Later failures
-                come out of the iteration.
+                are raised during iteration.
         """
         deadline = trio.current_time() + (math.inf if timeout is None else timeout)
 
@@ -195,7 +195,7 @@ class Pool:
     async def transfer(
         self, to: Address, region: str, method: str, request: bytes
     ) -> AsyncIterator[FileTransfer]:
-        """As `stream`, for a method that moves files."""
+        """Make a streaming call that transfers a file; see `stream`."""
 
         def open_transfer(caller: SessionCaller) -> AbstractAsyncContextManager[FileTransfer]:
             return caller.transfer(method, request)
@@ -211,7 +211,7 @@ class Pool:
         open_call: Callable[[SessionCaller], AbstractAsyncContextManager[Call]],
         deadline: float = math.inf,
     ) -> AsyncIterator[Call]:
-        """What `open_call` opens on a session with a server."""
+        """Run `open_call` on a server's session, retrying once if the session has closed."""
         async with AsyncExitStack() as held:
             for attempt in (1, 2):
                 pooled = held.enter_context(await self._session(to, region, deadline))
@@ -228,10 +228,10 @@ class Pool:
     # --- sessions ---------------------------------------------------------------------------------
 
     async def _session(self, to: Address, region: str, deadline: float = math.inf) -> _Pooled:
-        """The session for a server, dialled if there is none.
+        """Return the session for a server, dialling if necessary.
 
         Raises:
-            RpcFailed: There is no connection.
+            RpcFailed: The server is unreachable.
         """
         key = (to, region if self._tls is not None else "")
         pooled = self._sessions.get(key)
@@ -255,7 +255,7 @@ class Pool:
         raise RpcFailed(no_connection(dialling.error if leads else NO_LEAD_THREAD))
 
     def _retire(self, pooled: _Pooled) -> None:
-        """Use a session no more for new calls; those under way go on."""
+        """Stop using a session for new calls; calls in progress continue."""
         for key, other in list(self._sessions.items()):
             if other is pooled:
                 del self._sessions[key]

@@ -1,4 +1,4 @@
-"""Other agents, asked over RPC: `nomad.remote.Remote` made of a pool and the table of methods."""
+"""The `Remote` implementation that calls other agents through an RPC connection pool."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ _NO_ARGUMENTS: Final = b"\x80"
 
 
 class Caller(Protocol):
-    """What is needed of a pool of connections."""
+    """The connection pool interface that `PoolRemote` needs."""
 
     async def call(
         self,
@@ -37,33 +37,32 @@ class Caller(Protocol):
         *,
         timeout: float | None = None,
     ) -> bytes:
-        """One call; the reply as one object. Raises `RpcFailed`."""
+        """Make a call and return the encoded reply, or raise `RpcFailed`."""
 
     def stream(
         self, to: Address, region: str, method: str, request: bytes
     ) -> AbstractAsyncContextManager[AsyncIterator[bytes | None]]:
-        """One streaming call; entry and pieces raise `RpcFailed`."""
+        """Make a streaming call; opening or reading may raise `RpcFailed`."""
 
     def transfer(
         self, to: Address, region: str, method: str, request: bytes
     ) -> AbstractAsyncContextManager[FileTransfer]:
-        """One call that moves a file; entry raises `RpcFailed`."""
+        """Make a file transfer call; opening it may raise `RpcFailed`."""
 
 
 class PoolRemote:
-    """Requests as calls through a pool."""
+    """A `Remote` that sends requests as RPC calls through a pool."""
 
     def __init__(self, pool: Caller) -> None:
         self._pool = pool
 
     async def ask(self, server: Address, region: str, request: Request[Reply]) -> Reply:
-        """Ask one server; see `nomad.remote.Remote.ask`.
+        """Send a request to one server; see `Remote.ask`.
 
-        There is no deadline: some requests take long on purpose, and a peer that is gone is
-        noticed by the pool.
+        There is no deadline: blocking queries take long by design, and the pool detects dead peers.
 
         Raises:
-            RpcFailed: No answer, or a refusal.
+            RpcFailed: The server was unreachable or returned an error.
         """
         if isinstance(request, OperatorSnapshotSave | OperatorSnapshotRestore):
             opening = partial(self._pool.transfer, server, region)
@@ -73,12 +72,12 @@ class PoolRemote:
         return await decode_reply(request, body, server)
 
     async def offers(self, server: Address, region: str, service: str) -> bool:
-        """Whether a server has any methods of a service.
+        """Return whether a server implements an RPC service.
 
-        Servers tell an unknown method from an unknown service when they refuse a call.
+        This calls a nonexistent method: the error for an unknown service is different.
 
         Raises:
-            RpcFailed: No answer.
+            RpcFailed: The server was unreachable.
         """
         method = f"{service}.{_NO_METHOD}"
         try:
@@ -94,10 +93,10 @@ class PoolRemote:
     async def stream(
         self, server: Address, region: str, request: Streamed
     ) -> AsyncIterator[Pieces]:
-        """A streaming call to one server; see `nomad.remote.Remote.stream`.
+        """Make a streaming call to one server; see `Remote.stream`.
 
         Raises:
-            StreamFailed: From the entry or the pieces.
+            RemoteStreamFailed: Opening or reading the stream failed.
         """
         async with stream_log(partial(self._pool.stream, server, region), request) as pieces:
             yield pieces
@@ -108,10 +107,10 @@ async def stream_log(
     open_stream: Callable[[str, bytes], AbstractAsyncContextManager[AsyncIterator[bytes | None]]],
     request: Streamed,
 ) -> AsyncIterator[Pieces]:
-    """The log that a streaming call brings; `open_stream` takes its method and its request.
+    """Stream logs or events, using `open_stream(method, request)` to make the call.
 
     Raises:
-        StreamFailed: From the entry or the pieces.
+        RemoteStreamFailed: Opening or reading the stream failed.
     """
     method, body = encode_request(request)
     is_open = False
@@ -122,7 +121,7 @@ async def stream_log(
                 yield checked
     except RpcFailed as error:
         if is_open:
-            raise  # from the block: not ours
+            raise  # raised by the caller's block
         raise _as_stream_failure(error, 500) from None
 
 
@@ -135,7 +134,7 @@ async def _pieces(pieces: AsyncIterator[bytes | None]) -> AsyncGenerator[bytes |
 
 
 def _as_stream_failure(error: RpcFailed, code: int | None) -> RemoteStreamFailed:
-    """The failure with its own number if it has one, else with `code`."""
+    """Convert an RPC error to a stream failure, using `code` if it has no code of its own."""
     if error.code is not None:
         code = error.code
     return RemoteStreamFailed(str(error), code=code, may_have_happened=error.may_have_happened)

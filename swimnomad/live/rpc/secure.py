@@ -1,4 +1,4 @@
-"""Putting TLS on a connection, so that each end learns why the other refuses it.
+"""TLS handshakes that deliver the failure alert, so that the peer can log the reason.
 
 Source: nomad v1.0.4, helper/tlsutil/config.go.
 """
@@ -12,7 +12,7 @@ from typing import Final
 import trio
 
 ALERT_TIME: Final = 1.0
-"""Seconds that the words of a refusal may take to go out."""
+"""Seconds allowed for sending a TLS alert."""
 
 
 async def secure(
@@ -22,14 +22,12 @@ async def secure(
     server_hostname: str | None = None,
     is_server: bool = False,
 ) -> trio.SSLStream[trio.abc.Stream]:
-    """The connection with TLS on it, the handshake done.
+    """Wrap a connection in TLS and complete the handshake.
 
-    A connection closed without TLS's close_notify counts as ended: the protocol inside knows where
-    messages end.
+    A close without close_notify is treated as EOF, since the inner protocol delimits its messages.
 
     Raises:
-        trio.BrokenResourceError: The handshake failed; the cause tells why. The connection is of
-            no more use.
+        trio.BrokenResourceError: The handshake failed; see `__cause__`. The connection is unusable.
     """
     secured = trio.SSLStream(
         connection,
@@ -49,8 +47,8 @@ async def secure(
 async def _send_alert(
     secured: trio.SSLStream[trio.abc.Stream], connection: trio.abc.Stream
 ) -> None:
-    # Trio raises as soon as OpenSSL fails, and leaves the alert which tells the peer why where
-    # OpenSSL has put it. There is no public way to it.
+    # Trio raises as soon as OpenSSL fails, leaving the alert unsent in its outgoing buffer.
+    # There is no public API for that buffer.
     outgoing: ssl.MemoryBIO | None = getattr(secured, "_outgoing", None)
     alert = b"" if outgoing is None else outgoing.read()
     if not alert:

@@ -1,4 +1,4 @@
-"""What answers calls, as the ends see it; who provides it knows methods, not connections.
+"""The interfaces between the RPC transport and the provider of RPC methods.
 
 Source: nomad v1.0.4, nomad/rpc.go, handleNomadConn, handleStreamingConn.
 """
@@ -17,24 +17,23 @@ Level = Literal["debug", "info", "warn", "error"]
 
 
 class RpcLog(Protocol):
-    """Where the ends write what an operator should know; must not raise or wait."""
+    """A log sink for the RPC layer; it must not raise or block."""
 
     def __call__(self, level: Level, message: str, **pairs: object) -> None:
-        """Write a line."""
+        """Log a message with key-value pairs."""
 
 
 def no_log(level: Level, message: str, **pairs: object) -> None:
-    """Write nothing."""
+    """Discard a log message."""
 
 
 class Peer(Value, frozen=True):
-    """Who calls.
+    """The caller of an RPC method.
 
     Attributes:
         address: The other end of the connection.
         session: On multiplexed connections, the session: the peer can be called back on it.
-        certificate_names: Of the certificate it showed: DNS names, else the common name; none
-            without TLS.
+        certificate_names: The names in its TLS certificate; empty without TLS.
     """
 
     address: Address
@@ -43,70 +42,70 @@ class Peer(Value, frozen=True):
 
     @property
     def is_multiplexed(self) -> bool:
-        """Whether it can be called back."""
+        """Whether the peer can be called back over this connection."""
         return self.session is not None
 
 
 class StreamWriter(Protocol):
-    """How a streaming method sends to its caller."""
+    """The channel through which a streaming method sends to its caller."""
 
     async def send(self, payload: bytes | None) -> None:
-        """Send one payload; None is the heartbeat of plain streams. Waits for a slow caller.
+        """Send a payload, or a heartbeat if it is None. Blocks while the caller is slow.
 
         Raises:
-            trio.BrokenResourceError: The caller is gone or has taken nothing for too long.
+            trio.BrokenResourceError: The caller disconnected or stopped reading.
         """
 
     async def send_event(self, payload: bytes | None) -> None:
-        """As `send`, in the wrapper of the event stream."""
+        """Send a payload in the event stream's wrapper; see `send`."""
 
     async def fail(self, code: int | None, message: str) -> None:
-        """Tell the caller an error, as the last thing."""
+        """Send an error, which ends the stream."""
 
 
 StreamingHandler = Callable[[bytes, StreamWriter, Peer], Awaitable[None]]
-"""Serves one streaming call: its request as the bytes of one object, where to send, who calls.
+"""A handler for a streaming call, given the encoded request, a writer and the peer.
 
 The stream ends when it returns. It is cancelled when the caller closes. An `RpcFailed` that it
 raises is sent to the caller."""
 
 
 class FileTransfer(Protocol):
-    """A streaming call with its two directions as they are, for methods that move files."""
+    """Raw two-way access to a streaming call, for methods that transfer files."""
 
     async def receive(self) -> bytes:
-        """The next bytes behind the request; none at all once the other side sends no more.
+        """Return the next bytes after the request, or b"" at EOF.
 
         Raises:
-            trio.BrokenResourceError: The other side is gone, or has sent nothing for too long.
+            trio.BrokenResourceError: The peer disconnected or stalled.
         """
 
     async def send(self, data: bytes) -> None:
         """Send all of `data`.
 
         Raises:
-            trio.BrokenResourceError: The other side is gone, or takes nothing.
+            trio.BrokenResourceError: The peer disconnected or stopped reading.
         """
 
 
 TransferHandler = Callable[[bytes, FileTransfer, Peer], Awaitable[None]]
-"""Serves one such call: its request as the bytes of one object, both directions, who calls.
+"""A handler for a file transfer, given the encoded request, the stream and the peer.
 
 The stream ends when it returns. It is cancelled when the caller closes."""
 
 
 class RpcService(Protocol):
-    """The methods that are offered."""
+    """A provider of RPC methods."""
 
     async def answer(self, method: str, arguments: bytes, peer: Peer) -> bytes:
-        """The reply, as the bytes of one object; cancelled if the caller goes away.
+        """Handle a call and return the encoded reply; cancelled if the caller disconnects.
 
         Raises:
             RpcFailed: Sent to the caller; `UnknownMethod` and `BadArguments` end the stream too.
         """
 
     def streaming(self, method: str) -> StreamingHandler | None:
-        """Who serves a streaming method; None if it is not offered."""
+        """Return the handler for a streaming method, or None if there is none."""
 
     def transfer(self, method: str) -> TransferHandler | None:
-        """Who serves a method that moves files; None if it is not offered."""
+        """Return the handler for a file transfer method, or None if there is none."""

@@ -1,9 +1,8 @@
-"""Answers what comes in on one connection, stream or session.
+"""The RPC server loop for connections, streams and sessions.
 
-A conversation is served by one task: it reads a request, answers it, reads the next. A peer that
-stops in the middle of a request, or does not take its answer, is cut off after `stall_timeout`; one
-may stay silent between two requests for any time, since callers keep streams for later. What ends a
-conversation ends nothing else.
+One task per stream reads a request, responds and reads the next. A peer that stalls mid-request or
+stops reading is dropped after `stall_timeout`. It may idle between requests indefinitely, since
+callers keep streams for reuse. A failure on one stream does not affect the others.
 
 Source: nomad v1.0.4, nomad/rpc.go, handleConn, handleMultiplex, handleMultiplexV2.
 """
@@ -40,7 +39,7 @@ MULTIPLEX: Final = 0x03
 TLS: Final = 0x04
 STREAMING: Final = 0x05
 MULTIPLEX_V2: Final = 0x06
-"""First bytes of connections; the streams of `MULTIPLEX_V2` begin with CALLS or STREAMING."""
+"""Protocol bytes. Each `MULTIPLEX_V2` stream starts with `CALLS` or `STREAMING`."""
 
 INTERNAL_ERROR: Final = "internal error"
 _SEND_BYTES: Final = 262_144
@@ -48,7 +47,7 @@ _GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError)
 
 
 class RpcServer:
-    """Serves conversations with one service, within limits that hold for all of them together."""
+    """An RPC server for one service, with limits shared across all connections."""
 
     def __init__(
         self, service: RpcService, limits: RpcLimits | None = None, log: RpcLog = no_log
@@ -60,16 +59,16 @@ class RpcServer:
 
     @property
     def unfinished_bytes(self) -> int:
-        """Bytes held of requests that are not whole yet, over all conversations."""
+        """Total bytes buffered for incomplete requests, across all connections."""
         return self._unfinished_bytes
 
     # --- requests and responses -------------------------------------------------------------------
 
     async def serve_calls(self, line: ByteStream, peer: Peer) -> None:
-        """Answer requests until the peer closes or must be cut off; closing is the caller's part.
+        """Serve requests until the peer closes or misbehaves; the caller closes the stream.
 
         Raises:
-            trio.BrokenResourceError: The line broke.
+            trio.BrokenResourceError: The stream broke.
         """
         calls = ServerCalls(self.limits.message_bytes_max)
         held = 0
@@ -79,7 +78,7 @@ class RpcServer:
                 if not data:
                     return
                 received = calls.receive(data)
-                # Behind the end of a request there is at most the rest of this piece.
+                # After a complete request, only the rest of this chunk can still be buffered.
                 now_held = 0 if calls.is_idle else len(data) + (0 if received else held)
                 self._unfinished_bytes += now_held - held
                 held = now_held
@@ -98,9 +97,9 @@ class RpcServer:
     async def _serve_call(
         self, calls: ServerCalls, call: CallReceived, line: ByteStream, peer: Peer
     ) -> bool:
-        """Answer one call; whether the conversation goes on."""
+        """Serve one call and return whether the stream should stay open."""
         answer = long_body = b""
-        goes_on = True
+        stays_open = True
         with line.until_peer_leaves(self.limits.departure_grace):
             try:
                 body = await self.service.answer(call.method, call.arguments, peer)
@@ -111,18 +110,18 @@ class RpcServer:
                 answer = calls.refuse(call, failure)
                 if failure.ends_conversation:
                     self.log("error", "RPC error", error=failure, connection=peer.address)
-                    goes_on = False
+                    stays_open = False
             except Exception:
-                self._log_own_mistake(call.method)
+                self._log_internal_error(call.method)
                 answer = calls.refuse(call, INTERNAL_ERROR)
         if not answer:  # cancelled: the caller has left
             return False
         await self._send(line, answer)
         await self._send(line, long_body)
-        return goes_on
+        return stays_open
 
-    def _log_own_mistake(self, method: str) -> None:
-        # Whatever a peer makes our methods do must not end the listener.
+    def _log_internal_error(self, method: str) -> None:
+        # An exception that a peer provokes in a method must not stop the listener.
         self.log("error", "RPC method raised", method=method, trace=traceback.format_exc())
 
     # --- streaming --------------------------------------------------------------------------------
@@ -131,7 +130,7 @@ class RpcServer:
         """Serve one streaming call.
 
         Raises:
-            trio.BrokenResourceError: The line broke.
+            trio.BrokenResourceError: The stream broke.
         """
         handshake = ServerHandshake(self.limits.message_bytes_max)
         method, held = "", 0
@@ -167,7 +166,7 @@ class RpcServer:
             await self._run_transfer(method, received, line, peer)
 
     def _offers(self, method: str) -> bool:
-        """Whether there is such a streaming method."""
+        """Return whether a streaming or transfer method with this name exists."""
         return any(find(method) for find in (self.service.streaming, self.service.transfer))
 
     async def _run(
@@ -184,11 +183,11 @@ class RpcServer:
                     case trio.BrokenResourceError() | trio.ClosedResourceError():
                         pass
                     case _:
-                        self._log_own_mistake(method)
+                        self._log_internal_error(method)
                         await writer.fail(500, INTERNAL_ERROR)
         if writer.has_stalled:
-            # The method may have made an ordinary end of it, and the caller must not see one.
-            raise _Stalled("the peer takes nothing")
+            # The method may have swallowed the stall; the caller must not see a clean EOF.
+            raise _Stalled("the peer stopped reading")
 
     async def _run_transfer(
         self, method: str, received: RpcRequestReceived, line: ByteStream, peer: Peer
@@ -202,14 +201,14 @@ class RpcServer:
         except _GONE:
             raise
         except Exception:
-            self._log_own_mistake(method)
+            self._log_internal_error(method)
         finally:
             self._unfinished_bytes -= transfer.held
 
     # --- sessions ---------------------------------------------------------------------------------
 
     async def serve_session(self, connection: trio.abc.Stream, kind: int, peer: Peer) -> None:
-        """Serve a multiplexed connection to its end."""
+        """Serve a multiplexed connection until it ends."""
         session = MuxSession(connection, YamuxRole.ACCEPTOR, self.limits)
         peer = msgspec.structs.replace(peer, session=session)
         name = "multiplex" if kind == MULTIPLEX else "multiplex_v2"
@@ -221,8 +220,8 @@ class RpcServer:
                     first = CALLS if kind == MULTIPLEX else await self._first_byte(stream, name)
                     if first not in (CALLS, STREAMING):
                         if session.ended.is_set():
-                            continue  # `accept` will tell why
-                        # One stream that is wrong ends them all; that is what Nomad does.
+                            continue  # `accept` will raise the reason
+                        # As in Nomad, one invalid stream ends the whole session.
                         session.end("unrecognized stream")
                         return
                     nursery.start_soon(self.serve_stream, stream, first, peer)
@@ -232,7 +231,7 @@ class RpcServer:
                     self.log("error", text, error=closed, connection=peer.address)
 
     async def _first_byte(self, stream: MuxStream, name: str) -> int | None:
-        """What a stream is for; None if it does not say."""
+        """Read a stream's protocol byte, or return None if it ends first."""
         try:
             data = await stream.receive_some(1)
         except _GONE:
@@ -242,7 +241,7 @@ class RpcServer:
         return data[0] if data else None
 
     async def serve_stream(self, stream: MuxStream, kind: int, peer: Peer) -> None:
-        """Serve one stream of a session to its end and close it."""
+        """Serve one stream of a session until it ends, then close it."""
         serve = self.serve_calls if kind == CALLS else self.serve_streaming
         await self._serve_stream(serve, stream, peer)
 
@@ -280,21 +279,21 @@ class RpcServer:
     async def _receive(
         self, line: ByteStream, *, is_idle: bool, bytes_max: int | None = None
     ) -> bytes:
-        """The next bytes; within a request they have to come in time."""
+        """Receive some bytes, applying the stall timeout unless the stream is idle."""
         if is_idle:
             return await line.receive_some(bytes_max)
         with trio.move_on_after(self.limits.stall_timeout):
             return await line.receive_some(bytes_max)
-        raise _Stalled("the peer stopped within a request")
+        raise _Stalled("the peer stalled mid-request")
 
     async def _send(self, line: ByteStream, data: bytes) -> None:
-        """Send all; the peer has to take some of it in time."""
+        """Send all data, applying the stall timeout to each chunk."""
         view = memoryview(data) if len(data) > _SEND_BYTES else data
         for begin in range(0, len(data), _SEND_BYTES):
             with trio.move_on_after(self.limits.stall_timeout) as sending:
                 await line.send_all(view[begin : begin + _SEND_BYTES])
             if sending.cancelled_caught:
-                raise _Stalled("the peer takes nothing")
+                raise _Stalled("the peer stopped reading")
 
 
 class _Stalled(trio.BrokenResourceError):
@@ -302,7 +301,7 @@ class _Stalled(trio.BrokenResourceError):
 
 
 class _Transfer:
-    """Both directions of one call; what came counts as unfinished until the call is over."""
+    """The server side of a file transfer; its bytes count as unfinished until it ends."""
 
     def __init__(self, server: RpcServer, line: ByteStream, rest: bytes) -> None:
         self._server = server
@@ -324,7 +323,7 @@ class _Transfer:
 
 
 class _Writer:
-    """Sends wrappers to one caller."""
+    """The `StreamWriter` for one streaming call."""
 
     def __init__(self, server: RpcServer, line: ByteStream) -> None:
         self._server = server
@@ -333,14 +332,14 @@ class _Writer:
         self.has_stalled = False
 
     async def send(self, payload: bytes | None) -> None:
-        assert not self._has_failed, "an error is the last thing"
+        assert not self._has_failed, "cannot send after an error"
         await self._send(StreamPayload(payload))
 
     async def send_event(self, payload: bytes | None) -> None:
         await self._send(StreamPayload(payload, is_event=True))
 
     async def fail(self, code: int | None, message: str) -> None:
-        assert not self._has_failed, "an error is the last thing"
+        assert not self._has_failed, "cannot send after an error"
         self._has_failed = True
         await self._send(StreamFailure(code, message))
 
@@ -353,7 +352,7 @@ class _Writer:
 
 
 def _without_groups(error: Exception) -> Exception:
-    """What a nursery of a method put into a group, if it is one thing."""
+    """Unwrap exception groups that contain a single exception."""
     while isinstance(error, ExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]
     return error

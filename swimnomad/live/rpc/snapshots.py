@@ -1,7 +1,7 @@
 """`Operator.SnapshotSave` and `Operator.SnapshotRestore`: backups of the replicated state.
 
-Both are streaming calls, and neither sends the usual wrappers all the way. One reply stands behind
-the request, and ends the call if it holds an error:
+Both are streaming calls with their own framing. Each has a single reply, which ends the call if it
+contains an error:
 
     save      request →   ← reply, then the bytes of the archive until the callee closes
     restore   request, wrappers with the archive, an error "EOF" →   ← reply
@@ -40,36 +40,36 @@ from swimnomad.protocol.wire.objects import ObjectSplitter
 SAVE: Final = "Operator.SnapshotSave"
 RESTORE: Final = "Operator.SnapshotRestore"
 END: Final = "EOF"
-"""The error that is none: the archive is whole."""
+"""The pseudo-error that marks the end of the archive."""
 PIECE_BYTES: Final = 65_536
 _GONE: Final = (trio.BrokenResourceError, trio.ClosedResourceError)
 
 Reply = TypeVar("Reply")
-Told = TypeVar("Told", bound=SnapshotRestored)
+SnapshotReply = TypeVar("SnapshotReply", bound=SnapshotRestored)
 OpenTransfer = Callable[[str, bytes], AbstractAsyncContextManager[FileTransfer]]
 
 
 class SnapshotAnswerer(Protocol):
-    """Who answers: an agent."""
+    """The agent that handles snapshot requests."""
 
     async def ask(self, request: Request[Reply]) -> Reply:
-        """Answer, or have it answered. Raises `OperationError`."""
+        """Handle or forward a request, raising `OperationError` on failure."""
 
 
-# --- asking ---------------------------------------------------------------------------------------
+# --- client ---------------------------------------------------------------------------------------
 
 
 async def ask_about_snapshot(
     open_transfer: OpenTransfer, request: OperatorSnapshotSave | OperatorSnapshotRestore
 ) -> SnapshotSaved | SnapshotRestored:
-    """Have a server save its state or restore a backup.
+    """Ask a server to save or restore a snapshot.
 
     Args:
-        open_transfer: Opens a call; takes its method and its request.
-        request: Sent as it is.
+        open_transfer: Opens a call, given the method name and the encoded request.
+        request: The request, which is sent unchanged.
 
     Raises:
-        OperationError: It was refused, or the archive did not arrive as it was sent.
+        OperationError: The server returned an error, or the archive was corrupted in transit.
     """
     if isinstance(request, OperatorSnapshotSave):
         return await _save(open_transfer, request)
@@ -87,12 +87,12 @@ async def _save(open_transfer: OpenTransfer, request: OperatorSnapshotSave) -> S
                 found.update(data)
                 size += len(data)
                 if size > ARCHIVE_BYTES_MAX:
-                    raise RpcFailed(f"the snapshot has more than {ARCHIVE_BYTES_MAX} bytes")
+                    raise RpcFailed(f"the snapshot is larger than {ARCHIVE_BYTES_MAX} bytes")
                 data = await call.receive()
         except _GONE:
             raise RpcFailed(CONNECTION_LOST) from None
     if reply.digest != "sha-256=" + base64.b64encode(found.digest()).decode():
-        raise RpcFailed("the snapshot was damaged on its way: its checksum does not match")
+        raise RpcFailed("the snapshot was corrupted in transit: its checksum does not match")
     archive = await trio.to_thread.run_sync(b"".join, pieces)
     return msgspec.structs.replace(reply, archive=archive)
 
@@ -105,10 +105,10 @@ async def _restore(
         answer: SnapshotRestored | Exception = RpcFailed(CONNECTION_LOST, may_have_happened=True)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(_send_archive, call, request.archive)
-            # A refusal may come before all was sent, which then breaks.
+            # The server may reject the call before the upload ends, which breaks the upload.
             try:
                 answer, _ = await _read_reply(call, SnapshotRestored)
-            except OperationError as error:  # to be raised outside, or it comes in a group
+            except OperationError as error:  # raise it outside, to avoid an ExceptionGroup
                 answer = error
             except _GONE:
                 pass
@@ -124,14 +124,14 @@ async def _send_archive(call: FileTransfer, archive: bytes) -> None:
             await call.send(encode_wrapper(StreamPayload(archive[start : start + PIECE_BYTES])))
         await call.send(encode_wrapper(StreamFailure(None, END)))
     except _GONE:
-        pass  # the reader of the answer learns why
+        pass  # the task that reads the reply reports the error
 
 
-async def _read_reply(call: FileTransfer, kind: type[Told]) -> tuple[Told, bytes]:
-    """The reply, and the bytes behind it that came with it.
+async def _read_reply(call: FileTransfer, kind: type[SnapshotReply]) -> tuple[SnapshotReply, bytes]:
+    """Read the reply and return it with the first bytes that follow it.
 
     Raises:
-        OperationError: It is a refusal, or none.
+        OperationError: The reply is an error or is malformed.
     """
     objects = ObjectSplitter()
     try:
@@ -151,17 +151,17 @@ async def _read_reply(call: FileTransfer, kind: type[Told]) -> tuple[Told, bytes
     return reply, found[1] or await call.receive()
 
 
-# --- answering ------------------------------------------------------------------------------------
+# --- server ---------------------------------------------------------------------------------------
 
 
 class SnapshotMethods:
-    """The two methods of one agent."""
+    """An agent's handlers for saving and restoring snapshots."""
 
     def __init__(self, agent: SnapshotAnswerer) -> None:
         self._agent = agent
 
     def handler(self, method: str) -> TransferHandler | None:
-        """Who serves a method; None if it is neither."""
+        """Return the handler for a snapshot method, or None for any other method."""
         return {SAVE: self._save, RESTORE: self._restore}.get(method)
 
     async def _save(self, request: bytes, call: FileTransfer, peer: Peer) -> None:
@@ -185,11 +185,11 @@ class SnapshotMethods:
 
 
 async def _receive_archive(call: FileTransfer) -> bytes:
-    """All payloads up to the end.
+    """Receive an archive, concatenating payloads up to the end marker.
 
     Raises:
-        RequestFailed: They end too early, or are too many.
-        MalformedMessage: They are none.
+        RequestFailed: The archive is truncated or too large.
+        MalformedMessage: A wrapper is invalid.
     """
     reader, size = WrapperReader(), 0
     pieces: list[bytes] = []
@@ -208,8 +208,8 @@ async def _receive_archive(call: FileTransfer) -> bytes:
     raise RequestFailed("failed to read stream: unexpected EOF", status=400)
 
 
-def _refusal(kind: type[Told], error: Exception) -> Told:
-    """The reply that tells an error."""
+def _refusal(kind: type[SnapshotReply], error: Exception) -> SnapshotReply:
+    """Build an error reply from an exception."""
     text = str(error)
     status = error.status if isinstance(error, RequestFailed) else 500
     for refusal in ACL_REFUSALS:

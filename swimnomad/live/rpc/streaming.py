@@ -1,8 +1,8 @@
-"""Streaming calls, both sides, without I/O.
+"""Sans-I/O framing of streaming calls, for both client and server.
 
-The caller names a method; the callee accepts it or tells an error and closes. Then the caller
-sends one request object, and the callee any number of wrappers: a payload each, or an error, which
-is the last. Either side closes to stop.
+The caller names a method, and the callee either accepts it or returns an error and closes. The
+caller then sends one request object, and the callee sends any number of wrappers, each with a
+payload or a final error. Either side may close to stop.
 
     caller  {"Method": "Agent.Monitor"}
     callee  {"Error": ""}
@@ -25,19 +25,19 @@ from swimnomad.protocol.wire.go_dialect import INT, Record, optional
 from swimnomad.protocol.wire.objects import OBJECT_BYTES_MAX, ObjectSplitter
 
 HANDSHAKE_BYTES_MAX: Final = 64 * 1024
-"""Longest header and longest answer to it."""
+"""Maximum size of a handshake header or its response."""
 
 
 class MethodAsked(Value, frozen=True):
-    """The caller named a method: answer with `accept` or `refuse`."""
+    """The caller requested a method; respond with `accept` or `refuse`."""
 
     method: str
 
 
 class RpcRequestReceived(Value, frozen=True):
-    """The request object behind an accepted handshake, as the bytes of one object.
+    """The encoded request that follows an accepted handshake.
 
-    `rest` are those that came with it.
+    `rest` holds any bytes received after it.
     """
 
     request: bytes
@@ -45,21 +45,21 @@ class RpcRequestReceived(Value, frozen=True):
 
 
 class HandshakeAnswered(Value, frozen=True):
-    """The callee's answer: an error, or empty for yes. `rest` goes to a `WrapperReader`."""
+    """The handshake response; `error` is empty on success. Pass `rest` to a `WrapperReader`."""
 
     error: str
     rest: bytes
 
 
 class StreamPayload(Value, frozen=True):
-    """One wrapper with payload; None is a heartbeat of plain streams."""
+    """A payload in a streaming call; None is a heartbeat."""
 
     data: bytes | None
     is_event: bool = False
 
 
 class StreamFailure(Value, frozen=True):
-    """The wrapper that ends a stream with an error; `code` is of the HTTP kind."""
+    """The error that ends a streaming call; `code` is an HTTP status code."""
 
     code: int | None
     message: str
@@ -100,7 +100,7 @@ _PAYLOAD_PREFIX: Final = b"\x82\xa5Error\xc0\xa7Payload"
 
 
 def encode_wrapper(wrapper: StreamPayload | StreamFailure) -> bytes:
-    """The bytes of one wrapper."""
+    """Encode a stream payload or error."""
     if isinstance(wrapper, StreamFailure):
         return _WRAPPER.encode(_Wrapper(wrapper, None))
     if wrapper.is_event:
@@ -109,10 +109,10 @@ def encode_wrapper(wrapper: StreamPayload | StreamFailure) -> bytes:
 
 
 class ServerHandshake:
-    """The callee's side up to the request; what comes later is for others to read.
+    """The server side of a streaming call, up to and including the request.
 
     Args:
-        request_bytes_max: Longest object accepted.
+        request_bytes_max: Maximum size of the request.
     """
 
     def __init__(self, request_bytes_max: int = OBJECT_BYTES_MAX) -> None:
@@ -122,11 +122,11 @@ class ServerHandshake:
         self._failure: MalformedMessage | None = None
 
     def receive(self, data: bytes) -> list[MethodAsked | RpcRequestReceived]:
-        """Take the next bytes; a caller who does not wait may send both parts at once.
+        """Consume bytes and return events; a caller may send header and request together.
 
         Raises:
-            MalformedMessage: At what is no handshake: close without an answer. Behind a whole
-                header it is raised by the next call.
+            MalformedMessage: The handshake is invalid; close without responding. If a valid header
+                precedes the error, the next call raises instead.
         """
         if self._failure is not None:
             raise self._failure
@@ -146,34 +146,34 @@ class ServerHandshake:
             self._is_done = True
             return RpcRequestReceived(item, rest)
         if len(item) > HANDSHAKE_BYTES_MAX:
-            raise MalformedMessage(f"a header of more than {HANDSHAKE_BYTES_MAX} bytes")
+            raise MalformedMessage(f"header exceeds {HANDSHAKE_BYTES_MAX} bytes")
         self._has_method = True
         return MethodAsked(_METHOD.decode_untrusted(item).method)
 
     def accept(self) -> bytes:
-        """The answer to a method that is offered."""
+        """Encode the response that accepts the method."""
         return _ANSWER.encode(_Answer(""))
 
     def refuse(self, text: str) -> bytes:
-        """The answer to one that is not; close behind it."""
+        """Encode the response that rejects the method; close the stream after sending it."""
         return _ANSWER.encode(_Answer(text or "unknown error"))
 
 
 class ClientHandshake:
-    """The caller's side up to the answer: send `header`, feed `receive`, send the request."""
+    """The client side of a streaming handshake: send `header`, then feed `receive`."""
 
     def __init__(self) -> None:
         self._objects = ObjectSplitter(HANDSHAKE_BYTES_MAX)
 
     def header(self, method: str) -> bytes:
-        """The bytes that open the conversation."""
+        """Encode the header that opens a streaming call."""
         return _METHOD.encode(_Method(method))
 
     def receive(self, data: bytes) -> HandshakeAnswered | None:
-        """Take the next bytes; the answer once it is whole. Not to be called behind it.
+        """Consume bytes and return the response once it is complete; do not call again.
 
         Raises:
-            MalformedMessage: At what is no answer.
+            MalformedMessage: The response is invalid.
         """
         found = self._objects.receive_first(data)
         if found is None:
@@ -182,10 +182,10 @@ class ClientHandshake:
 
 
 class WrapperReader:
-    """Reads what the callee sends behind the handshake.
+    """A parser for the wrappers that the server sends after the handshake.
 
     Args:
-        wrapper_bytes_max: Longest wrapper accepted.
+        wrapper_bytes_max: Maximum size of a wrapper.
     """
 
     def __init__(self, wrapper_bytes_max: int = OBJECT_BYTES_MAX) -> None:
@@ -194,11 +194,11 @@ class WrapperReader:
         self._failure: MalformedMessage | None = None
 
     def receive(self, data: bytes) -> list[StreamPayload | StreamFailure]:
-        """Take the next bytes; the wrappers they complete. A failure is the last.
+        """Consume bytes and return the completed wrappers; nothing follows a failure.
 
         Raises:
-            MalformedMessage: At what is no wrapper. Behind whole ones it is raised by the next
-                call.
+            MalformedMessage: A wrapper is invalid. If valid ones precede it, the next call raises
+                instead.
         """
         wrappers: list[StreamPayload | StreamFailure] = []
         if self._is_over:

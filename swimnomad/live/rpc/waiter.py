@@ -1,4 +1,4 @@
-"""The cheapest way for one task to wait until another has something for it."""
+"""A minimal single-task wake-up primitive, cheaper than `trio.Event`."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import trio
 
 
 class Waiter:
-    """A place where one task waits until it is woken."""
+    """A slot in which one task can sleep until it is woken."""
 
     __slots__ = ("_task",)
 
@@ -15,17 +15,17 @@ class Waiter:
 
     @property
     def is_taken(self) -> bool:
-        """Whether a task waits."""
+        """Whether a task is waiting."""
         return self._task is not None
 
     async def wait(self) -> None:
-        """Wait until `wake` is called; a wake-up before that counts for nothing."""
-        assert self._task is None, "one task waits"
+        """Wait until `wake` is called; earlier calls to `wake` are ignored."""
+        assert self._task is None, "another task is already waiting"
         self._task = trio.lowlevel.current_task()
         await trio.lowlevel.wait_task_rescheduled(self._give_up)
 
     def wake(self) -> None:
-        """Let the task go on, if one waits."""
+        """Wake the waiting task, if there is one."""
         if self._task is not None:
             task, self._task = self._task, None
             trio.lowlevel.reschedule(task)

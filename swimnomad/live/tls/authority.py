@@ -1,8 +1,8 @@
-"""Makes a certificate authority, and certificates for agents and their users.
+"""Generation of certificate authorities and of certificates for agents and CLI users.
 
-ECDSA over P-256, signed with SHA-256. The certificates have all that OpenSSL and Go check: basic
-constraints, key usages, key identifiers of subject and authority. This file reads no clock and no
-files: dates are passed in, PEM is returned.
+Keys are ECDSA P-256 and signatures use SHA-256. Certificates carry every extension that OpenSSL and
+Go check: basic constraints, key usages, and subject and authority key identifiers. This module does
+no I/O: callers pass in the dates and receive PEM.
 """
 
 from __future__ import annotations
@@ -31,10 +31,10 @@ from swimnomad.live.tls.names import DOMAIN, role_name
 
 COMMON_NAME_MAX = 64
 LABEL_MAX = 63
-"""Characters, of X.520 and of DNS."""
+"""Maximum length of a DNS label. `COMMON_NAME_MAX` comes from X.520."""
 
 _BACKDATING = timedelta(minutes=1)
-"""A certificate is valid from a little before it is made: clocks of machines differ."""
+"""How far certificates are backdated, to tolerate clock skew."""
 
 SigningKey = (
     ec.EllipticCurvePrivateKey
@@ -45,7 +45,7 @@ SigningKey = (
 
 
 class CertificateRole(Enum):
-    """The holder of a certificate."""
+    """The kind of entity that a certificate is issued to."""
 
     SERVER = "server"
     CLIENT = "client"
@@ -53,7 +53,7 @@ class CertificateRole(Enum):
 
     @property
     def usages(self) -> tuple[x509.ObjectIdentifier, ...]:
-        """Extended key usages. Agents listen and dial, commands only dial."""
+        """Extended key usages: agents are both servers and clients, the CLI only a client."""
         if self is CertificateRole.CLI:
             return (ExtendedKeyUsageOID.CLIENT_AUTH,)
         return (ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH)
@@ -67,22 +67,22 @@ class KeyPair(Value, frozen=True):
 
     @property
     def not_after(self) -> datetime:
-        """When the certificate expires; UTC."""
+        """The certificate's expiry time, in UTC."""
         return x509.load_pem_x509_certificate(self.certificate).not_valid_after_utc
 
 
 class Validity(Value, frozen=True):
-    """From when to when a certificate is valid; times with a zone."""
+    """A certificate's validity period, as timezone-aware times."""
 
     not_before: datetime
     not_after: datetime
 
     @classmethod
     def days(cls, now: datetime, days: int) -> Validity:
-        """From about now, for some days.
+        """Return a period from just before `now` until `days` days later.
 
         Raises:
-            UsageError: That is beyond what a certificate can say.
+            UsageError: The period ends after the year 9999.
         """
         try:
             return cls(now - _BACKDATING, now + timedelta(days=days))
@@ -91,15 +91,15 @@ class Validity(Value, frozen=True):
 
 
 def create_authority(validity: Validity, *, common_name: str = "", domain: str = DOMAIN) -> KeyPair:
-    """A new authority, which signs itself.
+    """Create a self-signed certificate authority.
 
     Args:
-        validity: When it is valid.
-        common_name: Its name; empty for one with its serial number, so that two can be told apart.
-        domain: Last label of the names it is for; part of the name that is given for an empty one.
+        validity: The validity period.
+        common_name: The CA's name. The default includes the serial number, to make it unique.
+        domain: The certificate domain, used in the default name.
 
     Raises:
-        UsageError: The name is too long, or no text for a certificate.
+        UsageError: The name is too long or contains non-printable characters.
     """
     key = ec.generate_private_key(ec.SECP256R1())
     serial = x509.random_serial_number()
@@ -130,26 +130,26 @@ def create_certificate(
     dns_names: Sequence[str] = (),
     ip_addresses: Sequence[str] = (),
 ) -> KeyPair:
-    """A certificate for a role in a region, signed by an authority.
+    """Create a certificate for a role in a region, signed by a CA.
 
-    Its names are `<role>.<region>.<domain>`, `localhost` and 127.0.0.1, then those that are given.
-    It does not outlive its authority.
+    It is valid for `<role>.<region>.<domain>`, `localhost`, 127.0.0.1 and any additional names
+    given. Its expiry is capped at the CA's.
 
     Args:
-        authority: The signer.
-        validity: When the certificate is valid.
-        role: The holder.
-        region: The region of that agent.
-        domain: Last label of its name; agents know only `nomad`.
-        dns_names: More names under which it may be reached.
-        ip_addresses: More addresses under which it may be reached.
+        authority: The signing CA.
+        validity: The validity period.
+        role: The role of the certificate's holder.
+        region: The holder's region.
+        domain: The last label of the name; agents accept only `nomad`.
+        dns_names: Additional DNS names.
+        ip_addresses: Additional IP addresses.
 
     Raises:
-        UsageError: A name or address is not one, or the authority cannot sign.
+        UsageError: A name or address is invalid, or the CA cannot sign.
     """
     issuer, signer = _open_authority(authority)
     if validity.not_before >= issuer.not_valid_after_utc:
-        raise UsageError(f"the authority expired on {issuer.not_valid_after_utc:%Y-%m-%d}")
+        raise UsageError(f"the CA certificate expired on {issuer.not_valid_after_utc:%Y-%m-%d}")
     if validity.not_after > issuer.not_valid_after_utc:
         validity = Validity(validity.not_before, issuer.not_valid_after_utc)
     common_name = _checked_name(role_name(role.value, region, domain))
@@ -199,7 +199,7 @@ def _builder(
 
 
 def _key_usage(*, certificates: bool) -> x509.KeyUsage:
-    """Signing certificates (and lists of revoked ones), or signing handshakes."""
+    """Return the key usage for a CA (certificates and CRLs) or a leaf (handshakes)."""
     return x509.KeyUsage(
         digital_signature=not certificates,
         content_commitment=False,
@@ -214,7 +214,7 @@ def _key_usage(*, certificates: bool) -> x509.KeyUsage:
 
 
 def _authority_identifier(issuer: x509.Certificate) -> x509.AuthorityKeyIdentifier:
-    """The issuer's own identifier of its key, which need not be a hash of the key."""
+    """Return the issuer's declared key identifier, which need not be a hash of its key."""
     try:
         extension = issuer.extensions.get_extension_for_class(x509.SubjectKeyIdentifier)
     except x509.ExtensionNotFound:
@@ -229,24 +229,24 @@ def _open_authority(authority: KeyPair) -> tuple[x509.Certificate, SigningKey]:
     try:
         certificate = x509.load_pem_x509_certificate(authority.certificate)
     except ValueError:
-        raise UsageError("the authority's certificate is no certificate in PEM form") from None
+        raise UsageError("the CA certificate is not a valid PEM certificate") from None
     try:
         key = load_pem_private_key(authority.key, password=None)
     except TypeError:
-        raise UsageError("the authority's key is encrypted with a password") from None
+        raise UsageError("the CA key is encrypted with a password") from None
     except (ValueError, UnsupportedAlgorithm):
-        raise UsageError("the authority's key is no private key in PEM form") from None
+        raise UsageError("the CA key is not a valid PEM private key") from None
     if not isinstance(key, SigningKey):
-        raise UsageError("the authority's key cannot sign certificates")
+        raise UsageError("the CA key cannot sign certificates")
     form = (Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     if key.public_key().public_bytes(*form) != certificate.public_key().public_bytes(*form):
-        raise UsageError("the authority's key is not that of its certificate")
+        raise UsageError("the CA key does not match the CA certificate")
     try:
         constraints = certificate.extensions.get_extension_for_class(x509.BasicConstraints)
     except (x509.ExtensionNotFound, ValueError):
         constraints = None
     if constraints is None or not constraints.value.ca:
-        raise UsageError("the authority's certificate is not that of an authority")
+        raise UsageError("the signing certificate is not a CA certificate")
     return certificate, key
 
 
@@ -260,25 +260,24 @@ def _pair(certificate: x509.Certificate, key: ec.EllipticCurvePrivateKey) -> Key
 def _distinguished(common_name: str) -> x509.Name:
     if not common_name.isprintable() or len(common_name) > COMMON_NAME_MAX:
         raise UsageError(
-            f"the name {common_name!r} is not allowed: at most {COMMON_NAME_MAX} printable "
-            "characters are"
+            f"invalid name {common_name!r}: expected at most {COMMON_NAME_MAX} printable characters"
         )
     return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, common_name)])
 
 
 def _checked_name(name: str) -> str:
-    """A DNS name as it is, also with a star as its first label.
+    """Validate and return a DNS name, which may start with a `*.` wildcard.
 
     Raises:
-        UsageError: It is none.
+        UsageError: The name is invalid.
     """
     labels = name.removeprefix("*.").split(".")
     for label in labels:
         letters = label.replace("-", "").replace("_", "")
         if not (letters.isascii() and letters.isalnum()) or len(label) > LABEL_MAX:
             raise UsageError(
-                f"{name!r} is no DNS name: allowed are labels of 1 to {LABEL_MAX} letters, "
-                "digits, - and _, with dots between them"
+                f"{name!r} is not a valid DNS name: expected dot-separated labels of 1 to "
+                f"{LABEL_MAX} letters, digits, - or _"
             )
     return name
 

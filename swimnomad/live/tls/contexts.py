@@ -1,12 +1,12 @@
-"""TLS contexts made from the `tls` block, and their renewal.
+"""Reloadable SSL contexts built from the `tls` block.
 
-`AgentTls` has one object for each use. `reload` replaces the context inside, so certificates can be
-renewed without a restart. Users of such an object ask it for the context at each new connection and
-never keep it. Existing connections are not changed.
+`AgentTls` holds one wrapper per use, and `reload` swaps the context inside each, so certificates
+can be renewed without a restart. Callers must fetch the context for every new connection. Existing
+connections are unaffected.
 
-RPC needs certificates at both ends. OpenSSL checks the chain and, for outgoing connections, the
-name. A listener also checks the role in the name. That happens after the handshake, before a byte
-is read, because OpenSSL's own hook is not available in Python.
+RPC uses mutual TLS. OpenSSL verifies the chain and, for outgoing connections, the host name. The
+listener also checks the role in the certificate name. This runs after the handshake and before
+reading any data, because Python does not expose OpenSSL's verify callback.
 """
 
 from __future__ import annotations
@@ -45,11 +45,11 @@ class Connected(Protocol):
 
 
 class TlsServer:
-    """TLS of a listener.
+    """The TLS state of a listener.
 
     Attributes:
-        context: For the next connection; None while TLS is off.
-        required: Whether plain connections are refused.
+        context: The context for new connections; None while TLS is off.
+        required: Whether plaintext connections are rejected.
     """
 
     def __init__(self) -> None:
@@ -73,23 +73,23 @@ class TlsServer:
 
 
 class Dialling(NamedTuple):
-    """How to speak TLS to a server: the context, and the name it must have (None for any)."""
+    """The context for an outgoing connection and the expected server name (None for any)."""
 
     context: ssl.SSLContext
     server_hostname: str | None
 
 
 class TlsClient:
-    """TLS of outgoing connections."""
+    """The TLS state for outgoing connections."""
 
     def __init__(self) -> None:
         self._context: ssl.SSLContext | None = None
 
     def context_for(self, region: str) -> Dialling | None:
-        """How to connect to a server of a region; None while TLS is off.
+        """Return the TLS parameters for dialling a server in `region`, or None if TLS is off.
 
         Raises:
-            CertificateRefused: No certificate can have the name that this region's must have.
+            CertificateRefused: The region name cannot appear in a certificate.
         """
         if self._context is None:
             return None
@@ -99,7 +99,7 @@ class TlsClient:
         try:
             name.encode("idna")
         except UnicodeError:
-            text = f"no certificate can have the name {name!r} of the region's servers"
+            text = f"the region's server name {name!r} is not valid in a certificate"
             raise CertificateRefused(text) from None
         return Dialling(self._context, name)
 
@@ -108,22 +108,22 @@ class TlsClient:
 
 
 class AgentTls:
-    """TLS of one agent.
+    """All TLS state of an agent.
 
     Attributes:
-        http: For the HTTP listener; its `required` means nothing, since HTTPS is never optional.
+        http: For the HTTP listener; `required` is ignored, since HTTPS is never optional.
         rpc_server: For the RPC listener.
         rpc_client: For outgoing RPC connections.
-        checksum: Of the files as they were last read.
-        own: The certificates that this agent needs to be trusted; none while TLS is off.
+        checksum: Checksum of the files when they were last read.
+        own: The agent's certificate chain; empty while TLS is off.
         on_change: Called after `reload` has changed something.
     """
 
     def __init__(self, config: AgentConfig) -> None:
-        """Read the files of the configuration.
+        """Load the certificate files named in the configuration.
 
         Raises:
-            ConfigError: They cannot be used; the text names the key and the file.
+            ConfigError: A file is unusable. The message names the key and the file.
         """
         self._region = config.region
         self.http = TlsServer()
@@ -136,16 +136,16 @@ class AgentTls:
         self.reload(config)
 
     def reload(self, config: AgentConfig) -> bool:
-        """Read the files again; new connections use their present contents.
+        """Reload the certificate files for use by new connections.
 
         Args:
-            config: As it is now; only its `tls` counts. TLS may be switched on and off too.
+            config: The current configuration; only `tls` is read. It may turn TLS on or off.
 
         Returns:
             Whether anything has changed.
 
         Raises:
-            ConfigError: The files cannot be used. Everything stays as it was.
+            ConfigError: A file is unusable. The previous contexts remain in effect.
         """
         tls = config.tls
         tls.validate()
@@ -180,7 +180,7 @@ def _server_context(tls: TlsConfig, authorities: str, verify: bool) -> ssl.SSLCo
     _configure(context, tls, authorities if verify else "")
     if verify:
         context.verify_mode = ssl.CERT_REQUIRED
-    # Python prefers the server's order of suites unless told otherwise; Nomad the client's.
+    # Python defaults to the server's cipher order; Nomad defaults to the client's.
     if tls.tls_prefer_server_cipher_suites:
         context.options |= ssl.OP_CIPHER_SERVER_PREFERENCE
     else:
@@ -201,7 +201,7 @@ def _client_context(tls: TlsConfig, authorities: str) -> ssl.SSLContext:
 
 
 def _configure(context: ssl.SSLContext, tls: TlsConfig, authorities: str) -> None:
-    """What both ends have in common: versions, suites, certificate, authorities."""
+    """Apply the versions, cipher suites, certificate and CAs common to both ends."""
     version = tls.tls_min_version or "tls12"
     suites = ":".join(CIPHER_SUITES[name] for name in split_suites(tls.tls_cipher_suites))
     with warnings.catch_warnings():
@@ -218,11 +218,11 @@ def _configure(context: ssl.SSLContext, tls: TlsConfig, authorities: str) -> Non
         text = "tls.tls_cipher_suites has no suite that this machine's OpenSSL allows"
         raise ConfigError(text) from None
     try:
-        # With a password OpenSSL never asks for one on the terminal.
+        # Passing a password callback stops OpenSSL from prompting on the terminal.
         context.load_cert_chain(tls.cert_file, tls.key_file, password=lambda: "")
     except (OSError, ssl.SSLError, ValueError) as error:
         why = describe_failure(error)
-        text = f"tls.cert_file cannot be used: {tls.cert_file}: OpenSSL says: {why}"
+        text = f"tls.cert_file cannot be used: {tls.cert_file}: OpenSSL error: {why}"
         raise ConfigError(text) from None
     if authorities:
         # As in Go, whatever is in the file is trusted: an intermediate authority need not come
@@ -232,5 +232,5 @@ def _configure(context: ssl.SSLContext, tls: TlsConfig, authorities: str) -> Non
             context.load_verify_locations(cadata=authorities)
         except (ssl.SSLError, ValueError) as error:
             why = describe_failure(error)
-            text = f"tls.ca_file cannot be used: {tls.ca_file}: OpenSSL says: {why}"
+            text = f"tls.ca_file cannot be used: {tls.ca_file}: OpenSSL error: {why}"
             raise ConfigError(text) from None

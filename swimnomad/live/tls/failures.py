@@ -1,7 +1,7 @@
-"""Why a TLS connection failed, as one sentence for the log.
+"""One-sentence explanations of TLS failures, for the log.
 
-OpenSSL's texts do not say at which end something is wrong. In these sentences *the peer's
-certificate* was refused here, *our certificate* was refused by the peer.
+OpenSSL's messages do not say which end is at fault. In these, "the peer's certificate" was rejected
+locally and "our certificate" was rejected by the peer.
 """
 
 from __future__ import annotations
@@ -15,32 +15,33 @@ WRONG_ROLE = "invalid role or region for certificate"
 
 
 class CertificateRefused(SwimnomadError):
-    """A valid certificate does not permit this."""
+    """The peer's certificate is valid but not authorized for this connection."""
 
 
 UNKNOWN_AUTHORITY = "the peer's certificate is signed by an unknown authority"
-NO_CERTIFICATE = "the peer gave no certificate"
+NO_CERTIFICATE = "the peer presented no certificate"
 EXPIRED = "the peer's certificate has expired"
-NOT_YET_VALID = "the peer's certificate is not valid yet; compare the clocks"
-NOT_TLS = "the peer does not speak TLS: what it sent is no TLS record"
+NOT_YET_VALID = "the peer's certificate is not valid yet; check for clock skew"
+NOT_TLS = "the peer does not speak TLS: received data that is not a TLS record"
 PLAIN_HTTP = "the peer sent a plain HTTP request to a TLS port"
 CLOSED = "the peer closed the connection during the TLS handshake"
 
+# `cli.common.https` picks its hints by matching phrases in these messages.
 _BY_VERIFY_CODE: Mapping[int, str] = {
-    7: UNKNOWN_AUTHORITY,  # the signature is not that of the authority with this name
-    18: "the peer's certificate is signed by itself and by no known authority",
+    7: UNKNOWN_AUTHORITY,  # the CA name matches but the signature does not
+    18: "the peer's certificate is signed by itself, not by a trusted authority",
     19: UNKNOWN_AUTHORITY,
     20: UNKNOWN_AUTHORITY,
     21: UNKNOWN_AUTHORITY,
     9: NOT_YET_VALID,
     10: EXPIRED,
     23: "the peer's certificate is revoked",
-    24: "the peer's certificate is signed by one that is no authority",
-    26: "the peer's certificate is for another use: a dialler's needs the extended key usage "
-    "clientAuth, a listener's serverAuth",
-    79: "the peer's certificate is signed by one that is no authority",
+    24: "the peer's certificate is signed by a certificate that is not a CA",
+    26: "the peer's certificate has the wrong extended key usage: clients need clientAuth, "
+    "servers need serverAuth",
+    79: "the peer's certificate is signed by a certificate that is not a CA",
 }
-"""OpenSSL's X509_V_ERR numbers, of include/openssl/x509_vfy.h."""
+"""Messages by X509_V_ERR code (OpenSSL, include/openssl/x509_vfy.h)."""
 
 _BY_REASON: Mapping[str, str] = {
     "PEER_DID_NOT_RETURN_A_CERTIFICATE": NO_CERTIFICATE,
@@ -52,25 +53,25 @@ _BY_REASON: Mapping[str, str] = {
     "PACKET_LENGTH_TOO_LONG": NOT_TLS,
     "BAD_RECORD_TYPE": NOT_TLS,
     "UNEXPECTED_EOF_WHILE_READING": CLOSED,
-    "UNSUPPORTED_PROTOCOL": "the peer does not speak a TLS version that is allowed here",
-    "VERSION_TOO_LOW": "the peer does not speak a TLS version that is allowed here",
-    "NO_PROTOCOLS_AVAILABLE": "no TLS version is allowed here",
-    "NO_SHARED_CIPHER": "the peer offers no cipher suite that is allowed here",
+    "UNSUPPORTED_PROTOCOL": "the peer supports none of the enabled TLS versions",
+    "VERSION_TOO_LOW": "the peer supports none of the enabled TLS versions",
+    "NO_PROTOCOLS_AVAILABLE": "no TLS version is enabled",
+    "NO_SHARED_CIPHER": "the peer offers none of the enabled cipher suites",
     "TLSV1_ALERT_UNKNOWN_CA": "the peer does not know the authority that signed our certificate",
     "TLSV13_ALERT_CERTIFICATE_REQUIRED": "the peer wants a certificate and was given none",
     "SSLV3_ALERT_BAD_CERTIFICATE": "the peer refused our certificate",
     "SSLV3_ALERT_CERTIFICATE_EXPIRED": "the peer says that our certificate has expired",
     "SSLV3_ALERT_CERTIFICATE_REVOKED": "the peer says that our certificate is revoked",
     "SSLV3_ALERT_CERTIFICATE_UNKNOWN": "the peer refused our certificate",
-    "SSLV3_ALERT_UNSUPPORTED_CERTIFICATE": "the peer says that our certificate is for another use",
-    "SSLV3_ALERT_HANDSHAKE_FAILURE": "the peer refused the handshake: it wants a certificate that "
-    "was not given, or a version or cipher suite that is not allowed here",
+    "SSLV3_ALERT_UNSUPPORTED_CERTIFICATE": "the peer does not support our certificate type",
+    "SSLV3_ALERT_HANDSHAKE_FAILURE": "the peer refused the handshake: it requires a client "
+    "certificate, or a TLS version or cipher suite that is not enabled",
     "TLSV1_ALERT_PROTOCOL_VERSION": "the peer does not allow our TLS version",
     "TLSV1_ALERT_INSUFFICIENT_SECURITY": "the peer does not allow our cipher suites",
     "TLSV1_ALERT_ACCESS_DENIED": "the peer denied access",
-    "TLSV1_UNRECOGNIZED_NAME": "the peer does not know the name it was called by",
+    "TLSV1_UNRECOGNIZED_NAME": "the peer does not recognize the requested server name",
 }
-"""Our texts by OpenSSL's reasons. Those with ALERT come from the peer."""
+"""Messages by OpenSSL reason code. The ALERT reasons are sent by the peer."""
 
 _REFUSALS = frozenset(
     reason for reason in _BY_REASON if "ALERT" in reason or reason == "TLSV1_UNRECOGNIZED_NAME"
@@ -78,12 +79,12 @@ _REFUSALS = frozenset(
 
 
 def describe_failure(error: BaseException, *, name: str = "") -> str:
-    """One sentence, without a stop, about a handshake or connection that failed.
+    """Describe a failed TLS handshake or connection in one sentence, with no final period.
 
     Args:
-        error: What was raised: an `ssl.SSLError`, a `CertificateRefused`, or an exception that
-            one of them caused (as `trio.BrokenResourceError` and httpx's errors are).
-        name: The name that the peer's certificate had to have, if one was asked for.
+        error: An `ssl.SSLError`, a `CertificateRefused`, or an exception caused by one, such as
+            `trio.BrokenResourceError` or an httpx error.
+        name: The name expected in the peer's certificate, if any.
     """
     for cause in _causes(error):
         match cause:
@@ -103,10 +104,10 @@ def describe_failure(error: BaseException, *, name: str = "") -> str:
 
 
 def is_refusal(error: BaseException) -> bool:
-    """Whether the peer answered with a TLS alert that ends a handshake.
+    """Return whether the peer aborted the handshake with a TLS alert.
 
-    With TLS 1.3 a client gets it at its first read. It may have sent a request by then, which the
-    peer has not read.
+    With TLS 1.3, a client sees the alert on its first read. It may already have sent a request, but
+    the peer has not read it.
     """
     return any(
         isinstance(cause, ssl.SSLError) and _reason(cause) in _REFUSALS for cause in _causes(error)
@@ -114,10 +115,10 @@ def is_refusal(error: BaseException) -> bool:
 
 
 def unsent_alert(connection: object) -> bytes:
-    """The alert that a broken `trio.SSLStream` has not sent; empty if there is none.
+    """Return the alert left unsent in a broken `trio.SSLStream`, or b"" if there is none.
 
-    Send it once on the stream inside. Without it the peer sees only the end of the connection, and
-    its log cannot name the reason.
+    The caller should send it on the underlying stream. Otherwise the peer sees only a closed
+    connection and cannot log the reason.
     """
     # Trio has no public access to it.
     outgoing = getattr(connection, "_outgoing", None)
@@ -125,9 +126,9 @@ def unsent_alert(connection: object) -> bytes:
 
 
 def tls_error_in(error: BaseException) -> ssl.SSLError | None:
-    """The TLS error that an exception is, or that caused it; None if it has nothing to do with TLS.
+    """Return the TLS error in an exception's chain of causes, or None.
 
-    A peer that just closed the connection is not one: that happens without TLS too.
+    A plain EOF does not count, since it also occurs without TLS.
     """
     for cause in _causes(error):
         if isinstance(cause, ssl.SSLError) and not isinstance(cause, ssl.SSLEOFError):
@@ -136,13 +137,13 @@ def tls_error_in(error: BaseException) -> ssl.SSLError | None:
 
 
 def _causes(error: BaseException) -> Iterator[BaseException]:
-    """An exception and what led to it, the latest first."""
+    """Yield an exception and its chain of causes, outermost first."""
     seen: list[BaseException] = []
     current: BaseException | None = error
     while current is not None and not any(current is other for other in seen):
         yield current
         seen.append(current)
-        # Also a context that is hidden from tracebacks: httpcore hides all of them.
+        # Follow suppressed contexts too: httpcore suppresses all of them.
         current = current.__cause__ or current.__context__
 
 
@@ -155,7 +156,7 @@ def _describe_verification(error: ssl.SSLCertVerificationError, name: str) -> st
 
 
 def _reason(error: ssl.SSLError) -> str:
-    """OpenSSL's name for it; empty if it was not OpenSSL that raised."""
+    """Return OpenSSL's reason code, or "" if the error did not come from OpenSSL."""
     return getattr(error, "reason", None) or ""
 
 

@@ -1,7 +1,7 @@
-"""Reads the files of the `tls` block and names what is wrong with them.
+"""Reading and validation of the PEM files named in the `tls` block.
 
-OpenSSL reads them again by path. Its own errors do not name the cause, and it would ask for the
-password of an encrypted key on the terminal.
+OpenSSL reads the files again by path. They are checked here first because OpenSSL's errors are
+vague, and it would prompt on the terminal for the password of an encrypted key.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ FILE_BYTES_MAX = 1024 * 1024
 
 
 class OwnCertificate(Value, frozen=True):
-    """A certificate of this agent, or of an authority that signed it. Times are UTC."""
+    """The source file and validity period (UTC) of a certificate in the agent's chain."""
 
     file: str
     not_before: datetime
@@ -39,9 +39,9 @@ class OwnCertificate(Value, frozen=True):
 class TlsFiles(Value, frozen=True):
     """The files of a `tls` block, read and checked.
 
-    `authorities` is the text of `ca_file`, empty if it is not set. `checksum` is the MD5 of all of
-    them, in hexadecimal: Nomad shows it, to tell whether agents have the same files. `own` are the
-    agent's certificate, those that come with it, and the authority of the last.
+    `authorities` is the text of `ca_file`, or empty. `checksum` is the hex MD5 of all the files,
+    which Nomad shows so that agents can be compared. `own` is the agent's certificate chain,
+    including the issuing CA.
     """
 
     authorities: str
@@ -50,10 +50,10 @@ class TlsFiles(Value, frozen=True):
 
 
 def read_files(tls: TlsConfig) -> TlsFiles:
-    """Read the files that are named, and check that they can be used together.
+    """Read the configured PEM files and check that they are consistent.
 
     Raises:
-        ConfigError: Naming the key and the file, and what is wrong with it.
+        ConfigError: A file is unusable. The message names the key and the file.
     """
     digest = hashlib.md5(usedforsecurity=False)
     authorities = b""
@@ -72,10 +72,10 @@ def read_files(tls: TlsConfig) -> TlsFiles:
         _check_pair(tls, chain[0], key)
         own = [_described(tls.cert_file, one) for one in chain]
         if issuers := [one for one in trusted if one.subject == chain[-1].issuer]:
-            # There may be an old and a new one of the same name.
+            # During CA rotation, an old and a new CA may share a name.
             issuer = max(issuers, key=lambda one: one.not_valid_after_utc)
             own.append(_described(tls.ca_file, issuer))
-    # Between certificates there may be anything: a byte-order mark, a name with an umlaut.
+    # Text between certificates may be non-ASCII, such as a BOM or an accented name.
     return TlsFiles(authorities.decode("ascii", "ignore"), digest.hexdigest(), tuple(own))
 
 
@@ -87,11 +87,11 @@ def _read(key: str, path: str) -> bytes:
         why = error_text(error) if isinstance(error, OSError) else str(error)
         raise ConfigError(f"{key} cannot be read: {path}: {why}") from None
     if len(data) > FILE_BYTES_MAX:
-        raise ConfigError(f"{key} cannot be used: {path} has more than {FILE_BYTES_MAX} bytes")
+        raise ConfigError(f"{key} cannot be used: {path} is larger than {FILE_BYTES_MAX} bytes")
     is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     if is_wide or (b"\r" in data and b"\n" not in data):
-        found = "text in UTF-16" if is_wide else "lines that end with CR"
-        allowed = "save the file as UTF-8 with lines that end with LF"
+        found = "UTF-16 encoding" if is_wide else "CR line endings"
+        allowed = "save the file as UTF-8 with LF line endings"
         raise ConfigError(
             f"{key} cannot be used: {path} has {found}, which OpenSSL cannot read; {allowed}"
         )
@@ -102,7 +102,7 @@ def _parse_certificates(key: str, path: str, data: bytes) -> list[x509.Certifica
     try:
         return x509.load_pem_x509_certificates(data)
     except ValueError:
-        text = f"{key} cannot be used: {path} holds no certificate in PEM form"
+        text = f"{key} cannot be used: {path} contains no PEM certificate"
         raise ConfigError(text) from None
 
 
@@ -117,14 +117,14 @@ def _check_pair(tls: TlsConfig, certificate: x509.Certificate, key_data: bytes) 
         text = f"tls.key_file cannot be used: {tls.key_file} is encrypted with a password"
         raise ConfigError(text) from None
     except (ValueError, UnsupportedAlgorithm):
-        text = f"tls.key_file cannot be used: {tls.key_file} holds no private key in PEM form"
+        text = f"tls.key_file cannot be used: {tls.key_file} contains no PEM private key"
         raise ConfigError(text) from None
     form = (Encoding.DER, PublicFormat.SubjectPublicKeyInfo)
     public = certificate.public_key()
     if private.public_key().public_bytes(*form) != public.public_bytes(*form):
         raise ConfigError(
-            f"tls.key_file does not belong to tls.cert_file: the key in {tls.key_file} is not that "
-            f"of the certificate in {tls.cert_file}"
+            f"tls.key_file does not match tls.cert_file: {tls.key_file} is not the key for "
+            f"the certificate in {tls.cert_file}"
         )
     suites = split_suites(tls.tls_cipher_suites)
     is_ecdsa = isinstance(public, ec.EllipticCurvePublicKey)

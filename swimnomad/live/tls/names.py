@@ -1,7 +1,7 @@
-"""Roles and regions in the names of certificates.
+"""Role and region checks on certificate names.
 
 A server's certificate has the name `server.<region>.nomad`, a client's `client.<region>.nomad`.
-Without this check, the certificate of any client would permit to act as a server.
+Without this check, any client certificate could be used to impersonate a server.
 
 Source: nomad v1.0.4, nomad/server.go, validateRPCRegionPeer.
 """
@@ -14,14 +14,14 @@ DOMAIN = "nomad"
 
 
 def role_name(role: str, region: str, domain: str = DOMAIN) -> str:
-    """The name of a role in a region, as `server.global.nomad`."""
+    """Return the certificate name for a role in a region, such as `server.global.nomad`."""
     return f"{role}.{region}.{domain}"
 
 
 def may_call(names: Iterable[str], region: str) -> bool:
-    """Whether one of a peer's names lets it call a server of `region`.
+    """Return whether any of a peer's certificate names may call a server in `region`.
 
-    Clients may only call their own region; servers any, since regions talk to each other.
+    Clients may call only their own region. Servers may call any region, for federation.
     """
     return any(_may_call(name, region) for name in names)
 
@@ -34,10 +34,10 @@ def _may_call(name: str, region: str) -> bool:
 
 
 def names_of(certificate: Mapping[str, object] | None) -> Iterator[str]:
-    """The names in a certificate: DNS names, then common names.
+    """Yield a certificate's DNS names, then its common names.
 
     Args:
-        certificate: As `SSLSocket.getpeercert()` gives it; None and an empty one have no names.
+        certificate: The result of `SSLSocket.getpeercert()`; may be None or empty.
     """
     if not certificate:
         return

@@ -1,7 +1,7 @@
-"""Nomad's API: each record and each operation, declared once. One subject a file.
+"""Declarations of Nomad's API records and operations, one subject per file.
 
-From a declaration follow the MessagePack of the RPC port, the JSON of the HTTP port, the types in
-the OpenAPI description, the right that is asked for and the RPC method.
+Each declaration determines the RPC method, its MessagePack and JSON encodings, its OpenAPI types
+and the permission it requires. Start with `operations.py`, then `fields.py`.
 """
 
 from swimnomad.nomad.api import (

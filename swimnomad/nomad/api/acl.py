@@ -1,6 +1,6 @@
-"""ACL policies and tokens, and what is asked and told about them.
+"""ACL policies and tokens, and the operations on them.
 
-Facts: nomad v1.0.4, nomad/structs/structs.go, nomad/acl_endpoint.go.
+Source: nomad v1.0.4, nomad/structs/structs.go, nomad/acl_endpoint.go.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def _digest(*parts: str) -> bytes:
 
 
 class ListedPolicy(ApiRecord, frozen=True, kw_only=True):
-    """An ACL policy as listings show it."""
+    """An ACL policy summary, as returned by list operations."""
 
     name: Clean = ""
     description: Clean = ""
@@ -45,7 +45,7 @@ class ListedPolicy(ApiRecord, frozen=True, kw_only=True):
 
 
 class Policy(ApiRecord, frozen=True, kw_only=True):
-    """An ACL policy: rules under a name."""
+    """An ACL policy: a named set of rules."""
 
     name: Clean = ""
     description: Clean = ""
@@ -55,7 +55,7 @@ class Policy(ApiRecord, frozen=True, kw_only=True):
     modify_index: Index = 0
 
     def hashed(self) -> Policy:
-        """The same with the digest of its contents."""
+        """Return a copy with `hash` computed from the policy's contents."""
         digest = _digest(self.name, self.description, self.rules)
         return msgspec.structs.replace(self, hash=digest)
 
@@ -65,7 +65,7 @@ _ExpirationTime = Annotated[TimeNs | None, Named("ExpirationTime"), LATER, OPTIO
 
 
 class ListedToken(ApiRecord, frozen=True, kw_only=True):
-    """An ACL token as listings show it."""
+    """An ACL token summary without the secret, as returned by list operations."""
 
     accessor_id: Clean = ""
     name: Clean = ""
@@ -80,7 +80,7 @@ class ListedToken(ApiRecord, frozen=True, kw_only=True):
 
 
 class Token(ApiRecord, frozen=True, kw_only=True):
-    """An ACL token: a secret that stands for policies, or for everything (`management`).
+    """An ACL token: a secret that grants a set of policies, or full access (`management`).
 
     `expiration_ttl` is the requested lifetime; only `expiration_time_ns` decides when it expires.
     """
@@ -103,27 +103,27 @@ class Token(ApiRecord, frozen=True, kw_only=True):
         return 0 < (self.expiration_time_ns or 0) <= wall_time * NANOSECONDS
 
     def hashed(self) -> Token:
-        """The same with the digest of its contents."""
+        """Return a copy with `hash` computed from the token's contents."""
         reach = "global" if self.is_global else "local"
         digest = _digest(self.name, self.type, *(self.policies or ()), reach)
         return msgspec.structs.replace(self, hash=digest)
 
 
 class WrittenAt(ApiRecord, frozen=True, kw_only=True):
-    """Index of a write."""
+    """The Raft index at which a write was applied."""
 
     index: int = 0
 
 
 class TokensWritten(WrittenAt, frozen=True, kw_only=True):
-    """Tokens as they were written, with the secrets that were drawn."""
+    """The tokens as stored, including any generated secrets."""
 
     tokens: tuple[Token, ...] | None = None
 
 
 @operation("ACL.Bootstrap", None)
 class ACLBootstrap(Write[TokensWritten], frozen=True, kw_only=True):
-    """Make the first token, which may do everything."""
+    """Create the initial management token."""
 
     token_: Annotated[None, Named("Token")] = None
     reset_index: int = 0
@@ -132,7 +132,7 @@ class ACLBootstrap(Write[TokensWritten], frozen=True, kw_only=True):
 
 @operation("ACL.UpsertPolicies", Right.MANAGEMENT)
 class ACLUpsertPolicies(Write[WrittenAt], frozen=True, kw_only=True):
-    """Write policies."""
+    """Create or update policies."""
 
     policies: tuple[Policy, ...] | None = None
 
@@ -145,48 +145,48 @@ class ACLDeletePolicies(Write[WrittenAt], frozen=True, kw_only=True):
 
 
 class PolicyFound(Answered, frozen=True, kw_only=True):
-    """A policy; None if there is none."""
+    """The requested policy, or None if it does not exist."""
 
     policy: Policy | None = None
 
 
-# Which policies and tokens a caller may read depends on whose they are: the handlers check that.
+# Read access depends on the caller's own token and policies, so the handlers check it.
 
 
 @operation("ACL.GetPolicy", None)
 class ACLGetPolicy(Read[PolicyFound], frozen=True, kw_only=True):
-    """What does this policy say?"""
+    """Read a policy."""
 
     name: str = ""
 
 
 class PoliciesFound(Answered, frozen=True, kw_only=True):
-    """Those of the policies that exist, by name."""
+    """The requested policies that exist, by name."""
 
     policies: Mapping[str, Policy] | None = None
 
 
 @operation("ACL.GetPolicies", None)
 class ACLGetPolicies(Read[PoliciesFound], frozen=True, kw_only=True):
-    """What do these policies say?"""
+    """Read several policies by name."""
 
     names: tuple[str, ...] | None = None
 
 
 class PoliciesListed(Answered, frozen=True, kw_only=True):
-    """Policies in the order of their names."""
+    """Policies, sorted by name."""
 
     policies: tuple[ListedPolicy, ...] = ()
 
 
 @operation("ACL.ListPolicies", None, http="GET /v1/acl/policies")
 class ACLListPolicies(Read[PoliciesListed], frozen=True, kw_only=True):
-    """Policies whose names begin with `prefix`; all unless it is given."""
+    """List policies, optionally filtered by name prefix."""
 
 
 @operation("ACL.UpsertTokens", Right.MANAGEMENT)
 class ACLUpsertTokens(Write[TokensWritten], frozen=True, kw_only=True):
-    """Write tokens. One without an accessor is new, and gets one with a secret."""
+    """Create or update tokens. A token without an accessor ID gets a new ID and secret."""
 
     tokens: tuple[Token, ...] | None = None
 
@@ -199,7 +199,7 @@ class ACLDeleteTokens(Write[WrittenAt], frozen=True, kw_only=True):
 
 
 class TokenFound(Answered, frozen=True, kw_only=True):
-    """A token; None if there is none.
+    """The requested token, or None if it does not exist.
 
     A secret that has expired resolves to None, with `is_expired`: a client of an older version
     would accept the token if it received it.
@@ -211,39 +211,39 @@ class TokenFound(Answered, frozen=True, kw_only=True):
 
 @operation("ACL.GetToken", None)
 class ACLGetToken(Read[TokenFound], frozen=True, kw_only=True):
-    """What is known of a token?"""
+    """Read a token by accessor ID."""
 
     accessor_id: str = ""
 
 
 @operation("ACL.ResolveToken", None)
 class ACLResolveToken(Read[TokenFound], frozen=True, kw_only=True):
-    """Whose secret is this? What clients ask when somebody shows them a token."""
+    """Look up a token by its secret. Client agents use this to authenticate requests."""
 
     secret_id: str = ""
 
 
 class TokensFound(Answered, frozen=True, kw_only=True):
-    """Those of the tokens that exist, by accessor, with their secrets."""
+    """The requested tokens that exist, with their secrets, by accessor ID."""
 
     tokens: Mapping[str, Token] | None = None
 
 
 @operation("ACL.GetTokens", Right.MANAGEMENT)
 class ACLGetTokens(Read[TokensFound], frozen=True, kw_only=True):
-    """What is known of these tokens? What regions ask that copy them."""
+    """Read several tokens by accessor ID. Other regions use this for replication."""
 
     accessor_ids: Annotated[tuple[str, ...] | None, Named("AccessorIDS")] = None
 
 
 class TokensListed(Answered, frozen=True, kw_only=True):
-    """Tokens in the order of their accessors; listings do not show secrets."""
+    """Token summaries without secrets, sorted by accessor ID."""
 
     tokens: tuple[ListedToken, ...] = ()
 
 
 @operation("ACL.ListTokens", Right.MANAGEMENT, http="GET /v1/acl/tokens")
 class ACLListTokens(Read[TokensListed], frozen=True, kw_only=True):
-    """Tokens whose accessors begin with `prefix`; all unless it is given."""
+    """List tokens, optionally filtered by accessor ID prefix."""
 
     global_only: bool = False

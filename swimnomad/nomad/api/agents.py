@@ -1,6 +1,6 @@
-"""What one particular agent is asked: its host, its log, profiles of its process.
+"""Operations that target one agent: host information, logs and profiles.
 
-Facts: nomad v1.0.4, nomad/structs/structs.go, client/structs/structs.go, client/stats/host.go.
+Source: nomad v1.0.4, nomad/structs/structs.go, client/structs/structs.go, client/stats/host.go.
 """
 
 from __future__ import annotations
@@ -13,17 +13,17 @@ from swimnomad.nomad.api.operations import Answered, Right, Targeted, operation
 
 
 class DiskUse(ApiRecord, frozen=True):
-    """Size of a file system, and what of it is not free for everyone, in MiB."""
+    """The size and usage of a file system in MiB, counting reserved space as used."""
 
     disk_mb: Int
     used_mb: Int
 
 
 class HostData(ApiRecord, frozen=True):
-    """The host of an agent, as support people want to see it; secrets are masked.
+    """Diagnostic information about an agent's host, with secrets redacted.
 
-    `os` is the text of uname, `network` one map per interface address, `disk` the file systems by
-    mount point.
+    `os` is the output of uname, `network` has one map per interface address, and `disk` lists file
+    systems by mount point.
     """
 
     os: str
@@ -35,7 +35,7 @@ class HostData(ApiRecord, frozen=True):
 
 
 class HostFound(ApiRecord, frozen=True):
-    """Which agent answered, and its host."""
+    """The ID of the responding agent and information about its host."""
 
     agent_id: str
     host_data: HostData
@@ -43,11 +43,11 @@ class HostFound(ApiRecord, frozen=True):
 
 @operation("Agent.Host", Right.AGENT_READ)
 class AgentHost(Targeted[HostFound], frozen=True, kw_only=True):
-    """What does the host look like?"""
+    """Read diagnostic information about an agent's host."""
 
 
 class Profile(ApiRecord, frozen=True):
-    """Which agent was profiled, the profile, and the HTTP headers that say what it is."""
+    """A profile, with the profiled agent's ID and the HTTP headers to serve it with."""
 
     agent_id: str
     payload: bytes | None
@@ -56,10 +56,10 @@ class Profile(ApiRecord, frozen=True):
 
 @operation("Agent.Profile", Right.AGENT_WRITE)
 class AgentProfile(Targeted[Profile], frozen=True, kw_only=True):
-    """Take a profile of the process.
+    """Capture a profile of the agent's process.
 
-    `kind` is `cmdline`, `cpu`, `trace`, or `lookup` of the profile called `profile`. `seconds` is
-    how long to look; `debug` and `gc` are those of Go's profiles.
+    `kind` is `cmdline`, `cpu`, `trace`, or `lookup` for the profile named in `profile`. `seconds`
+    is the capture duration. `debug` and `gc` have the same meaning as in Go's pprof.
     """
 
     kind: Annotated[str, Named("ReqType")] = ""
@@ -73,9 +73,9 @@ class AgentProfile(Targeted[Profile], frozen=True, kw_only=True):
 
 @operation("Agent.Monitor", Right.AGENT_READ, is_stream=True)
 class AgentMonitor(Targeted[None], frozen=True, kw_only=True):
-    """Stream the agent's log at `level` (empty means INFO), its lines as text or JSON.
+    """Stream the agent's log at `level` (default INFO), as text or JSON lines.
 
-    The pieces are frames of JSON, or plain text if `plain`.
+    Output is wrapped in JSON frames unless `plain` is set.
     """
 
     level: Annotated[str, Named("LogLevel")] = ""
@@ -95,7 +95,7 @@ class MemoryStats(ApiRecord, frozen=True):
 
 
 class CpuStats(ApiRecord, frozen=True):
-    """What one processor did lately, in percent of its time; `total` is all but `idle`."""
+    """Recent utilization of one CPU in percent; `total` is everything except `idle`."""
 
     name: Annotated[str, Named("CPU")]
     user: float
@@ -105,7 +105,7 @@ class CpuStats(ApiRecord, frozen=True):
 
 
 class DiskStats(ApiRecord, frozen=True):
-    """A file system: bytes, and percent of what unprivileged users may have of them."""
+    """File system usage in bytes, and as a percentage of the space open to non-root users."""
 
     device: str = ""
     mountpoint: str = ""
@@ -117,11 +117,11 @@ class DiskStats(ApiRecord, frozen=True):
 
 
 class HostStats(ApiRecord, frozen=True, kw_only=True):
-    """How busy a host is.
+    """Resource usage of a host.
 
-    `folder` is the file system that the node keeps its data on, without its names. `uptime` is
-    seconds, `time_ns` nanoseconds since the epoch, `cpu_ticks` the megahertz in use. No devices are
-    looked for.
+    `folder` describes the file system of the node's data directory, without device or mount
+    point. `uptime` is in seconds, `time_ns` is Unix time in nanoseconds, and `cpu_ticks` is the CPU
+    usage in MHz. Devices are not detected.
     """
 
     memory: MemoryStats
@@ -135,14 +135,14 @@ class HostStats(ApiRecord, frozen=True, kw_only=True):
 
 
 class ClientStats(Answered, frozen=True):
-    """How busy the host of a client node is."""
+    """Resource usage of a client node's host."""
 
     host_stats: HostStats
 
 
 @operation("ClientStats.Stats", Right.NODE_READ)
 class ClientStatsStats(Targeted[ClientStats], frozen=True, kw_only=True):
-    """How busy is the host of that client node? No server is ever meant."""
+    """Read the resource usage of a client node's host; servers cannot be targeted."""
 
     node_id: str = ""
     secret_id: str = ""

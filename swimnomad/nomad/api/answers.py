@@ -1,6 +1,6 @@
-"""Answers of the HTTP port that no RPC method gives, Nomad's and our own.
+"""HTTP response bodies that have no corresponding RPC method.
 
-Plain JSON: what agents write, what the command line reads, what the API's description shows.
+These plain JSON types are written by agents, read by the CLI and published in the OpenAPI file.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from swimnomad.base.names import Value
 
 
 class Self(Value, frozen=True):
-    """An agent: its configuration, its member, its statistics by block."""
+    """An agent's configuration, member record and statistics."""
 
     config: dict[str, Any]
     member: dict[str, Any]
@@ -21,28 +21,28 @@ class Self(Value, frozen=True):
 
 
 class Joined(Value, frozen=True):
-    """How many addresses answered; the error is empty if any did."""
+    """The number of addresses joined; `error` is empty if at least one succeeded."""
 
     error: str
     num_joined: int
 
 
 class RoleHealth(Value, frozen=True):
-    """Health of one role."""
+    """The health of an agent's client or server role."""
 
     ok: bool
     message: str
 
 
 class AgentHealth(Value, frozen=True):
-    """Health of the roles that were asked about."""
+    """The health of each requested role."""
 
     client: RoleHealth | msgspec.UnsetType = msgspec.UNSET
     server: RoleHealth | msgspec.UnsetType = msgspec.UNSET
 
 
 class Keys(Value, frozen=True, rename="pascal"):
-    """Gossip keys with the number of nodes that have them, and what nodes complained of."""
+    """The gossip keys in use, with a node count for each, and any per-node error messages."""
 
     keys: dict[str, int]
     messages: dict[str, str]
@@ -50,7 +50,7 @@ class Keys(Value, frozen=True, rename="pascal"):
 
 
 class MetricsInterval(Value, frozen=True, rename="pascal"):
-    """The last finished interval."""
+    """Metrics for the most recently completed interval."""
 
     counters: list[dict[str, Any]]
     gauges: list[dict[str, Any]]
@@ -60,16 +60,16 @@ class MetricsInterval(Value, frozen=True, rename="pascal"):
 
 
 class GossipSuspicion(Value, frozen=True, rename="pascal"):
-    """Who accuses a node, and in how many seconds it counts as failed if nothing changes."""
+    """The nodes that suspect a member, and the seconds left until it is marked failed."""
 
     accusers: list[str]
     left: float
 
 
 class GossipNode(Value, frozen=True, rename="pascal"):
-    """A node as an agent's gossip layer knows it; `meta` is base64.
+    """A node in an agent's SWIM member list; `meta` is base64.
 
-    `rtt_ms` is the estimated round trip from the agent in milliseconds, if it knows one.
+    `rtt_ms` is the estimated round-trip time from the agent in milliseconds, if known.
     """
 
     name: str
@@ -84,7 +84,7 @@ class GossipNode(Value, frozen=True, rename="pascal"):
 
 
 class Gossip(Value, frozen=True, rename="pascal"):
-    """An agent's gossip layer; `time` is that of its wall clock, `clock` that of its journal."""
+    """An agent's SWIM state; `time` is its wall clock and `clock` its journal's clock."""
 
     name: str
     address: str
@@ -98,10 +98,10 @@ class Gossip(Value, frozen=True, rename="pascal"):
 
 
 class CallerRights(Value, frozen=True):
-    """What the caller's token allows here.
+    """The permissions that the caller's token grants on this agent.
 
-    `faults`: whether this agent takes link faults. `problem` says why nothing is allowed, if the
-    token is not known or nobody can say.
+    `faults` is true if the agent allows fault injection. `problem` explains why nothing is
+    permitted if the token is unknown or cannot be resolved.
     """
 
     rights: list[str]
@@ -110,33 +110,33 @@ class CallerRights(Value, frozen=True):
 
 
 class RoundTrips(Value, frozen=True):
-    """Estimated round trips from one member to others, in milliseconds."""
+    """Estimated round-trip times from one member to the others, in milliseconds."""
 
     node: str
     rtt_ms: dict[str, float]
 
 
 class Left(Value, frozen=True):
-    """Whether the others had time to hear that the agent leaves."""
+    """Whether the agent's leave message was broadcast before the timeout."""
 
     heard: bool
 
 
 class QueryAnswer(Value, frozen=True):
-    """What one member said to a query; the payload is base64."""
+    """One member's response to a query; the payload is base64."""
 
     node: str
     payload: bytes
 
 
 class QueryReplies(Value, frozen=True):
-    """Who acknowledged a query, and who had something to say."""
+    """The acknowledgements and responses that a query received."""
 
     acks: list[str]
     answers: list[QueryAnswer]
 
 
 class Removed(Value, frozen=True):
-    """How many faults were removed."""
+    """The number of faults removed."""
 
     removed: int

@@ -1,6 +1,6 @@
-"""Search, namespaces, and the lists that are always empty here: plugins and volumes.
+"""Search, namespaces, and the CSI plugin and volume lists (always empty in swimnomad).
 
-Facts: nomad v1.0.4, nomad/search_endpoint.go, namespace_endpoint.go, csi_endpoint.go.
+Source: nomad v1.0.4, nomad/search_endpoint.go, namespace_endpoint.go, csi_endpoint.go.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from swimnomad.nomad.api.operations import Answered, Read, Right, operation
 
 
 class MatchesFound(Answered, frozen=True, kw_only=True):
-    """Identifiers by context, None for no match, and whether there are more."""
+    """Matching IDs by context (null if none), and whether each list was truncated."""
 
     matches: Mapping[str, tuple[str, ...] | None]
     truncations: Mapping[str, bool]
@@ -21,7 +21,7 @@ class MatchesFound(Answered, frozen=True, kw_only=True):
 
 @operation("Search.PrefixSearch", None, http="PUT,POST /v1/search", is_whole=True)
 class SearchPrefixSearch(Read[MatchesFound], frozen=True, kw_only=True):
-    """Find identifiers by their prefix, in one context or, by default, in `all`."""
+    """Search for IDs by prefix, in one context or in `all` (the default)."""
 
     prefix: str = ""
     context: str = ""
@@ -50,7 +50,7 @@ class NamespaceListNamespaces(Read[NamespacesFound], frozen=True, kw_only=True):
 
 
 class NamespaceFound(Answered, frozen=True, kw_only=True):
-    """A namespace, if there is one."""
+    """The requested namespace, or None if it does not exist."""
 
     namespace: JobNamespace | None = None
 

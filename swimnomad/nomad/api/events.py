@@ -1,6 +1,6 @@
 """The stream of changes to the replicated state.
 
-Facts: nomad v1.0.4, nomad/event_endpoint.go, nomad/structs/event.go.
+Source: nomad v1.0.4, nomad/event_endpoint.go, nomad/structs/event.go.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from swimnomad.nomad.api.operations import Done, Read, operation
 
 @operation("Event.Stream", None, is_stream=True)
 class EventStream(Read[Done], frozen=True, kw_only=True):
-    """Follow changes from `index` on; `topics` has the wanted keys of each topic, `*` for all."""
+    """Stream events from `index` onwards; `topics` maps each topic to keys, or `*` for all."""
 
     topics: Mapping[str, tuple[str, ...]] | None = None
     index: Int = 0
 
 
 Streamed = AgentMonitor | EventStream
-"""Requests whose answer has no end."""
+"""Requests whose response is an open-ended stream."""

@@ -1,13 +1,13 @@
-"""How declared records travel: as MessagePack on the RPC port and as JSON on the HTTP port.
+"""Encoding of API records: MessagePack for RPC and JSON for HTTP.
 
 A record is a subclass of `ApiRecord`. Its fields have Nomad's order and Nomad's names in
-snake_case: `last_contact` is `LastContact`. Their types say the rest:
+snake_case: `last_contact` is `LastContact`. Their types determine the encoding:
 
     tuple[X, ...], Mapping[str, X]    nil reads as empty
     X | None                          nil is None
-    Annotated[int, As(…)]             whatever the Python type alone does not tell
+    Annotated[int, As(…)]             an explicit encoding
 
-Fields of base classes stand behind a record's own, as Nomad embeds its envelopes.
+Inherited fields come after a record's own, matching how Nomad embeds its envelopes.
 """
 
 from __future__ import annotations
@@ -55,17 +55,17 @@ class ApiRecord(Redacted, frozen=True, gc=False):
 
     @classmethod
     def further_fields(cls) -> Mapping[str, Any]:
-        """Types of fields that are no attributes of their own, by Nomad's names; see `Node`."""
+        """Return the types of wire fields that are not attributes, by Nomad name; see `Node`."""
         return {}
 
     @classmethod
     def from_fields(cls, fields: dict[str, Any]) -> Self:
-        """The record with these fields, the further ones among them."""
+        """Build a record from its decoded fields, including `further_fields`."""
         return cls(**fields)
 
 
 class As(NamedTuple):
-    """How values travel: in MessagePack, in JSON (None: as they are), and the type of that."""
+    """An encoding: the MessagePack kind, an optional JSON converter and the JSON type."""
 
     wire: Kind
     json: Callable[[Any], object] | None = None
@@ -73,31 +73,31 @@ class As(NamedTuple):
 
 
 def one_of(wire: Kind, words: Sequence[str]) -> As:
-    """Text that should be one of these words; the description of the API names them."""
+    """Return a string encoding whose expected values are listed in the OpenAPI schema."""
     return As(wire, shown=Annotated[str, msgspec.Meta(extra_json_schema={"enum": [*words]})])
 
 
 class Named(str):
-    """Nomad's name of a field where it is not that of the attribute."""
+    """Nomad's name for a field, if it cannot be derived from the attribute name."""
 
     __slots__ = ()
 
 
 UNSENT: Final = Named("")
-"""Marks a field that is not part of the record: it travels by other means."""
+"""Marks a field that is not serialized with its record."""
 
 
 class Codec(Protocol[T]):
-    """Bytes of one object to a value and back."""
+    """A MessagePack encoder and decoder for one type."""
 
     def encode(self, value: T) -> bytes:
-        """The value as one MessagePack object."""
+        """Encode a value as one MessagePack object."""
 
     def decode_untrusted(self, data: bytes) -> T:
-        """The value of one object.
+        """Decode one MessagePack object.
 
         Raises:
-            MalformedMessage: If the bytes hold no such value.
+            MalformedMessage: If the bytes are not a valid value of this type.
         """
 
 
@@ -112,7 +112,7 @@ does not use the field has the same bytes as in that version."""
 
 
 def time_text(time_ns: int) -> str:
-    """A time as Go prints it; 0 is no time at all."""
+    """Format Unix nanoseconds as Go does; 0 becomes Go's zero time."""
     if not time_ns:
         return "0001-01-01T00:00:00Z"
     seconds, nanosecond = divmod(time_ns, NANOSECONDS)
@@ -164,7 +164,7 @@ def _read_time_ns(value: object) -> int:
 
 
 def _pack_time_ns(time_ns: int) -> bytes:
-    if not time_ns:  # the state has no other word for "never", and nothing here is of 1970
+    if not time_ns:  # 0 means "never" in the state store, not 1970
         return go.pack_time(go.NO_TIME)
     seconds, nanosecond = divmod(time_ns, NANOSECONDS)
     return go.pack_time(go.GoTime(go.UNIX_EPOCH + seconds, nanosecond))
@@ -183,26 +183,26 @@ Index = Annotated[int, msgspec.Meta(ge=0)]
 Int = Annotated[int, As(go.INT, shown=int)]
 """A signed integer; a plain `int` is unsigned."""
 Duration = Annotated[float, As(go.DURATION, duration_text, str)]
-"""Seconds."""
+"""A duration in seconds."""
 UnixTime = Annotated[
     float, As(Kind(_read_unix, None, _pack_unix), lambda at: time_text(int(at) * NANOSECONDS), str)
 ]
-"""Seconds since the epoch; 0 is no time at all. JSON shows whole ones."""
+"""Unix time in seconds, truncated to whole seconds in JSON; 0 means unset."""
 TimeNs = Annotated[
     int,
     msgspec.Meta(ge=0, le=2**63 - 1),
     As(Kind(_read_time_ns, None, _pack_time_ns), time_text, str),
 ]
-"""Nanoseconds since the epoch; 0 is no time at all."""
+"""Unix time in nanoseconds; 0 means unset."""
 CLEAN: Final = Kind(_read_clean)
 Clean = Annotated[str, As(CLEAN, shown=str)]
-"""Text of what is kept: what is not UTF-8 becomes U+FFFD."""
+"""A string for stored data, in which invalid UTF-8 is replaced with U+FFFD."""
 SerfStatus = Annotated[str, As(_SERF_STATUS, shown=str)]
-"""The status of a member: a word here and in JSON, a number on the wire."""
+"""A member's status: a string in Python and JSON, an integer in MessagePack."""
 
 
 def _or_empty(kind: Kind, empty: object) -> Kind:
-    """The kind with `empty` in place of nil when reading."""
+    """Return a variant of `kind` that decodes nil as `empty`."""
     read = kind.read
     return kind._replace(read=lambda value: empty if value is None else read(value))
 
@@ -218,7 +218,7 @@ _PLAIN: Final = {
 
 
 def _refuse(value: object) -> typing.NoReturn:
-    raise TypeError("this type has no MessagePack")
+    raise TypeError("this type has no MessagePack encoding")
 
 
 _JSON_ONLY: Final = Kind(_refuse, None, _refuse)
@@ -226,7 +226,7 @@ _JSON_ONLY: Final = Kind(_refuse, None, _refuse)
 
 @cache
 def _how(kind: Any) -> As:  # noqa: ANN401  # any type of a field
-    """How values of a type travel."""
+    """Return the encoding for a field type."""
     if isinstance(kind, type) and issubclass(kind, ApiRecord):
         return As(_record(kind).nested, to_json, _shown_struct(kind))
     if kind in _PLAIN:
@@ -277,7 +277,7 @@ def _key_of(name: str) -> str:
 
 
 class _Declared(NamedTuple):
-    """One field: its attribute, Nomad's name, how it travels, and its markers."""
+    """A record field: its attribute name, Nomad name, encoding and markers."""
 
     name: str
     key: str
@@ -288,7 +288,7 @@ class _Declared(NamedTuple):
 
 @cache
 def _fields(kind: type[ApiRecord]) -> tuple[_Declared, ...]:
-    """The fields in Nomad's order."""
+    """Return a record's fields in Nomad's order."""
     hints = typing.get_type_hints(kind, include_extras=True)
     names = dict.fromkeys(name for each in kind.__mro__ for name in inspect.get_annotations(each))
     found = []
@@ -311,19 +311,19 @@ def _record(kind: type[ApiRecord]) -> go.Record[Any]:
         return build(dict(zip(names, values)))  # noqa: B905  # one length by construction
 
     build = kind.from_fields
-    make = kind if kind.__match_args__ == names else by_name  # the faster way where it is open
+    make = kind if kind.__match_args__ == names else by_name  # positional is faster
     keys = " ".join(field.key for field in fields)
     on_wire = (Field(one.key, one.name, one.how.wire, one.is_later) for one in fields)
     return go.Record(make, keys, *on_wire)
 
 
 class _Single:
-    """A codec for what is no record: one value."""
+    """A codec for a single value that is not a record."""
 
     def __init__(self, kind: Kind) -> None:
         self._kind = kind
 
-    def encode(self, value: Any) -> bytes:  # noqa: ANN401  # as its kind has it
+    def encode(self, value: Any) -> bytes:  # noqa: ANN401  # type depends on the kind
         return pack(value) if self._kind.pack is None else self._kind.pack(value)
 
     def decode_untrusted(self, data: bytes) -> Any:  # noqa: ANN401
@@ -353,21 +353,21 @@ def _codec(kind: Any) -> Codec[Any]:  # noqa: ANN401
 
 
 def codec_of(kind: type[T]) -> Codec[T]:
-    """The MessagePack of a record, or of a single value such as `tuple[str, ...]`."""
+    """Return the MessagePack codec for a record or a plain type such as `tuple[str, ...]`."""
     return _codec(typing.cast(Any, kind))
 
 
 def first_field(kind: type[ApiRecord]) -> tuple[str, Any, Callable[[Any], object]]:
-    """A record's first field: its attribute, the type of its JSON, and what makes that."""
+    """Return the attribute name, JSON type and JSON converter of a record's first field."""
     name, _, how, *_ = _fields(kind)[0]
     return name, how.shown, how.json or (lambda value: value)
 
 
 def fields_of_json(kind: type[ApiRecord], given: Mapping[str, object]) -> Json:
-    """Attributes of a record from a JSON object with lower-case keys; not those of its bases.
+    """Read a record's own (not inherited) attributes from JSON with lower-case keys.
 
     Raises:
-        MalformedMessage: If a value does not fit.
+        MalformedMessage: If a value has the wrong type.
     """
     found, own = {}, inspect.get_annotations(kind)
     for name, key, how, *_ in _fields(kind):
@@ -380,7 +380,7 @@ def fields_of_json(kind: type[ApiRecord], given: Mapping[str, object]) -> Json:
 
 
 def _with_keys(value: object, shown: Any) -> object:  # noqa: ANN401
-    """JSON with the keys of records spelled as declared: Go reads them in any case."""
+    """Normalize JSON keys to their declared case, since Go matches them case-insensitively."""
     inner = next(iter(typing.get_args(shown)), None)
     if isinstance(shown, types.UnionType):
         return _with_keys(value, inner)
@@ -396,7 +396,7 @@ def _with_keys(value: object, shown: Any) -> object:  # noqa: ANN401
 
 
 def to_json(value: ApiRecord) -> Json:
-    """A record as the HTTP API shows it."""
+    """Convert a record to its JSON form in the HTTP API."""
     keys, values, written, optional = _writers(type(value))
     shown = dict(zip(keys, values(value)))  # noqa: B905  # one length by construction
     for key, write in written:
@@ -416,7 +416,7 @@ class _Writers(NamedTuple):
 
 @cache
 def _writers(kind: type[ApiRecord]) -> _Writers:
-    """What `to_json` needs to know of a record, which has two fields at least."""
+    """Precompute what `to_json` needs for a record type with at least two fields."""
     fields = _shown(kind)
     return _Writers(
         [field.key for field in fields],
@@ -428,10 +428,10 @@ def _writers(kind: type[ApiRecord]) -> _Writers:
 
 @cache
 def _shown(kind: type[ApiRecord]) -> tuple[_Declared, ...]:
-    """The fields in the order of Nomad's JSON.
+    """Return a record's fields in the order of Nomad's JSON.
 
-    It is that of the alphabet, but Go's records with durations write themselves: the durations as
-    text, then the rest as declared.
+    The order is alphabetical, except that Go structs with durations have a custom marshaller:
+    durations come first, as strings, followed by the other fields in declared order.
     """
     fields = _fields(kind)
     if not any(field.how.json is duration_text for field in fields):
@@ -450,8 +450,8 @@ def _shown_struct(kind: type[ApiRecord]) -> type[msgspec.Struct]:
 
 
 def shown_type(kind: type[T]) -> type[T]:
-    """A type as its JSON has it, with the same attributes, but durations and times are texts.
+    """Return the JSON view of a type: the same attributes, with durations and times as strings.
 
-    It describes the API, and reads an agent's answers. Types that are no records stay as they are.
+    It is used for the OpenAPI schema and to parse responses. Non-record types are unchanged.
     """
     return typing.cast(type[T], _how(typing.cast(Any, kind)).shown)

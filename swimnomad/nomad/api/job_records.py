@@ -1,9 +1,9 @@
-"""Jobs and what comes of them: evaluations, allocations and deployments.
+"""Records for jobs, evaluations, allocations and deployments.
 
-They exist only where servers fake jobs, or in the answers of a real Nomad region. What no fake job
-uses passes through as `Detail`. Durations and plain times are nanoseconds.
+They come from servers with fake jobs enabled, or from a real Nomad region. Fields that fake jobs do
+not use pass through as `Detail`. Durations and integer times are in nanoseconds.
 
-Facts: nomad v1.0.4, nomad/structs/structs.go.
+Source: nomad v1.0.4, nomad/structs/structs.go.
 """
 
 from __future__ import annotations
@@ -26,7 +26,7 @@ LOST: Final = "lost"
 
 
 class WorkRecord(ApiRecord, frozen=True, kw_only=True):
-    """What all four kinds have."""
+    """The fields common to jobs, evaluations, allocations and deployments."""
 
     id: str = ""
     namespace: str = DEFAULT_NAMESPACE
@@ -38,7 +38,7 @@ class WorkRecord(ApiRecord, frozen=True, kw_only=True):
 
 
 class UpdateStrategy(ApiRecord, frozen=True, kw_only=True):
-    """How a task group goes from one version of its job to the next."""
+    """The rolling update settings of a task group."""
 
     stagger: Int = 0
     max_parallel: Int = 0
@@ -52,7 +52,7 @@ class UpdateStrategy(ApiRecord, frozen=True, kw_only=True):
 
 
 class TaskGroup(ApiRecord, frozen=True, kw_only=True):
-    """Tasks that run together, `count` times."""
+    """A set of tasks that run together, with `count` instances."""
 
     name: str = ""
     count: Int = 0
@@ -76,7 +76,7 @@ class TaskGroup(ApiRecord, frozen=True, kw_only=True):
 
 
 class ScalingPolicyStub(ApiRecord, frozen=True, kw_only=True):
-    """A scaling policy in a list; `target` names its namespace, job and group."""
+    """A scaling policy summary; `target` names its namespace, job and group."""
 
     id: str = ""
     enabled: bool = False
@@ -87,7 +87,7 @@ class ScalingPolicyStub(ApiRecord, frozen=True, kw_only=True):
 
 
 class ScalingPolicy(ScalingPolicyStub, frozen=True, kw_only=True):
-    """The bounds of a task group's count, and a `policy` that only autoscalers read."""
+    """The bounds on a task group's count, and an opaque `policy` for autoscalers."""
 
     policy: Detail = None
     min: Int = 0
@@ -95,7 +95,7 @@ class ScalingPolicy(ScalingPolicyStub, frozen=True, kw_only=True):
 
 
 class ScalingEvent(ApiRecord, frozen=True, kw_only=True):
-    """A request to scale a task group, or a note of an autoscaler."""
+    """A change to a task group's count, or a message from an autoscaler."""
 
     time: Int
     count: Int | None
@@ -150,12 +150,12 @@ class NomadJob(_JobHead, frozen=True, kw_only=True):
 
     @property
     def job_id(self) -> str:
-        """As the other kinds have it."""
+        """The job's ID, under the attribute name that the other record types use."""
         return self.id
 
 
 class GroupCounts(ApiRecord, frozen=True, kw_only=True):
-    """The allocations of a task group by status; `queued` ones have no node yet."""
+    """A task group's allocation counts by status; `queued` ones are not yet placed."""
 
     queued: Int = 0
     complete: Int = 0
@@ -177,7 +177,7 @@ class JobCounts(ApiRecord, frozen=True, kw_only=True):
 
 
 class JobStub(_JobHead, frozen=True, kw_only=True):
-    """A job in a list."""
+    """A job summary, as returned by list operations."""
 
     periodic: bool = False
     parameterized_job: bool = False
@@ -189,7 +189,7 @@ class JobStub(_JobHead, frozen=True, kw_only=True):
 
 
 class Evaluation(WorkRecord, frozen=True, kw_only=True):
-    """A reason to compare a job with its allocations, and what came of that."""
+    """A scheduling request that reconciles a job with its allocations, and its result."""
 
     priority: Int = 0
     type: str = ""
@@ -219,7 +219,7 @@ class Evaluation(WorkRecord, frozen=True, kw_only=True):
 
     @property
     def is_active(self) -> bool:
-        """Whether it is still to be processed."""
+        """Whether the evaluation is pending or blocked."""
         return self.status in (PENDING, BLOCKED)
 
 
@@ -227,7 +227,7 @@ class Evaluation(WorkRecord, frozen=True, kw_only=True):
 
 
 class TaskState(ApiRecord, frozen=True, kw_only=True):
-    """One task of an allocation."""
+    """The state of one task in an allocation."""
 
     state: str = PENDING
     failed: bool = False
@@ -248,7 +248,7 @@ class AllocHealth(ApiRecord, frozen=True, kw_only=True):
 
 
 class DesiredTransition(ApiRecord, frozen=True, kw_only=True):
-    """What the next evaluation is to do with an allocation."""
+    """The action that the next evaluation should take on an allocation."""
 
     migrate: bool | None = None
     reschedule: bool | None = None
@@ -256,7 +256,7 @@ class DesiredTransition(ApiRecord, frozen=True, kw_only=True):
 
 
 class AllocStub(WorkRecord, frozen=True, kw_only=True):
-    """An allocation in a list."""
+    """An allocation summary, as returned by list operations."""
 
     eval_id: str = ""
     name: str = ""
@@ -297,17 +297,17 @@ class Allocation(AllocStub, frozen=True, kw_only=True):
 
     @property
     def is_active(self) -> bool:
-        """Whether its tasks have not ended."""
+        """Whether the allocation is pending or running."""
         return self.client_status in (PENDING, RUNNING)
 
     @property
     def is_wanted(self) -> bool:
-        """Whether it was not asked to stop."""
+        """Whether the allocation's desired status is `run`."""
         return self.desired_status == "run"
 
     @property
     def is_healthy(self) -> bool | None:
-        """None as long as that is open."""
+        """The allocation's deployment health, or None if it is not yet determined."""
         return None if self.deployment_status is None else self.deployment_status.healthy
 
 
@@ -315,7 +315,7 @@ class Allocation(AllocStub, frozen=True, kw_only=True):
 
 
 class DeploymentState(ApiRecord, frozen=True, kw_only=True):
-    """How far one task group of a deployment is."""
+    """The progress of one task group in a deployment."""
 
     auto_revert: bool = False
     auto_promote: bool = False
@@ -345,5 +345,5 @@ class Deployment(WorkRecord, frozen=True, kw_only=True):
 
     @property
     def is_active(self) -> bool:
-        """Whether it has not ended."""
+        """Whether the deployment is running or paused."""
         return self.status in (RUNNING, PAUSED)

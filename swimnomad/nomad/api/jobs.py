@@ -1,6 +1,6 @@
-"""Requests about jobs, evaluations, allocations and deployments.
+"""Operations on jobs, evaluations, allocations and deployments.
 
-Facts: nomad v1.0.4, nomad/job_endpoint.go, eval_endpoint.go, alloc_endpoint.go,
+Source: nomad v1.0.4, nomad/job_endpoint.go, eval_endpoint.go, alloc_endpoint.go,
 deployment_endpoint.go.
 """
 
@@ -26,50 +26,50 @@ from swimnomad.nomad.api.nodes import DETAIL_DEPTH_MAX, Detail, WithResources, d
 from swimnomad.nomad.api.operations import Answered, Done, Read, Right, Write, operation
 
 Diff = Annotated[object, detail_within(2 * DETAIL_DEPTH_MAX + 8)]
-"""The differences of two jobs. Each level of a job takes two here: a list, and an entry of it."""
+"""A diff of two jobs. It nests twice as deep as a job: a list and an entry per level."""
 
 # --- replies --------------------------------------------------------------------------------------
 
 
 class JobsFound(Answered, frozen=True, kw_only=True):
-    """Jobs in the order of their identifiers."""
+    """Jobs, sorted by ID."""
 
     jobs: tuple[JobStub, ...] | None = None
 
 
 class JobFound(Answered, frozen=True, kw_only=True):
-    """A job, if there is one."""
+    """The requested job, or None if it does not exist."""
 
     job: NomadJob | None = None
 
 
 class SummaryFound(Answered, frozen=True, kw_only=True):
-    """The summary of a job, if there is one."""
+    """The job's summary, or None if the job does not exist."""
 
     job_summary: JobCounts | None = None
 
 
 class VersionsFound(Answered, frozen=True, kw_only=True):
-    """The versions of a job, the newest first; each of `diffs` leads to one from the next."""
+    """A job's versions, newest first, and the diff between each version and its predecessor."""
 
     versions: tuple[NomadJob, ...] | None = None
     diffs: tuple[Diff, ...] | None = None
 
 
 class EvalsFound(Answered, frozen=True, kw_only=True):
-    """Evaluations in the order of their identifiers."""
+    """Evaluations, sorted by ID."""
 
     evaluations: tuple[Evaluation, ...] | None = None
 
 
 class EvalFound(Answered, frozen=True, kw_only=True):
-    """An evaluation, if there is one."""
+    """The requested evaluation, or None if it does not exist."""
 
     eval: Evaluation | None = None
 
 
 class AllocsFound(Answered, frozen=True, kw_only=True):
-    """Allocations in the order of their identifiers."""
+    """Allocations, sorted by ID."""
 
     allocations: tuple[AllocStub, ...] | None = None
 
@@ -81,25 +81,25 @@ class NodeAllocsFound(Answered, frozen=True, kw_only=True):
 
 
 class AllocFound(Answered, frozen=True, kw_only=True):
-    """An allocation, if there is one."""
+    """The requested allocation, or None if it does not exist."""
 
     alloc: Allocation | None = None
 
 
 class DeploymentsFound(Answered, frozen=True, kw_only=True):
-    """Deployments in the order of their identifiers."""
+    """Deployments, sorted by ID."""
 
     deployments: tuple[Deployment, ...] | None = None
 
 
 class DeploymentFound(Answered, frozen=True, kw_only=True):
-    """A deployment, if there is one."""
+    """The requested deployment, or None if it does not exist."""
 
     deployment: Deployment | None = None
 
 
 class JobWritten(Answered, frozen=True, kw_only=True):
-    """A change of a job, and the evaluation that it caused."""
+    """The result of a job update, including the evaluation that it triggered."""
 
     eval_id: str = ""
     eval_create_index: int = 0
@@ -108,7 +108,7 @@ class JobWritten(Answered, frozen=True, kw_only=True):
 
 
 class JobValidated(ApiRecord, frozen=True, kw_only=True):
-    """What is wrong with a job."""
+    """The errors and warnings from validating a job."""
 
     driver_config_validated: bool = False
     validation_errors: tuple[str, ...] | None = None
@@ -117,7 +117,7 @@ class JobValidated(ApiRecord, frozen=True, kw_only=True):
 
 
 class JobPlanned(ApiRecord, frozen=True, kw_only=True):
-    """What registering a job would do; `job_modify_index` is that of its present version."""
+    """The result of a job dry run; `job_modify_index` refers to the current version."""
 
     annotations: Detail = None
     failed_allocs: Annotated[Detail, Named("FailedTGAllocs")] = None
@@ -145,7 +145,7 @@ class AllocStopped(ApiRecord, frozen=True, kw_only=True):
 
 
 class DeploymentWritten(ApiRecord, frozen=True, kw_only=True):
-    """A change of a deployment, and the evaluation that it caused."""
+    """The result of a deployment update, including the evaluation that it triggered."""
 
     eval_id: str = ""
     eval_create_index: int = 0
@@ -224,7 +224,7 @@ class JobLatestDeployment(Read[DeploymentFound], frozen=True, kw_only=True):
 
 @operation("Job.Register", Right.SUBMIT_JOB)
 class JobRegister(Write[JobWritten], frozen=True, kw_only=True):
-    """Register a job or a new version of it; with `enforce_index` only if it is unchanged."""
+    """Create or update a job; `enforce_index` makes it a check-and-set."""
 
     job: NomadJob | None = None
     enforce_index: bool = False
@@ -236,7 +236,7 @@ class JobRegister(Write[JobWritten], frozen=True, kw_only=True):
 
 @operation("Job.Plan", Right.SUBMIT_JOB)
 class JobPlan(Write[JobPlanned], frozen=True, kw_only=True):
-    """Say what registering a job would do; with `diff` also how the job would change."""
+    """Dry-run a job registration; `diff` also returns the changes to the job."""
 
     job: NomadJob | None = None
     diff: bool = False
@@ -251,7 +251,7 @@ class JobValidate(Write[JobValidated], frozen=True, kw_only=True):
 
 @operation("Job.Deregister", Right.SUBMIT_JOB, http="DELETE /v1/job/{name}?eval_priority")
 class JobDeregister(Write[JobWritten], frozen=True, kw_only=True):
-    """Stop a job; with `purge` also forget it."""
+    """Stop a job; `purge` also deletes it."""
 
     job_id: str = ""
     purge: bool = False
@@ -283,7 +283,7 @@ class JobRevert(Write[JobWritten], frozen=True, kw_only=True):
 
 @operation("Job.Stable", Right.SUBMIT_JOB, http="PUT,POST /v1/job/{name}/stable")
 class JobStable(Write[JobWritten], frozen=True, kw_only=True):
-    """Mark a version of a job as stable or not."""
+    """Mark a job version as stable or unstable."""
 
     job_id: str = ""
     job_version: int = 0
@@ -294,11 +294,11 @@ class JobStable(Write[JobWritten], frozen=True, kw_only=True):
     "System.ReconcileJobSummaries", Right.MANAGEMENT, http="PUT /v1/system/reconcile/summaries"
 )
 class SystemReconcileJobSummaries(Write[Done], frozen=True, kw_only=True):
-    """Count the summaries of jobs again."""
+    """Recompute all job summaries."""
 
 
 class GroupScale(ApiRecord, frozen=True, kw_only=True):
-    """Wanted and actual allocations of a task group, and its scaling events, the newest first."""
+    """A task group's desired and actual counts, and its scaling events, newest first."""
 
     desired: Int
     placed: Int
@@ -309,7 +309,7 @@ class GroupScale(ApiRecord, frozen=True, kw_only=True):
 
 
 class ScaleStatus(ApiRecord, frozen=True):
-    """The scale of a job, by task group."""
+    """The scaling status of a job, by task group."""
 
     job_id: str
     namespace: str
@@ -320,7 +320,7 @@ class ScaleStatus(ApiRecord, frozen=True):
 
 
 class ScaleFound(Answered, frozen=True, kw_only=True):
-    """The scale of a job, if there is one."""
+    """The job's scaling status, or None if the job does not exist."""
 
     job_scale_status: ScaleStatus | None = None
 
@@ -329,14 +329,14 @@ class ScaleFound(Answered, frozen=True, kw_only=True):
     "Job.ScaleStatus", Right.READ_SCALING, http="GET /v1/job/{name}/scale", missing="job not found"
 )
 class JobScaleStatus(Read[ScaleFound], frozen=True, kw_only=True):
-    """Read the scale of a job."""
+    """Read a job's scaling status."""
 
     job_id: str = ""
 
 
 @operation("Job.Scale", Right.SCALE_JOB, http="PUT,POST /v1/job/{name}/scale")
 class JobScale(Write[JobWritten], frozen=True, kw_only=True):
-    """Set the count of the `Group` in `target`; without a count only note an event."""
+    """Set the count of the `Group` in `target`, or only record an event if there is no count."""
 
     job_id: str = ""
     target: Mapping[str, str] | None = None
@@ -362,7 +362,7 @@ class ScalingListPolicies(Read[ScalingPoliciesFound], frozen=True, kw_only=True)
 
 
 class ScalingPolicyFound(Answered, frozen=True, kw_only=True):
-    """A scaling policy, if there is one."""
+    """The requested scaling policy, or None if it does not exist."""
 
     policy: ScalingPolicy | None = None
 
@@ -425,7 +425,7 @@ class AllocGetAlloc(Read[AllocFound], frozen=True, kw_only=True):
 
 @operation("Alloc.Stop", Right.ALLOC_LIFECYCLE, http="PUT,POST /v1/allocation/{name}/stop")
 class AllocStop(Write[AllocStopped], frozen=True, kw_only=True):
-    """Stop an allocation and place another one."""
+    """Stop an allocation and schedule a replacement."""
 
     alloc_id: str = ""
 

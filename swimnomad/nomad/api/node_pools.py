@@ -1,6 +1,6 @@
 """Node pools, which Nomad added after 1.0.4. Only the two built-in pools exist.
 
-Facts: nomad v1.11.3, nomad/node_pool_endpoint.go, nomad/structs/node_pool.go.
+Source: nomad v1.11.3, nomad/node_pool_endpoint.go, nomad/structs/node_pool.go.
 """
 
 from __future__ import annotations

@@ -1,10 +1,9 @@
-"""Client nodes: what they tell the servers, and what is asked about them.
+"""Client node records and the operations on them.
 
-Nomad's large maps inside a node (resources, drivers, volumes) are taken as they come: nil, integers
-(all of them signed there), text and so on. They are written back byte for byte, if their
-sender encoded them as Go does.
+A node's large nested maps (resources, drivers, volumes) are treated as opaque values, with all
+integers signed. They round-trip byte for byte if the sender encoded them as Go does.
 
-Facts: nomad v1.0.4, nomad/structs/structs.go, nomad/node_endpoint.go.
+Source: nomad v1.0.4, nomad/structs/structs.go, nomad/node_endpoint.go.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ from swimnomad.protocol.wire.dialect import TEXT, Kind, load_untrusted, pack
 from swimnomad.protocol.wire.go_dialect import NIL, UNIX_EPOCH, Signed, pack_any
 
 DETAIL_DEPTH_MAX: Final = 12
-"""Nesting of what a node says of its resources; a real one needs 6."""
+"""Maximum nesting depth of a node's resource maps; real nodes use 6."""
 
 DETAILS: Final = (
     "NodeResources",
@@ -52,7 +51,7 @@ DETAILS: Final = (
     "Drivers",
     "HostVolumes",
 )
-"""Nomad's maps inside a node."""
+"""The node fields that are stored as opaque values."""
 
 DEFAULT_POOL: Final = "default"
 ALL_POOL: Final = "all"
@@ -60,7 +59,7 @@ PoolName = Annotated[str, As(TEXT, lambda name: name or DEFAULT_POOL, str), LATE
 """Name of a node pool; empty for the default pool."""
 
 
-# --- Nomad's maps ---------------------------------------------------------------------------------
+# --- opaque values --------------------------------------------------------------------------------
 
 
 def _read_detail(value: object, depth: int = 0, levels: int = DETAIL_DEPTH_MAX) -> object:
@@ -72,7 +71,7 @@ def _read_detail(value: object, depth: int = 0, levels: int = DETAIL_DEPTH_MAX) 
     if value is None or type(value) in (bool, int, float):
         return value
     if depth >= levels:
-        raise MalformedMessage(f"more than {levels} levels in a value")
+        raise MalformedMessage(f"value is nested more than {levels} levels deep")
     if type(value) is list:
         return [_read_detail(item, depth + 1, levels) for item in value]
     if type(value) is dict:
@@ -95,7 +94,7 @@ def _signed(value: object) -> object:
 
 
 def plain_detail(value: object) -> object:
-    """A part of a node's details as JSON: times as text, other bytes as base64."""
+    """Convert an opaque value to JSON, with times as strings and other bytes as base64."""
     if isinstance(value, Mapping):
         return {key: plain_detail(item) for key, item in value.items()}
     if isinstance(value, list | tuple):
@@ -111,21 +110,21 @@ def plain_detail(value: object) -> object:
 
 
 def detail_within(levels: int) -> As:
-    """How a map of any shape travels that has at most so many levels."""
+    """Return the encoding for an opaque value nested at most `levels` deep."""
     read = partial(_read_detail, levels=levels)
     kind = Kind(read, None, lambda value: pack_any(_signed(value)))
     return As(kind, plain_detail, dict[str, Any] | None)
 
 
 Detail = Annotated[object, detail_within(DETAIL_DEPTH_MAX)]
-"""One of Nomad's maps."""
+"""An opaque nested value that is passed through without interpretation."""
 
 
 # --- nodes ----------------------------------------------------------------------------------------
 
 
 class NodeEvent(ApiRecord, frozen=True):
-    """Something that happened to a node; `time_ns` since the epoch."""
+    """An event in a node's history."""
 
     message: Clean
     time_ns: Annotated[TimeNs, Named("Timestamp")]
@@ -135,13 +134,12 @@ class NodeEvent(ApiRecord, frozen=True):
 
 
 class Node(ApiRecord, frozen=True, kw_only=True):
-    """A client node: what it said of itself, and what the servers know of it.
+    """A client node: its self-reported attributes and its status on the servers.
 
-    `secret_id` proves that a later registration comes from the same node; nobody is shown it.
-    `computed_class` is a digest of what nodes have in common; the servers compute it.
-    `status_updated_at` is in seconds since the epoch. `details` holds Nomad's large maps by Nomad's
-    names, as they were given: None, booleans, integers, floats, text, bytes, lists and maps of
-    these. Text and bytes are one type in Go; bytes stand where they are not UTF-8.
+    `secret_id` authenticates later registrations of the node and is never returned.
+    `computed_class` is a hash, computed by the servers, of the node's non-unique attributes.
+    `status_updated_at` is Unix time in seconds. `details` holds the opaque fields by Nomad name;
+    since Go encodes strings and bytes alike, values that are not valid UTF-8 are kept as bytes.
     """
 
     id: Clean = ""
@@ -166,26 +164,26 @@ class Node(ApiRecord, frozen=True, kw_only=True):
 
     @classmethod
     def further_fields(cls) -> Mapping[str, Any]:
-        """The entries of `details` stand among the other fields."""
+        """Declare the entries of `details` as top-level wire fields."""
         return dict.fromkeys(DETAILS, Detail)
 
     @classmethod
     def from_fields(cls, fields: dict[str, Any]) -> Self:
-        """See `ApiRecord`."""
+        """Build a node, collecting the opaque fields into `details`."""
         details = {name: value for name in DETAILS if (value := fields.pop(name)) is not None}
         return cls(**fields, details=details)
 
     if not TYPE_CHECKING:
 
         def __getattr__(self, name: str) -> object:
-            """What encodes a node reads the entries of `details` as attributes."""
+            """Expose the entries of `details` as attributes, for the encoder."""
             if name in DETAILS:
                 return self.details.get(name)
             raise AttributeError(name)
 
 
 class ServerInfo(ApiRecord, frozen=True):
-    """A live server of the region, as clients learn of it; `rpc_address` is `ip:port`."""
+    """A live server in the region, as reported to clients; `rpc_address` is `ip:port`."""
 
     rpc_address: Annotated[str, Named("RPCAdvertiseAddr")]
     datacenter: str
@@ -194,11 +192,11 @@ class ServerInfo(ApiRecord, frozen=True):
 
 
 class NodeUpdate(Answered, frozen=True, kw_only=True):
-    """What a client learns from a registration or heartbeat.
+    """The response to a node registration or heartbeat.
 
-    It has to send the next heartbeat after `heartbeat_ttl` seconds; 0 if it is down. `index` and
-    `node_modify_index` are those of the write, 0 if nothing was written. `leader` is an RPC
-    address, empty if unknown. `node_count` counts nodes of any status.
+    The next heartbeat is due in `heartbeat_ttl` seconds, which is 0 if the node is down. `index`
+    and `node_modify_index` are 0 if nothing was written. `leader` is an RPC address, or empty if
+    unknown. `node_count` includes nodes of any status.
     """
 
     heartbeat_ttl: Duration = 0.0
@@ -211,12 +209,12 @@ class NodeUpdate(Answered, frozen=True, kw_only=True):
     features: int = 0
 
 
-# Nodes prove who they are by secrets of their own, so no right is asked for.
+# Nodes authenticate with their own secret, so no ACL permission is required.
 
 
 @operation("Node.Register", None)
 class NodeRegister(Write[NodeUpdate], frozen=True, kw_only=True):
-    """Here is a node, or this is how it looks now."""
+    """Register a node, or update its registration."""
 
     node: Node | None = None
     node_event: None = None
@@ -224,7 +222,7 @@ class NodeRegister(Write[NodeUpdate], frozen=True, kw_only=True):
 
 @operation("Node.UpdateStatus", None)
 class NodeUpdateStatus(Write[NodeUpdate], frozen=True, kw_only=True):
-    """The node is alive, or has this status: a heartbeat."""
+    """Update a node's status; this also serves as its heartbeat."""
 
     node_id: str = ""
     status: str = ""
@@ -234,31 +232,31 @@ class NodeUpdateStatus(Write[NodeUpdate], frozen=True, kw_only=True):
 
 @operation("Node.Deregister", Right.NODE_WRITE)
 class NodeDeregister(Write[NodeUpdate], frozen=True, kw_only=True):
-    """Forget a node."""
+    """Remove a node from the state store."""
 
     node_id: str = ""
 
 
 class NodeFound(Answered, frozen=True, kw_only=True):
-    """A node without its secret; None if there is none."""
+    """The requested node without its secret, or None if it does not exist."""
 
     node: Node | None = None
 
 
 @operation("Node.GetNode", Right.NODE_READ)
 class NodeGetNode(Read[NodeFound], frozen=True, kw_only=True):
-    """What is known of a node?"""
+    """Read a node."""
 
     node_id: str = ""
     secret_id: str = ""
 
 
 class NodeStub(ApiRecord, frozen=True, kw_only=True):
-    """A client node in a list.
+    """A client node summary, as returned by list operations.
 
-    `address` is the host that its HTTP API is advertised at, `version` that of Nomad. `drivers`,
-    `host_volumes` and the resources are Nomad's maps, as in `Node.details`; resources are there if
-    they were asked for.
+    `address` is the advertised host of its HTTP API, and `version` its Nomad version. `drivers`,
+    `host_volumes` and the resources are opaque values, as in `Node.details`. Resources are included
+    only on request.
     """
 
     address: str = ""
@@ -282,7 +280,7 @@ class NodeStub(ApiRecord, frozen=True, kw_only=True):
 
 
 class NodesFound(Answered, frozen=True, kw_only=True):
-    """Nodes in the order of their identifiers."""
+    """Nodes, sorted by ID."""
 
     nodes: tuple[NodeStub, ...] | None = None
 
@@ -292,22 +290,22 @@ def _read_fields(value: object) -> bool:
 
 
 _FIELDS: Final = Kind(_read_fields, None, lambda value: pack({"Resources": True}) if value else NIL)
-"""NodeStubFields: which large parts a listing shows."""
+"""Nomad's `NodeStubFields`, which selects the optional parts of a listing."""
 WithResources = Annotated[bool, Named("Fields"), As(_FIELDS, shown=bool)]
 
 
 @operation("Node.List", Right.NODE_READ, http="GET /v1/nodes")
 class NodeList(Read[NodesFound], frozen=True, kw_only=True):
-    """Which nodes are there, whose identifiers begin with `prefix`? May wait for a change."""
+    """List nodes, optionally filtered by ID prefix. Supports blocking queries."""
 
     resources: WithResources = False
     os: Annotated[bool, LATER] = False
 
 
 class ClientAllocs(Answered, frozen=True, kw_only=True):
-    """Allocations of a node by identifier, with the index of their latest change. There are none.
+    """A node's allocation IDs with their modify indexes; always empty in swimnomad.
 
-    `migrate_tokens` let a node fetch what it takes over from another.
+    `migrate_tokens` authorize a node to fetch migrated data from another node.
     """
 
     allocs: Mapping[str, int] = msgspec.field(default_factory=dict)
@@ -316,17 +314,17 @@ class ClientAllocs(Answered, frozen=True, kw_only=True):
 
 @operation("Node.GetClientAllocs", None)
 class NodeGetClientAllocs(Read[ClientAllocs], frozen=True, kw_only=True):
-    """What shall the node run? A client keeps one of these waiting all the time."""
+    """List the allocations that a node should run. Clients long-poll this continuously."""
 
     node_id: str = ""
     secret_id: str = ""
 
 
-# --- what operators decide about a node -----------------------------------------------------------
+# --- operator actions -----------------------------------------------------------------------------
 
 
 class DrainStrategy(ApiRecord, frozen=True, kw_only=True):
-    """How a node is emptied; `deadline` in nanoseconds, 0 for none, below 0 for at once."""
+    """Node drain settings. `deadline` is in nanoseconds: 0 for none, negative for immediate."""
 
     deadline: Int = 0
     ignore_system_jobs: bool = False
@@ -334,12 +332,12 @@ class DrainStrategy(ApiRecord, frozen=True, kw_only=True):
     started_at: TimeNs = 0
 
     def as_detail(self) -> object:
-        """As it stands in `Node.details`."""
+        """Convert the strategy to its form in `Node.details`."""
         return _read_detail(load_untrusted(codec_of(DrainStrategy).encode(self)))
 
     @classmethod
     def of(cls, node: Node) -> DrainStrategy:
-        """That of a node; all zero if it has none that can be read."""
+        """Return a node's drain strategy, or the zero value if it is missing or malformed."""
         try:
             return codec_of(cls).decode_untrusted(pack(node.details.get("DrainStrategy")))
         except MalformedMessage:
@@ -347,7 +345,7 @@ class DrainStrategy(ApiRecord, frozen=True, kw_only=True):
 
 
 class NodeWritten(ApiRecord, frozen=True, kw_only=True):
-    """A change of a node, and the evaluations that it caused."""
+    """The result of a node update, including the evaluations that it triggered."""
 
     node_modify_index: int = 0
     eval_ids: tuple[str, ...] | None = None
@@ -357,7 +355,7 @@ class NodeWritten(ApiRecord, frozen=True, kw_only=True):
 
 @operation("Node.UpdateDrain", Right.NODE_WRITE)
 class NodeUpdateDrain(Write[NodeWritten], frozen=True, kw_only=True):
-    """Begin to move allocations off a node, or without a strategy stop that."""
+    """Start draining a node, or stop the drain if no strategy is given."""
 
     node_id: str = ""
     drain_strategy: DrainStrategy | None = None
@@ -375,6 +373,6 @@ class NodeUpdateEligibility(Write[NodeWritten], frozen=True, kw_only=True):
 
 @operation("Node.Evaluate", Right.NODE_WRITE, http="PUT,POST /v1/node/{name}/evaluate")
 class NodeEvaluate(Write[NodeUpdate], frozen=True, kw_only=True):
-    """Create evaluations for the jobs that concern a node."""
+    """Create evaluations for the jobs affected by a node."""
 
     node_id: str = ""

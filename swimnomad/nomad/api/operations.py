@@ -1,6 +1,6 @@
-"""What all operations have in common: envelopes, rights, and the table that they enter.
+"""The base of all API operations: request envelopes, permissions and the registry.
 
-An operation is the class of its request; the type of the reply stands in its base:
+An operation is declared on its request class, whose type parameter is the reply type:
 
     @operation("Operator.ServerHealth", Right.OPERATOR_READ)
     class OperatorServerHealth(Query[RegionHealth], frozen=True, kw_only=True):
@@ -23,7 +23,7 @@ Kind = TypeVar("Kind", bound="type[Request[Any]]")
 
 
 class Right(Enum):
-    """Something that a token may allow; the values are what documents call it."""
+    """A permission that an ACL token can grant; the values are the names used in the docs."""
 
     AGENT_READ = "agent:read"
     AGENT_WRITE = "agent:write"
@@ -46,24 +46,23 @@ class Right(Enum):
     SUBMIT_JOB = "namespace:submit-job"
     ALLOC_LIFECYCLE = "namespace:alloc-lifecycle"
     MANAGEMENT = "management"
-    """What only a management token may do."""
+    """Reserved for management tokens."""
 
 
 class Request(ApiRecord, Generic[Reply_co], frozen=True, kw_only=True):
-    """Base of all requests; `Reply_co` is the type of the answer."""
+    """Base class of all requests; `Reply_co` is the reply type."""
 
 
 class Done(ApiRecord, frozen=True):
-    """The answer to a request that asks for nothing."""
+    """An empty reply."""
 
 
 class Read(Request[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
-    """A request that reads, with the envelope of one.
+    """Base class of read requests, with Nomad's query options.
 
-    `region` says where it is answered. `stale` lets a server answer that does not lead.
-    `min_index` and `wait` (seconds; 0 means the default) make some reads wait for a change.
-    `token` is the secret of an ACL token, empty for nobody. `forwarded` is set once a server has
-    passed the request on.
+    `region` is the target region, and `stale` allows a follower to respond. `min_index` and `wait`
+    (seconds; 0 for the default) make it a blocking query. `token` is an ACL token's secret, or
+    empty for anonymous access. `forwarded` is set once a server has forwarded the request.
     """
 
     region: str = ""
@@ -77,7 +76,7 @@ class Read(Request[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
 
 
 class Write(Request[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
-    """A request that changes something, with the envelope of one; as in `Read`."""
+    """Base class of write requests; the fields have the same meaning as in `Read`."""
 
     region: str = ""
     namespace: str = ""
@@ -86,10 +85,9 @@ class Write(Request[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
 
 
 class Targeted(Read[Reply_co], Generic[Reply_co], frozen=True, kw_only=True):
-    """A request to one particular agent, or to any server if both ids are empty.
+    """A request for a specific agent, or for any server if both IDs are empty.
 
-    `server_id` is a member name, a server's identifier, or `leader`. `node_id` is the identifier of
-    a client node.
+    `server_id` is a member name, a server ID or `leader`. `node_id` is a client node's ID.
     """
 
     server_id: str = ""
@@ -100,19 +98,19 @@ DEFAULT_NAMESPACE: Final = "default"
 
 
 def namespace_of(request: Read[Any] | Write[Any]) -> str:
-    """The namespace that a request is about; `*` means all, and there is only the default one."""
+    """Return a request's namespace; `*` maps to the default one, since no others exist."""
     return DEFAULT_NAMESPACE if request.namespace in ("", "*") else request.namespace
 
 
 NEVER = 1e10
-"""`last_contact` of a server that has heard no leader; on the wire the longest duration."""
+"""`last_contact` of a server that never heard from a leader; sent as the maximum duration."""
 
 
 class Answered(ApiRecord, frozen=True, kw_only=True):
-    """What replies about the replicated state say besides.
+    """Query metadata included in replies about the replicated state.
 
-    `index` is that of the latest write to what was read. `last_contact` says how many seconds ago
-    the server that answers heard the leader, `known_leader` whether it knows one.
+    `index` is the Raft index of the last write to the data. `last_contact` is the time in seconds
+    since the responding server heard from the leader, and `known_leader` is whether it has one.
     """
 
     index: int = 0
@@ -121,12 +119,12 @@ class Answered(ApiRecord, frozen=True, kw_only=True):
 
 
 class Operation(NamedTuple):
-    """One operation: its RPC method, the right that it asks for (None: nothing), its types.
+    """An API operation: its RPC method, required permission (if any) and types.
 
-    The method `is_stream` if it takes or gives more than one request and one reply. `http` has
-    methods and a path, as `PUT,POST /v1/node/{name}/evaluate`, if it needs no handler of its own.
-    `live/http/declared.py` says how it is served then, and what `missing` and `is_whole` mean. Fields
-    with text that the query may give follow the path, as in `?job&type`.
+    `is_stream` marks a streaming method. If the operation needs no custom HTTP handler, `http`
+    gives its methods and path, such as `PUT,POST /v1/node/{name}/evaluate`, followed by any string
+    query parameters, such as `?job&type`. See `live/http/declared.py` for how it is served and for
+    `missing` and `is_whole`.
     """
 
     name: str
@@ -140,12 +138,12 @@ class Operation(NamedTuple):
 
     @property
     def arguments(self) -> Codec[Any]:
-        """How the request is written."""
+        """The codec for the request."""
         return codec_of(self.request)
 
     @property
     def reply(self) -> Codec[Any]:
-        """How the reply is written."""
+        """The codec for the reply."""
         return codec_of(self.reply_type)
 
 
@@ -162,7 +160,7 @@ def operation(
     missing: str = "",
     is_whole: bool = False,
 ) -> Callable[[Kind], Kind]:
-    """Declare the class of a request as an operation; see `Operation`."""
+    """Return a decorator that registers a request class as an `Operation`."""
 
     def declare(kind: Kind) -> Kind:
         (reply,) = typing.get_args(kind.__orig_bases__[0])  # type: ignore[attr-defined]

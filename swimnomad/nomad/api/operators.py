@@ -1,6 +1,6 @@
-"""What operators ask about servers, and tell them.
+"""Operator endpoints: Raft, autopilot, snapshots and scheduler configuration.
 
-Facts: nomad v1.0.4, nomad/operator_endpoint.go, nomad/structs/operator.go.
+Source: nomad v1.0.4, nomad/operator_endpoint.go, nomad/structs/operator.go.
 """
 
 from __future__ import annotations
@@ -23,10 +23,10 @@ from swimnomad.nomad.api.operations import Answered, Done, Read, Right, Write, o
 
 
 class ConfiguredServer(ApiRecord, frozen=True, kw_only=True):
-    """One server of the Raft configuration.
+    """A server in the Raft configuration.
 
-    `node` is its name in gossip and `raft_protocol` a number, or `(unknown)` and `unknown` if
-    gossip does not know it.
+    `node` is its member name and `raft_protocol` its protocol version. They are `(unknown)` and
+    `unknown` if the server is not in the member list.
     """
 
     id: str
@@ -38,7 +38,7 @@ class ConfiguredServer(ApiRecord, frozen=True, kw_only=True):
 
 
 class RaftConfiguration(ApiRecord, frozen=True, kw_only=True):
-    """Who takes part in Raft; no servers without a leader. The index is always 0."""
+    """The Raft peer set, which is empty if there is no leader. The index is always 0."""
 
     servers: tuple[ConfiguredServer, ...] | None = None
     index: int = 0
@@ -46,28 +46,28 @@ class RaftConfiguration(ApiRecord, frozen=True, kw_only=True):
 
 @operation("Operator.RaftGetConfiguration", Right.MANAGEMENT)
 class OperatorRaftGetConfiguration(Read[RaftConfiguration], frozen=True, kw_only=True):
-    """Which servers take part in Raft?"""
+    """Read the Raft configuration."""
 
 
 @operation("Operator.RaftRemovePeerByAddress", Right.MANAGEMENT)
 class OperatorRaftRemovePeerByAddress(Write[Done], frozen=True, kw_only=True):
-    """Take a server out of the Raft configuration by its address."""
+    """Remove a server from the Raft configuration by address."""
 
     address: str = ""
 
 
 @operation("Operator.RaftRemovePeerByID", Right.MANAGEMENT)
 class OperatorRaftRemovePeerByID(Write[Done], frozen=True, kw_only=True):
-    """Take a server out of the Raft configuration by its id."""
+    """Remove a server from the Raft configuration by ID."""
 
     id: str = ""
 
 
 @operation("Operator.TransferLeadershipToPeer", Right.MANAGEMENT)
 class OperatorTransferLeadershipToPeer(Write[Done], frozen=True, kw_only=True):
-    """Let another voter lead: the one of this id or address, or any if both are empty.
+    """Transfer leadership to the voter with this ID or address, or to any if both are empty.
 
-    Nomad has this from 1.8 on.
+    Added in Nomad 1.8.
     """
 
     address: str = ""
@@ -76,15 +76,16 @@ class OperatorTransferLeadershipToPeer(Write[Done], frozen=True, kw_only=True):
 
 @operation("System.GarbageCollect", Right.MANAGEMENT, http="PUT /v1/system/gc")
 class SystemGarbageCollect(Write[Done], frozen=True, kw_only=True):
-    """Forget now what is kept for a while: client nodes that are down, finished fake jobs."""
+    """Garbage-collect client nodes that are down and fake jobs that have finished."""
 
 
 class AutopilotConfig(ApiRecord, frozen=True, kw_only=True):
-    """How the leader looks after the servers.
+    """The autopilot configuration.
 
-    A server is unhealthy if it has not heard its leader for longer than `last_contact_threshold`,
-    or if its log is more than `max_trailing_logs` entries behind. A clean-up leaves at least
-    `min_quorum` voters. A new server votes after being healthy for `server_stabilization_time`.
+    A server is unhealthy if it has not heard from the leader within `last_contact_threshold`, or
+    its log is more than `max_trailing_logs` entries behind. Dead server cleanup leaves at least
+    `min_quorum` voters. A new server becomes a voter after being healthy for
+    `server_stabilization_time`.
     """
 
     cleanup_dead_servers: bool = True
@@ -101,19 +102,19 @@ class AutopilotConfig(ApiRecord, frozen=True, kw_only=True):
 
 @operation("Operator.AutopilotGetConfiguration", Right.OPERATOR_READ)
 class OperatorAutopilotGetConfiguration(Read[AutopilotConfig], frozen=True, kw_only=True):
-    """How does the leader look after the servers?"""
+    """Read the autopilot configuration."""
 
 
 @operation("Operator.AutopilotSetConfiguration", Right.OPERATOR_WRITE)
 class OperatorAutopilotSetConfiguration(Write[bool], frozen=True, kw_only=True):
-    """Configure autopilot; with `cas` only if `config.modify_index` is that of the last change."""
+    """Update the autopilot configuration; `cas` checks `config.modify_index` first."""
 
     config: AutopilotConfig = AutopilotConfig()
     cas: bool = False
 
 
 class ServerHealth(ApiRecord, frozen=True, kw_only=True):
-    """How the leader sees one server; `healthy` has been as it is since `stable_since`."""
+    """A server's health as seen by the leader; `stable_since` is when it last changed."""
 
     id: str = ""
     name: str = ""
@@ -130,7 +131,7 @@ class ServerHealth(ApiRecord, frozen=True, kw_only=True):
 
 
 class RegionHealth(ApiRecord, frozen=True, kw_only=True):
-    """Whether every server is healthy, and how many voters may fail before a quorum is lost."""
+    """Whether all servers are healthy, and how many voters can fail without losing quorum."""
 
     healthy: bool = False
     failure_tolerance: Int = 0
@@ -141,11 +142,11 @@ class RegionHealth(ApiRecord, frozen=True, kw_only=True):
 
 @operation("Operator.ServerHealth", Right.OPERATOR_READ)
 class OperatorServerHealth(Read[RegionHealth], frozen=True, kw_only=True):
-    """How are the servers?"""
+    """Read the autopilot health of all servers."""
 
 
 class SnapshotRestored(Answered, frozen=True, kw_only=True):
-    """The state is that of the backup, and `index` its latest write now; or an error.
+    """The result of a snapshot restore: the new Raft `index`, or an error.
 
     `code` is the HTTP status of the error.
     """
@@ -155,34 +156,34 @@ class SnapshotRestored(Answered, frozen=True, kw_only=True):
 
 
 class SnapshotSaved(SnapshotRestored, frozen=True, kw_only=True):
-    """A backup as `nomad.archive` makes it, or an error; `digest` is for the header `Digest`."""
+    """A snapshot archive or an error; `digest` is the value of the `Digest` header."""
 
     digest: Annotated[str, Named("SnapshotChecksum")] = ""
     archive: Annotated[bytes, UNSENT] = b""
 
     def __repr__(self) -> str:
-        """Without the archive: it is long, and holds the secrets of all tokens."""
+        """Omit the archive, which is large and contains every token's secret."""
         return f"SnapshotSaved({len(self.archive)} bytes)"
 
 
 @operation("Operator.SnapshotSave", Right.MANAGEMENT, is_stream=True)
 class OperatorSnapshotSave(Read[SnapshotSaved], frozen=True, kw_only=True):
-    """Give me a backup of the replicated state."""
+    """Save a snapshot of the replicated state."""
 
 
 @operation("Operator.SnapshotRestore", Right.MANAGEMENT, is_stream=True)
 class OperatorSnapshotRestore(Write[SnapshotRestored], frozen=True, kw_only=True):
-    """Let a backup replace the replicated state."""
+    """Replace the replicated state with a snapshot."""
 
     archive: Annotated[bytes, UNSENT] = b""
 
     def __repr__(self) -> str:
-        """As that of `SnapshotSaved`."""
+        """Omit the archive, which is large and contains every token's secret."""
         return f"OperatorSnapshotRestore({len(self.archive)} bytes)"
 
 
 class PreemptionConfig(ApiRecord, frozen=True, kw_only=True):
-    """Which types of jobs may displace others."""
+    """The job types that may preempt other jobs."""
 
     system_scheduler_enabled: bool = False
     batch_scheduler_enabled: bool = False
@@ -191,7 +192,7 @@ class PreemptionConfig(ApiRecord, frozen=True, kw_only=True):
 
 
 class SchedulerConfig(ApiRecord, frozen=True, kw_only=True):
-    """Settings of the scheduler. They are stored and shown, and have no effect here."""
+    """The scheduler configuration, which swimnomad stores and returns but does not use."""
 
     scheduler_algorithm: str = ""
     preemption_config: PreemptionConfig = PreemptionConfig()
@@ -201,7 +202,7 @@ class SchedulerConfig(ApiRecord, frozen=True, kw_only=True):
 
 
 class SchedulerConfigFound(Answered, frozen=True, kw_only=True):
-    """The settings of the scheduler."""
+    """The current scheduler configuration."""
 
     scheduler_config: SchedulerConfig | None = None
 
@@ -213,11 +214,11 @@ class SchedulerConfigFound(Answered, frozen=True, kw_only=True):
     is_whole=True,
 )
 class OperatorSchedulerGetConfiguration(Read[SchedulerConfigFound], frozen=True, kw_only=True):
-    """Read the settings of the scheduler."""
+    """Read the scheduler configuration."""
 
 
 class SchedulerConfigWritten(ApiRecord, frozen=True, kw_only=True):
-    """Whether the settings were changed."""
+    """Whether the scheduler configuration was updated."""
 
     updated: bool = False
     index: int = 0
@@ -225,7 +226,7 @@ class SchedulerConfigWritten(ApiRecord, frozen=True, kw_only=True):
 
 @operation("Operator.SchedulerSetConfiguration", Right.OPERATOR_WRITE)
 class OperatorSchedulerSetConfiguration(Write[SchedulerConfigWritten], frozen=True, kw_only=True):
-    """Change the settings of the scheduler; `cas` as for autopilot."""
+    """Update the scheduler configuration; `cas` makes it a check-and-set."""
 
     config: SchedulerConfig = SchedulerConfig()
     cas: bool = False

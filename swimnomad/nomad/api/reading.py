@@ -1,4 +1,4 @@
-"""Records as agents of any version answer them over HTTP, and as requests give them."""
+"""Lenient parsing of HTTP responses from any agent version, and request body types."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ _SET_BY_SERVERS: Final = {"secret_id", "hash", "create_time_ns", "create_index",
 
 
 def read_answer(data: bytes, kind: type[T]) -> T:
-    """An answer with the attributes of `kind`, as `shown_type` has them.
+    """Parse a JSON response into `shown_type(kind)`.
 
-    Agents of other versions may know more fields, which are ignored, or fewer. What is missing or
-    null is empty: `""`, 0, no entries, or None where `kind` allows it.
+    Other agent versions may send more or fewer fields. Unknown fields are ignored. Missing or null
+    ones become `""`, 0, an empty collection, or None if `kind` allows it.
 
     Raises:
-        msgspec.DecodeError: It is not JSON, or of another shape. An object with none of the
-            expected fields is that, too.
+        msgspec.DecodeError: The data is not JSON, has the wrong shape, or is an object with none of
+        the expected fields.
     """
     shown = shown_type(kind)
     try:
@@ -37,7 +37,7 @@ def read_answer(data: bytes, kind: type[T]) -> T:
 
 
 def _completed(found: Any, kind: Any) -> Any:  # noqa: ANN401  # any JSON, and its type
-    """The same JSON with empty values where `kind` needs some; see `read_answer`."""
+    """Fill in empty values for the missing fields that `kind` requires; see `read_answer`."""
     origin, arguments = typing.get_origin(kind), typing.get_args(kind)
     if origin is Annotated:
         return _completed(found, arguments[0])
@@ -63,30 +63,30 @@ def _completed(found: Any, kind: Any) -> Any:  # noqa: ANN401  # any JSON, and i
 
 @cache
 def _fields(kind: type[msgspec.Struct]) -> dict[str, tuple[Any, bool]]:
-    """JSON's names of the fields of a type, with their types and whether they are needed."""
+    """Map each JSON field name of a struct to its type and whether it is required."""
     return {one.encode_name: (one.type, one.required) for one in msgspec.structs.fields(kind)}
 
 
 class _LogFrame(msgspec.Struct):
-    """A piece of a log; a sign of life, which comes every second, has no text."""
+    """A frame of a log stream; heartbeat frames, sent every second, have no text."""
 
     text: bytes = msgspec.field(name="Data", default=b"")
 
 
 class LogFrames:
-    """Reads the frames of a log, which stand one behind the other without anything between them."""
+    """An incremental parser for a log stream's concatenated JSON frames."""
 
     def __init__(self) -> None:
         self.rest = b""
-        """What came behind the last whole frame."""
+        """Bytes received after the last complete frame."""
 
     def feed(self, data: bytes) -> Iterator[bytes]:
-        """The texts of the frames that these bytes complete.
+        """Consume bytes and yield the text of each completed frame.
 
         Raises:
-            msgspec.DecodeError: There is something else than a frame.
+            msgspec.DecodeError: The data is not a valid frame.
         """
-        # A frame holds numbers and base64 only, so the first brace that closes is its own.
+        # A frame contains only numbers and base64, so the first closing brace ends it.
         *frames, self.rest = (self.rest + data).split(b"}")
         for frame in frames:
             yield msgspec.json.decode(frame + b"}", type=_LogFrame).text
@@ -94,7 +94,7 @@ class LogFrames:
 
 @cache
 def body_type(kind: type[ApiRecord]) -> type[msgspec.Struct]:
-    """What the body of a request may say of a record, as JSON; what it leaves out is `UNSET`."""
+    """Return the type of a record's JSON request body; omitted fields are `UNSET`."""
     shown, own = shown_type(kind), inspect.get_annotations(kind)
     fields = [
         (one.name, one.type | msgspec.UnsetType, msgspec.field(name=one.encode_name, default=UNSET))

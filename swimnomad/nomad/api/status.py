@@ -1,7 +1,7 @@
-"""What a server is asked about itself, its members and its region.
+"""Status operations: a server's identity, its members and its region.
 
-Facts: nomad v1.0.4, nomad/status_endpoint.go, regions_endpoint.go. `Swimnomad.Identity` is ours: a
-Nomad server answers that it does not know the method.
+Source: nomad v1.0.4, nomad/status_endpoint.go, regions_endpoint.go. `Swimnomad.Identity` is an
+extension, which Nomad servers reject as unknown.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ from swimnomad.protocol.wire.go_dialect import NO_TIME, TIME, GoTime, pack_time
 
 @operation("Status.Ping", None)
 class StatusPing(Request[Done], frozen=True, kw_only=True):
-    """Are you there?"""
+    """Check that a server is reachable."""
 
 
 class Version(Answered, frozen=True):
-    """The version of Nomad that a server speaks, and those of its interfaces by name."""
+    """A server's Nomad version, and its API and protocol versions by name."""
 
     build: str
     versions: Mapping[str, Int]
@@ -31,17 +31,17 @@ class Version(Answered, frozen=True):
 
 @operation("Status.Version", None)
 class StatusVersion(Read[Version], frozen=True, kw_only=True):
-    """Which version does the region speak?"""
+    """Read the version of the region's servers."""
 
 
 @operation("Status.Leader", None, http="GET /v1/status/leader")
 class StatusLeader(Read[str], frozen=True, kw_only=True):
-    """Raft address of the region's leader; empty if it has none and the question was stale."""
+    """Read the leader's Raft address; a stale query returns "" if there is no leader."""
 
 
 @operation("Status.Peers", None, http="GET /v1/status/peers")
 class StatusPeers(Read[tuple[str, ...]], frozen=True, kw_only=True):
-    """Raft addresses of the region's voters."""
+    """List the Raft addresses of the region's voters."""
 
 
 _Byte = Annotated[int, As(U8, shown=int)]
@@ -54,7 +54,7 @@ _Status = Annotated[str, one_of(TEXT, [status.text for status in Status])]
 
 
 class MemberRecord(ApiRecord, frozen=True):
-    """A member of the gossip pool; a client shows itself without address and tags."""
+    """A member of the gossip pool. A client agent reports itself without address or tags."""
 
     name: str = ""
     addr: _Ip = None
@@ -70,7 +70,7 @@ class MemberRecord(ApiRecord, frozen=True):
 
     @classmethod
     def of(cls, member: Member) -> MemberRecord:
-        """A member as Serf knows it. Versions that are not six bytes count as far as they go."""
+        """Convert a Serf member, padding or truncating its versions to six bytes."""
         versions = member.versions[:6].ljust(6, b"\0")
         return cls(
             member.name,
@@ -83,7 +83,7 @@ class MemberRecord(ApiRecord, frozen=True):
 
 
 class Members(ApiRecord, frozen=True):
-    """Every member that a server remembers, and which server says so."""
+    """A server's member list, with that server's name, region and datacenter."""
 
     server_name: str
     server_region: str
@@ -93,11 +93,11 @@ class Members(ApiRecord, frozen=True):
 
 @operation("Status.Members", Right.NODE_READ, http="GET /v1/agent/members")
 class StatusMembers(Read[Members], frozen=True, kw_only=True):
-    """Everybody that a server remembers. Answered where it arrives, whatever the region."""
+    """List the gossip members known to the receiving server; never forwarded."""
 
 
 class RaftStats(ApiRecord, frozen=True):
-    """How far a server's log is; `last_contact` is a duration as text, or `never`, or `0`."""
+    """A server's Raft log position; `last_contact` is a duration string, `never` or `0`."""
 
     last_contact: str
     last_index: int
@@ -106,7 +106,7 @@ class RaftStats(ApiRecord, frozen=True):
 
 @operation("Status.RaftStats", None)
 class StatusRaftStats(Request[RaftStats], frozen=True, kw_only=True):
-    """How far is this server's log?"""
+    """Read a server's Raft log position."""
 
 
 def _read_since(value: object) -> float | None:
@@ -119,7 +119,7 @@ def _pack_since(since: float | None) -> bytes:
 
 
 class NodeConnection(Answered, frozen=True):
-    """Whether a server holds a connection of a node, and since when (seconds since the epoch)."""
+    """Whether a server has a connection from a node, and the Unix time it was established."""
 
     connected: bool
     established: Annotated[float | None, As(Kind(_read_since, None, _pack_since))] = None
@@ -127,7 +127,7 @@ class NodeConnection(Answered, frozen=True):
 
 @operation("Status.HasNodeConn", None)
 class StatusHasNodeConn(Read[NodeConnection], frozen=True, kw_only=True):
-    """Does this server hold a connection of that node? Answered where it arrives."""
+    """Check whether the receiving server has a connection from a node; never forwarded."""
 
     node_id: str = ""
     secret_id: str = ""
@@ -135,24 +135,24 @@ class StatusHasNodeConn(Read[NodeConnection], frozen=True, kw_only=True):
 
 @operation("Region.List", None, http="GET /v1/regions")
 class RegionList(Read[tuple[str, ...]], frozen=True, kw_only=True):
-    """Regions with a live server, sorted. Answered where it arrives."""
+    """List the regions that have a live server, sorted by name; never forwarded."""
 
 
 PROGRAM: Final = "swimnomad"
 RAFT_FORMAT: Final = 1
-"""Version of what this program writes into Raft's log."""
+"""Version of the format that swimnomad writes to the Raft log."""
 
 
 class ServerIdentity(ApiRecord, frozen=True):
-    """Who a server is.
+    """The identity of a server, used to detect incompatible or cloned peers.
 
-    `program` and `raft_format` say whose entries it can read, `cluster_id` which cluster it belongs
-    to; empty if it has not learnt that yet. `instance` is drawn at each start: two servers with a
-    copy of one disk differ in nothing else. What is empty is not known, but for the `node_id` of a
-    server that knows its disk to be a copy: it is that of the original.
+    `program` and `raft_format` identify the log format that it can read. `cluster_id` is empty
+    until the server has learned it. `instance` is random for each start, and is the only difference
+    between two servers with copies of one disk. Empty fields are unknown, except that a server that
+    knows its disk is a copy omits `node_id`, which belongs to the original.
 
-    `voters` are those of the Raft configuration if this server is one of them, at its present
-    address; else 0. `started` is when its process did, in milliseconds of the epoch.
+    `voters` is the number of Raft voters if this server is one of them at its current address, or
+    else 0. `started` is the process start time in Unix milliseconds.
     """
 
     program: str
@@ -168,10 +168,10 @@ class ServerIdentity(ApiRecord, frozen=True):
 
 @operation("Swimnomad.Identity", None)
 class SwimnomadIdentity(Request[ServerIdentity], frozen=True, kw_only=True):
-    """Who are you?"""
+    """Read a server's identity."""
 
 
 FIRST_RELEASE: Final = ServerIdentity(PROGRAM, 1)
-"""A server of the first released version, which does not know the question."""
+"""The assumed identity of a first-release swimnomad server, which lacks this method."""
 NOMAD: Final = ServerIdentity("nomad", 0)
-"""HashiCorp's own, which does not know it either."""
+"""The assumed identity of a HashiCorp Nomad server, which also lacks this method."""

@@ -1,7 +1,7 @@
-"""Addresses as operators write them: IP addresses, host names and templates.
+"""Parsing of configured addresses: IP addresses, host names and templates.
 
-The keys are `bind_addr`, `addresses` and `advertise`. Templates are evaluated when a configuration
-is read. Host names stay as they are: the driver looks them up when the agent starts.
+This covers `bind_addr`, `addresses` and `advertise`. Templates are evaluated when the configuration
+is loaded. Host names are resolved later, when the agent starts.
 
 Source: Nomad v1.0.4, command/agent/config.go, normalizeAddrs.
 """
@@ -17,24 +17,24 @@ from swimnomad.base.names import PORT_MAX, Address
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError
 
-if TYPE_CHECKING:  # only agents with a template, or on all interfaces, have a use for it
+if TYPE_CHECKING:  # imported lazily: most agents never evaluate a template
     from swimnomad.nomad.config.sockaddr.host import HostAddresses
 
 ReadInterfaces = Callable[[], "HostAddresses"]
-"""Tells which interfaces a host has now."""
+"""A function that returns the host's current network interfaces."""
 
 NO_ADDRESS = "No addresses found, please configure one."
 
 _LABEL = "[a-z0-9_]([a-z0-9_-]{0,61}[a-z0-9_])?"
 _HOST_NAME = re.compile(rf"(?=.{{1,254}}$){_LABEL}(\.{_LABEL})*\.?", re.IGNORECASE)
 _ALL_DIGITS = re.compile(r"(.*\.)?[0-9]+\.?")
-"""Looks like an IP address and is none: no name ends with a number."""
+"""Matches malformed IP addresses; a valid host name never ends in a numeric label."""
 _INTERFACE_IP, _INTERFACE_IPS = "GetInterfaceIP ", "GetInterfaceIPs "
 _PORT_AFTER = re.compile(r"(?P<template>.*\}\})(?P<port>:[0-9]+)", re.DOTALL)
 
 
 def is_unspecified(host: str) -> bool:
-    """Whether an address means all interfaces (0.0.0.0, ::)."""
+    """Return whether `host` is a wildcard address (0.0.0.0 or ::)."""
     try:
         return ipaddress.ip_address(host).is_unspecified
     except ValueError:
@@ -42,7 +42,6 @@ def is_unspecified(host: str) -> bool:
 
 
 def is_ip(host: str) -> bool:
-    """Whether a text is an IP address."""
     try:
         ipaddress.ip_address(host)
     except ValueError:
@@ -51,17 +50,17 @@ def is_ip(host: str) -> bool:
 
 
 def is_host_name(text: str) -> bool:
-    """Whether a text can be the name of a host."""
+    """Return whether `text` is a syntactically valid host name."""
     return _HOST_NAME.fullmatch(text) is not None and not _ALL_DIGITS.fullmatch(text)
 
 
 def split_advertise(text: str, default_port: int, key: str) -> Address:
-    """Address of an `advertise` value: an IP address or a host name, with a port or without.
+    """Parse an `advertise` value: an IP address or host name with an optional port.
 
-    An IPv6 address without a port may stand bare or in brackets.
+    Brackets are optional around an IPv6 address that has no port.
 
     Raises:
-        ConfigError: Naming `key`, if it is neither.
+        ConfigError: The value is malformed. The message names `key`.
     """
     host, port = text, default_port
     if text.startswith("["):
@@ -72,11 +71,11 @@ def split_advertise(text: str, default_port: int, key: str) -> Address:
         port = _port(digits, text, key)
     if not (is_ip(host) or (is_host_name(host) and not text.startswith("["))):
         templates = (
-            ', and templates as "{{ GetPrivateIP }}"' if key.startswith("advertise.") else ""
+            ', or a template such as "{{ GetPrivateIP }}"' if key.startswith("advertise.") else ""
         )
         raise ConfigError(
-            f"{key} is {text!r}; allowed are an IP address and a host name, with a port or "
-            f"without, IPv6 with a port in brackets{templates}"
+            f"{key} is {text!r}; expected an IP address or host name with an optional port "
+            f"(IPv6 as [address]:port){templates}"
         )
     return Address(host, port)
 
@@ -88,32 +87,32 @@ def _port(digits: str, text: str, key: str) -> int:
 
 
 def _bind_host(text: str, key: str) -> str:
-    """A host to listen on, without the brackets that IPv6 may have."""
+    """Validate a bind address and strip the brackets from an IPv6 address."""
     host = text[1:-1] if text.startswith("[") and text.endswith("]") else text
     if is_ip(host) or (is_host_name(host) and host == text):
         return host
-    hint = "; the port is set in the block ports" if re.fullmatch(r".*[\]\w]:\d+", text) else ""
+    hint = "; set the port in the ports block" if re.fullmatch(r".*[\]\w]:\d+", text) else ""
     raise ConfigError(
-        f"{key} is {text!r}; allowed are an IP address, a host name and templates as "
+        f"{key} is {text!r}; expected an IP address, a host name or a template such as "
         f'"{{{{ GetPrivateIP }}}}"{hint}'
     )
 
 
 def settle_address(text: str, key: str, read_interfaces: ReadInterfaces) -> str:
-    """An address as configured, with what its template gives on this host.
+    """Validate a configured address, evaluating it first if it is a template.
 
     Args:
-        text: An IP address, a host name or a template, with a port where `key` is an `advertise`
-            value. Empty stays empty.
-        key: For messages.
-        read_interfaces: Called if there is a template.
+        text: An IP address, host name or template; `advertise` values may include a port. An empty
+            string is returned unchanged.
+        key: The configuration key, for error messages.
+        read_interfaces: Called only if `text` is a template.
 
     Returns:
-        The address; empty if the template of an `advertise` value finds none. As for Nomad that
-        means that the address of `addresses` or `bind_addr` is advertised.
+        The address, or "" if an `advertise` template matches nothing. As in Nomad, the agent then
+        advertises the address from `addresses` or `bind_addr`.
 
     Raises:
-        ConfigError: Naming the key, what was found and what is allowed.
+        ConfigError: The address or template is invalid.
     """
     text, is_advertised = text.strip(), key.startswith("advertise.")
     if "{{" in text:
@@ -130,7 +129,7 @@ def settle_address(text: str, key: str, read_interfaces: ReadInterfaces) -> str:
 
 
 def _evaluated(text: str, key: str, host: HostAddresses) -> str:
-    """The one address that a template gives, or none; brackets for IPv6 where a port follows."""
+    """Evaluate a template to at most one address, bracketing IPv6 if a port follows."""
     from swimnomad.nomad.config.sockaddr.errors import TemplateError
     from swimnomad.nomad.config.sockaddr.evaluate import evaluate
 
@@ -139,8 +138,8 @@ def _evaluated(text: str, key: str, host: HostAddresses) -> str:
     try:
         found = evaluate(template, host).split()
         if not found and _INTERFACE_IP in template:
-            # It passes over what no router forwards, such as the addresses of `lo`. Nomad then
-            # listens on every interface, which nobody asks for by naming one.
+            # GetInterfaceIP skips non-forwardable addresses, such as those of `lo`. Nomad then
+            # binds to all interfaces, which is never the intent of naming a single one.
             found = evaluate(template.replace(_INTERFACE_IP, _INTERFACE_IPS), host).split()[:1]
     except TemplateError as error:
         raise ConfigError(f"{key} is {text!r}: Unable to parse address template: {error}") from None
@@ -157,9 +156,9 @@ def _evaluated(text: str, key: str, host: HostAddresses) -> str:
 
 
 def first_private_address() -> str:
-    """The address that an agent on all interfaces advertises: what `GetPrivateIP` gives.
+    """Return the `GetPrivateIP` address, which an agent bound to all interfaces advertises.
 
-    Private addresses on the interface of the default route come first. Empty if there is none.
+    Addresses on the default route's interface are preferred. Returns "" if there is none.
     """
     from swimnomad.nomad.config.sockaddr.evaluate import evaluate
 
@@ -167,7 +166,7 @@ def first_private_address() -> str:
 
 
 def this_host() -> HostAddresses:
-    """The interfaces of the host that this runs on."""
+    """Return the network interfaces of the local host."""
     from swimnomad.nomad.config.interfaces import read_interfaces
 
     return read_interfaces()

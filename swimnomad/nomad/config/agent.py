@@ -1,8 +1,7 @@
-"""The configuration of one agent as frozen values, with a few derived facts.
+"""The immutable configuration of an agent, and values derived from it.
 
-The keys are those of a Nomad agent's configuration file, plus a few of our own.
-Values here are already merged and checked; `load.py` makes them from files and flags. Durations
-are seconds.
+The keys are those of a Nomad agent configuration file, plus a few swimnomad extensions. `load.py`
+merges and validates them from files and flags. Durations are in seconds.
 
 One default differs from Nomad on purpose: an agent binds 127.0.0.1 and not all interfaces, so
 nothing listens on the network unless configured to.
@@ -45,12 +44,12 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES, SwimConfig, profile_settings
 
 Service = Literal["http", "rpc", "serf"]
-"""The three things an agent listens for."""
+"""The services that an agent listens on."""
 
 _HEADER_NAME = re.compile(r"[A-Za-z0-9!#$%&'*+.^_`|~-]+")
 _HEADER_VALUE = re.compile(r"[\t\x20-\x7e\xa0-\xff]*")
 _HEADERS_TAKEN = ("connection", "content-length", "date", "transfer-encoding", "upgrade")
-"""Headers that belong to the connection: a second one would break every answer."""
+"""Headers set by the HTTP server itself; duplicating one would corrupt every response."""
 
 LOG_LEVELS = ("TRACE", "DEBUG", "INFO", "WARN", "ERROR")
 SYSLOG_FACILITIES = (
@@ -60,12 +59,12 @@ SYSLOG_FACILITIES = (
 
 
 class AgentConfig(Redacted, frozen=True):
-    """The whole configuration of one agent."""
+    """The complete configuration of an agent."""
 
     region: str = "global"
     datacenter: str = "dc1"
     name: str = ""
-    """Node name; empty means the host's name."""
+    """Node name; defaults to the host name."""
     data_dir: str = ""
     bind_addr: str = "127.0.0.1"
     addresses: Hosts = Hosts()
@@ -74,14 +73,13 @@ class AgentConfig(Redacted, frozen=True):
     log_level: str = "INFO"
     log_json: bool = False
     log_file: str = ""
-    """Where the log is written besides standard output: stem and suffix of its files, or their
-    folder if it ends with a slash. Empty means nowhere."""
+    """Log file path, or a directory if it ends with a slash; empty disables file logging."""
     log_rotate_bytes: int = 0
-    """Size from which on another file is begun; 0 for any size."""
+    """Size in bytes at which the log file is rotated; 0 disables rotation by size."""
     log_rotate_duration: str = ""
-    """Age from which on another file is begun, as written; 0 for any age, empty means 24h."""
+    """Age at which the log file is rotated; defaults to 24h, and 0 disables rotation by age."""
     log_rotate_max_files: int = 0
-    """Files that stay beside the one in use; 0 for all."""
+    """Number of rotated log files to keep; 0 keeps all of them."""
     enable_syslog: bool = False
     syslog_facility: str = "LOCAL0"
     leave_on_interrupt: bool = False
@@ -98,14 +96,17 @@ class AgentConfig(Redacted, frozen=True):
     http: HttpConfig = HttpConfig()
     http_api_response_headers: Mapping[str, str] = msgspec.field(default_factory=dict)
     foreign: Mapping[str, object] = msgspec.field(default_factory=dict)
-    """Accepted keys of parts of Nomad that this version does not have, by dotted path. They are
-    shown in `/v1/agent/self` and change nothing else."""
+    """Keys for Nomad features that swimnomad does not implement, by dotted path.
+
+    They are accepted and shown in `/v1/agent/self`. See `schema.READ_HERE` for the few that are
+    used.
+    """
     files: tuple[str, ...] = ()
-    """The files this was read from, in order."""
+    """The configuration files that were loaded, in order."""
 
     @property
     def node_name(self) -> str:
-        """Name of this node without its region."""
+        """The node name without the region suffix."""
         return self.name or os.uname().nodename
 
     @property
@@ -115,28 +116,28 @@ class AgentConfig(Redacted, frozen=True):
 
     @property
     def durable_dir(self) -> str:
-        """Where the agent keeps what must outlive it; empty for nowhere, as in dev mode."""
+        """The directory for persistent state; empty if nothing is persisted, as in dev mode."""
         return "" if self.dev_mode else self.data_dir
 
     @property
     def authoritative_region(self) -> str:
-        """The region whose policies and global tokens hold here."""
+        """The region that is the source of truth for ACL policies and global tokens."""
         return self.server.authoritative_region or self.region
 
     def bind(self, service: Service) -> Address:
-        """Where a service listens."""
+        """Return the address that a service listens on."""
         host: str = getattr(self.addresses, service) or self.bind_addr
         return Address(host, getattr(self.ports, service))
 
     def advertised(self, service: Service) -> Address:
-        """The address of a service as others shall use it.
+        """Return the address that other nodes should use to reach a service.
 
-        `advertise` wins, its port defaults to the service's own. A bind to all interfaces is
-        advertised as the first private address of this host.
+        `advertise` takes precedence, and its port defaults to the service's port. A service bound
+        to all interfaces advertises the host's first private address.
 
         Raises:
-            ConfigError: If the value of `advertise` is no address, or a bind to all interfaces
-                meets a host without a private address.
+            ConfigError: `advertise` is malformed, or the service is bound to all interfaces and the
+                host has no private address.
         """
         bound = self.bind(service)
         if text := getattr(self.advertise, service):
@@ -146,20 +147,20 @@ class AgentConfig(Redacted, frozen=True):
         if host := first_private_address():
             return Address(host, bound.port)
         raise ConfigError(
-            f"advertise.{service} is not set, {bound.host} is not an address others can use, "
-            "and this host has no private address: set it"
+            f"advertise.{service} must be set: {bound.host} cannot be advertised, "
+            "and this host has no private address"
         )
 
     @property
     def raft_address(self) -> Address:
-        """Where other servers reach this one, for Raft and for requests.
+        """The address that other servers use for Raft and RPC.
 
-        The address is that of gossip; `advertise.rpc` gives them the port only, and clients both.
+        Servers combine the gossip host with the port of `advertise.rpc`. Clients use all of it.
         """
         return Address(self.advertised("serf").host, self.advertised("rpc").port)
 
     def server_tags(self, node_id: str) -> dict[str, str]:
-        """Tags of this agent as a server; `node_id` empty leaves `id` out."""
+        """Return this server's Serf tags, omitting `id` if `node_id` is empty."""
         rpc = self.advertised("rpc")
         server = self.server
         tags = {
@@ -173,7 +174,7 @@ class AgentConfig(Redacted, frozen=True):
             "id": node_id,
             "rpc_addr": rpc.host,
             "port": str(rpc.port),
-            # Both stand there together for a single server, as Nomad does it.
+            # As in Nomad, a single server sets both `bootstrap` and `expect`.
             "bootstrap": "1" if server.bootstrap_expect == 1 else "",
             "expect": str(server.bootstrap_expect or ""),
             "nonvoter": "1" if server.non_voting_server else "",
@@ -184,13 +185,13 @@ class AgentConfig(Redacted, frozen=True):
         return {key: value for key, value in tags.items() if value or key not in optional}
 
     def serf_config(self, node_id: str = "") -> SerfConfig:
-        """Settings of the gossip core: the profile, with Nomad's overrides of Serf.
+        """Build the gossip configuration from the profile and Nomad's Serf overrides.
 
         Args:
-            node_id: The server's identifier, for the tag `id`; empty leaves the tag out.
+            node_id: The value of the `id` tag, which is omitted if this is empty.
 
         Raises:
-            UsageError: If the profile or its scale is not allowed.
+            UsageError: The profile or its scale is invalid.
         """
         settings = profile_settings(self.gossip.profile, self.gossip.scale)
         swim = msgspec.convert(
@@ -213,15 +214,15 @@ class AgentConfig(Redacted, frozen=True):
         return serf_settings(given_settings(self.gossip), config)
 
     def validate(self) -> None:
-        """Check what a type cannot say.
+        """Check the constraints that the field types cannot express.
 
         Raises:
-            ConfigError: Naming the key, what was found and what is allowed.
+            ConfigError: A value is invalid. The message names the key.
         """
         for service in ("http", "rpc", "serf"):
             port = getattr(self.ports, service)
             if not 0 <= port <= PORT_MAX:
-                raise ConfigError(f"ports.{service} is {port}; allowed are 0 to {PORT_MAX}")
+                raise ConfigError(f"ports.{service} is {port}; expected 0 to {PORT_MAX}")
         if self.log_level.upper() not in LOG_LEVELS:
             raise ConfigError(
                 f"Invalid log level: {self.log_level}. Valid log levels are: "
@@ -234,9 +235,11 @@ class AgentConfig(Redacted, frozen=True):
         self.tls.validate()
         if self.gossip.profile not in PROFILES:
             allowed = choices(self.gossip.profile, PROFILES)
-            raise ConfigError(f"gossip.profile is {self.gossip.profile!r}; allowed are {allowed}")
+            raise ConfigError(
+                f"gossip.profile is {self.gossip.profile!r}; expected one of {allowed}"
+            )
         if not 0 < self.gossip.scale < float("inf"):
-            raise ConfigError(f"gossip.scale is {self.gossip.scale}; it must be above 0")
+            raise ConfigError(f"gossip.scale is {self.gossip.scale}; it must be greater than 0")
         try:
             check_for_agents(given_settings(self.gossip))
         except UsageError as error:
@@ -246,19 +249,18 @@ class AgentConfig(Redacted, frozen=True):
         for name in self.rpc.__struct_fields__:
             value = getattr(self.rpc, name)
             if value < 1:
-                raise ConfigError(f"rpc.{name} is {value}; it must be 1 or more")
+                raise ConfigError(f"rpc.{name} is {value}; it must be at least 1")
         for origin in self.http.allowed_origins:
             check_origin(origin, "http.allowed_origins")
         for name, value in self.http_api_response_headers.items():
             if not _HEADER_NAME.fullmatch(name) or name.lower() in _HEADERS_TAKEN:
                 raise ConfigError(
-                    f"http_api_response_headers has {name!r}, which is no name of a header "
-                    "that can be added"
+                    f"http_api_response_headers has {name!r}, an invalid or reserved header name"
                 )
             if not _HEADER_VALUE.fullmatch(value):
                 raise ConfigError(
-                    f"http_api_response_headers has {value!r} for {name}; allowed are printable "
-                    "Latin-1 characters"
+                    f"http_api_response_headers has {value!r} for {name}; "
+                    "expected printable Latin-1 characters"
                 )
 
     def _validate_log_outputs(self) -> None:
@@ -267,18 +269,20 @@ class AgentConfig(Redacted, frozen=True):
         except UsageError:
             raise ConfigError(
                 f"log_rotate_duration is {self.log_rotate_duration!r}; "
-                'allowed is a duration such as "24h"'
+                'expected a duration such as "24h"'
             ) from None
         facility = self.syslog_facility.upper()
         if self.enable_syslog and facility not in SYSLOG_FACILITIES:
             allowed = choices(facility, SYSLOG_FACILITIES)
-            raise ConfigError(f"syslog_facility is {self.syslog_facility!r}; allowed are {allowed}")
+            raise ConfigError(
+                f"syslog_facility is {self.syslog_facility!r}; expected one of {allowed}"
+            )
 
     def _validate_serf_rpc(self) -> None:
         if not self.server.enabled:
-            raise ConfigError("gossip.serf_rpc is set, but only servers gossip: this is a client")
+            raise ConfigError("gossip.serf_rpc requires server mode; clients do not gossip")
         if self.acl.enabled and not self.gossip.serf_rpc_auth:
             raise ConfigError(
-                "gossip.serf_rpc knows no ACL tokens, and acl.enabled is set: it needs "
-                "gossip.serf_rpc_auth"
+                "gossip.serf_rpc does not check ACL tokens; set gossip.serf_rpc_auth "
+                "when acl.enabled is true"
             )

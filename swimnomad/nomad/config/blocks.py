@@ -1,6 +1,6 @@
-"""The blocks of an agent's configuration, as frozen values; `AgentConfig` holds them.
+"""The immutable configuration blocks that make up an `AgentConfig`.
 
-Durations are seconds.
+Durations are in seconds.
 """
 
 from __future__ import annotations
@@ -16,13 +16,13 @@ from swimnomad.nomad.config.gossip_settings import SettingsGiven
 from swimnomad.nomad.config.keys import KeyKind
 
 SERF_RPC_PORT = 7373
-"""The port on which the `serf` command line looks for an agent by default."""
+"""Default RPC port of the `serf` CLI."""
 CLOUD_MARK = "provider="
-"""Begins the texts with which Nomad asks a cloud's API for servers."""
+"""Prefix of Nomad's cloud auto-join strings."""
 
 
 class Hosts(Value, frozen=True):
-    """One text for each service; empty means not set."""
+    """An address for each service; empty means unset."""
 
     http: str = ""
     rpc: str = ""
@@ -30,7 +30,7 @@ class Hosts(Value, frozen=True):
 
 
 class Ports(Value, frozen=True):
-    """One port for each service, 0 … 65,535; 0 lets the system choose."""
+    """A port for each service; 0 lets the operating system pick one."""
 
     http: int = 4646
     rpc: int = 4647
@@ -38,7 +38,7 @@ class Ports(Value, frozen=True):
 
 
 class ServerJoin(Value, frozen=True):
-    """The servers to join. `retry_max` 0 means for ever; with n there are n + 1 attempts in all."""
+    """The `server_join` block. `retry_max` n allows n + 1 attempts; 0 retries forever."""
 
     start_join: Annotated[tuple[str, ...], KeyKind.REPLACED] = ()
     retry_join: Annotated[tuple[str, ...], KeyKind.REPLACED] = ()
@@ -49,9 +49,9 @@ class ServerJoin(Value, frozen=True):
 class ServerConfig(Redacted, frozen=True):
     """The `server` block.
 
-    `encrypt` is a base64 gossip key of 16, 24 or 32 bytes, or empty. `raft_protocol` 0 means not
-    set, which is 2. `authoritative_region` is the one whose policies and global tokens hold; empty
-    means the own one.
+    `encrypt` is a base64 gossip key of 16, 24 or 32 bytes, or empty. A `raft_protocol` of 0 selects
+    version 2. `authoritative_region` is the source of ACL policies and global tokens, and defaults
+    to the server's own region.
     """
 
     enabled: bool = False
@@ -66,14 +66,14 @@ class ServerConfig(Redacted, frozen=True):
     retry_join: tuple[str, ...] = ()
     retry_max: int = 0
     retry_interval: float = 0.0
-    """The four above are the old style; 0 for the interval means 30 s."""
+    """Deprecated in favour of `server_join`, like the three fields above; 0 means 30 s."""
     server_join: ServerJoin | None = None
     fake_jobs: bool = False
-    """Whether jobs are accepted and imitated. Nomad has no such key."""
+    """Whether to accept jobs and simulate running them (a swimnomad extension)."""
 
     @property
     def joining(self) -> ServerJoin:
-        """The servers to join, whichever style the configuration used."""
+        """The join settings, from either `server_join` or the deprecated fields."""
         if self.server_join is not None:
             return self.server_join
         return ServerJoin(
@@ -90,9 +90,9 @@ class ClientConfig(Value, frozen=True):
 
 
 class Limits(Value, frozen=True):
-    """The `limits` block. 0 connections or monitors means no limit, 0 s no deadline.
+    """The `limits` block. A value of 0 disables a limit or timeout.
 
-    `monitors_max` is our own: logs and events that one agent streams at a time, to anybody.
+    `monitors_max` is a swimnomad extension that caps concurrent log and event streams.
     """
 
     https_handshake_timeout: Annotated[float, KeyKind.DURATION_TEXT] = 5.0
@@ -103,10 +103,10 @@ class Limits(Value, frozen=True):
 
 
 class AclConfig(Redacted, frozen=True):
-    """The `acl` block: whether tokens and policies are kept, and whether they are obeyed.
+    """The `acl` block.
 
-    A client remembers for `token_ttl` and `policy_ttl` seconds what servers say. `enforced` is our
-    own: without it everybody who reaches the API may do everything, until all have their tokens.
+    Clients cache tokens for `token_ttl` seconds and policies for `policy_ttl` seconds. `enforced`
+    is a swimnomad extension: turn it off to allow every request while tokens are being rolled out.
     `replication_token` is the secret of a management token of the authoritative region.
     `token_min_expiration_ttl` and `token_max_expiration_ttl` bound the lifetime of expiring tokens.
     """
@@ -121,14 +121,13 @@ class AclConfig(Redacted, frozen=True):
 
 
 class TlsConfig(Value, frozen=True):
-    """The `tls` block: paths of PEM files, and who must show a certificate of `ca_file`.
+    """The `tls` block: PEM file paths and certificate verification settings.
 
-    RPC is mutual: both ends always do. An HTTPS client does if `verify_https_client` is set.
-    `verify_server_hostname` adds roles to RPC: the called agent must be named
-    `server.<region>.nomad`, and the caller must be a server, or a client of the own region.
-    With `rpc_upgrade_mode` RPC serves plain connections too. An empty `tls_min_version` is tls12;
-    `tls_cipher_suites` are names as in `ciphers.py`, with commas between them; empty means
-    OpenSSL's own choice.
+    RPC always uses mutual TLS. HTTPS requires a client certificate only if `verify_https_client` is
+    set. With `verify_server_hostname`, an RPC server must be named `server.<region>.nomad`, and its
+    caller must be a server or a client in the same region. `rpc_upgrade_mode` also accepts
+    plaintext RPC connections. `tls_min_version` defaults to tls12. `tls_cipher_suites` is a
+    comma-separated list of names from `ciphers.py`, and defaults to OpenSSL's list.
     """
 
     http: bool = False
@@ -143,33 +142,32 @@ class TlsConfig(Value, frozen=True):
     tls_cipher_suites: str = ""
     tls_prefer_server_cipher_suites: bool = False
     checksum: str = ""
-    """MD5 of what the files held when they were read, as `/v1/agent/self` shows it. No key of a
-    file: the reader of the files puts it here."""
+    """MD5 checksum of the loaded PEM files, for `/v1/agent/self`; not a configuration key."""
 
     def validate(self) -> None:
-        """Check versions, suites and that the files are named that TLS needs.
+        """Check the TLS version and cipher suites, and that the required files are set.
 
         Raises:
-            ConfigError: Naming the key, what was found and what is allowed.
+            ConfigError: A value is invalid or missing. The message names the key.
         """
         if self.tls_min_version and self.tls_min_version not in TLS_VERSIONS:
             raise ConfigError(
                 f'tls.tls_min_version is an unsupported TLS version "{self.tls_min_version}"; '
-                f"allowed are {choices(self.tls_min_version, TLS_VERSIONS)}"
+                f"expected one of {choices(self.tls_min_version, TLS_VERSIONS)}"
             )
         for name in split_suites(self.tls_cipher_suites):
             if name not in CIPHER_SUITES:
                 raise ConfigError(
                     f'tls.tls_cipher_suites has an unsupported TLS cipher "{name}"; '
-                    f"allowed are {choices(name, CIPHER_SUITES)}"
+                    f"expected one of {choices(name, CIPHER_SUITES)}"
                 )
         for name, reason in self._files_needed().items():
             if not getattr(self, name):
                 raise ConfigError(f"{reason} needs tls.{name}, which is not set")
 
     def _files_needed(self) -> dict[str, str]:
-        """The keys that must name a file, and which other key wants that."""
-        if self.rpc:  # both ends verify each other, always
+        """Map each required file key to the setting that requires it."""
+        if self.rpc:  # RPC always uses mutual TLS
             return dict.fromkeys(("ca_file", "cert_file", "key_file"), "tls.rpc")
         if not self.http:
             return {}
@@ -180,20 +178,24 @@ class TlsConfig(Value, frozen=True):
 
 
 class GossipConfig(SettingsGiven, frozen=True, kw_only=True):
-    """The `gossip` block, our own.
+    """The `gossip` block (a swimnomad extension).
 
-    Besides the fields here it has one for each setting of the gossip layers, as `probe_interval`,
-    which wins over the profile and is not scaled; see `gossip_settings.py`.
+    It also has a field for every gossip setting, such as `probe_interval`. These override the
+    profile and are not scaled; see `gossip_settings.py`.
 
-    `scale` multiplies every duration of the profile. `allow_any_serf` admits members that are no
-    Nomad servers. `allow_faults` opens the fault shim to the HTTP API. `compat` is that of
-    `SwimConfig`, `label` the memberlist label. `journal` names a file for everything that the
-    protocol core is given and asks for; it is written anew at each start. `coordinates` estimates
-    round trips between members. `rejoin_after_leave` lets a server that left rejoin the members
-    it knew when it starts again, as Nomad's always do. `serf_rpc` is where Serf's own command line
-    is answered, an IP address with a port or without; `serf_rpc_auth` is the key its users need,
-    and `serf_rpc_gathers` sends them events in batches, as Serf agents do.
-    `name_conflict_vote` lets the others decide which of two servers of one name has to stop.
+    Attributes:
+        scale: Multiplier for every duration in the profile.
+        allow_any_serf: Accept members that are not Nomad servers.
+        allow_faults: Enable fault injection through the HTTP API.
+        compat: See `SwimConfig.compat`.
+        label: The memberlist label.
+        journal: File that records the protocol's inputs and effects; overwritten on each start.
+        coordinates: Estimate round-trip times between members.
+        rejoin_after_leave: Rejoin known members on restart even after leaving, as Nomad does.
+        serf_rpc: IP address, with optional port, on which to serve the `serf` CLI.
+        serf_rpc_auth: Auth token that Serf RPC clients must present.
+        serf_rpc_gathers: Coalesce events for Serf RPC clients, as Serf agents do.
+        name_conflict_vote: Resolve a name conflict by a vote on which server must shut down.
     """
 
     profile: str = "nomad"
@@ -212,28 +214,27 @@ class GossipConfig(SettingsGiven, frozen=True, kw_only=True):
 
     @property
     def serf_rpc_address(self) -> Address | None:
-        """Where Serf's command line is answered; None for nowhere.
+        """The listen address for Serf RPC, or None if it is disabled.
 
         Raises:
-            ConfigError: It is no address.
+            ConfigError: `serf_rpc` is not an IP address.
         """
         if not self.serf_rpc:
             return None
         address = split_advertise(self.serf_rpc, SERF_RPC_PORT, "gossip.serf_rpc")
         if not is_ip(address.host):
             raise ConfigError(
-                f"gossip.serf_rpc is {self.serf_rpc!r}; allowed is an IP address of this host, "
-                "with a port or without"
+                f"gossip.serf_rpc is {self.serf_rpc!r}; expected a local IP address "
+                "with an optional port"
             )
         return address
 
 
 class RpcConfig(Value, frozen=True):
-    """The `rpc` block, our own: bounds of the RPC port that Nomad has no names for.
+    """The `rpc` block (a swimnomad extension): resource limits for the RPC port.
 
-    Connections of all clients together, those of them that have not said what they are yet, live
-    streams that a peer may have on one session, bytes of one request or piece of a stream.
-    A reply may have 16 times as many bytes.
+    It limits total connections, connections still in the handshake, open streams per session, and
+    the size in bytes of one request or stream chunk. A reply may be 16 times larger.
     """
 
     connections_max: int = 4096
@@ -243,10 +244,10 @@ class RpcConfig(Value, frozen=True):
 
 
 class HttpConfig(Value, frozen=True):
-    """The `http` block, our own.
+    """The `http` block (a swimnomad extension).
 
-    `allowed_origins` are those of web pages of other sites that may change something through the
-    HTTP API, as browsers write them (`https://tools.example:8443`); `*` is any.
+    `allowed_origins` lists the web origins, such as `https://tools.example:8443`, that may send
+    cross-origin write requests to the HTTP API. `*` allows any origin.
     """
 
     allowed_origins: tuple[str, ...] = ()

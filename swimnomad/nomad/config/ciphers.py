@@ -1,4 +1,4 @@
-"""Versions and cipher suites of TLS that a configuration can name, as Nomad names them.
+"""The TLS versions and cipher suites that a configuration accepts, under Nomad's names.
 
 Source: nomad v1.0.4, helper/tlsutil/config.go, ParseCiphers. The names are Go's: IANA's
 without the digest at the end of the two ChaCha20 ones.
@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 TLS_VERSIONS = ("tls10", "tls11", "tls12", "tls13")
-"""What `tls_min_version` can say. TLS 1.3 is used whenever both ends know it."""
+"""Valid values of `tls_min_version`. TLS 1.3 is used whenever both ends support it."""
 
 CIPHER_SUITES: Mapping[str, str] = {
     "TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305": "ECDHE-RSA-CHACHA20-POLY1305",
@@ -30,10 +30,9 @@ CIPHER_SUITES: Mapping[str, str] = {
     "TLS_RSA_WITH_AES_128_CBC_SHA": "AES128-SHA",
     "TLS_RSA_WITH_AES_256_CBC_SHA": "AES256-SHA",
 }
-"""Name in a configuration -> name in OpenSSL. All are of TLS 1.2 and before: those of TLS 1.3
-cannot be chosen, in Go neither."""
+"""OpenSSL name of each configurable suite. As in Go, TLS 1.3 suites are not configurable."""
 
 
 def split_suites(text: str) -> tuple[str, ...]:
-    """The names in a value of `tls_cipher_suites`; none if it is empty."""
+    """Split a `tls_cipher_suites` value into suite names."""
     return tuple(text.split(",")) if text.strip() else ()

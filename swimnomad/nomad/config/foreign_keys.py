@@ -1,4 +1,4 @@
-"""Keys of a Nomad configuration file that mean nothing to most of this program, by their block."""
+"""Nomad configuration keys that swimnomad accepts but mostly ignores, grouped by block."""
 
 from __future__ import annotations
 
@@ -191,8 +191,7 @@ FOREIGN: Mapping[str, Mapping[str, Key]] = {
         },
     ),
 }
-"""Keys of Nomad 1.0.4. Those in `audit` and `sentinel` work in Nomad Enterprise; the free one takes
-them as we do."""
+"""Keys of Nomad 1.0.4, including the Enterprise-only `audit` and `sentinel` blocks."""
 
 UNSHOWN: Mapping[str, Mapping[str, Key]] = {
     "": fields(
@@ -252,8 +251,8 @@ UNSHOWN: Mapping[str, Mapping[str, Key]] = {
         opaque="default_identity",
     ),
 }
-"""Keys that `/v1/agent/self` does not show, as that of Nomad 1.0.4 does not.
+"""Keys that `/v1/agent/self` omits, to match Nomad 1.0.4.
 
-Nearly all are of later versions: files are written for the Nomad that people run today. Nothing
-here depends on them, but their types are checked.
+Most were added in later Nomad versions, and are accepted so that current configuration files load.
+Their types are checked.
 """

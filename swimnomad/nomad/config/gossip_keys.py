@@ -1,4 +1,4 @@
-"""Gossip keys as text: standard base64 of 16, 24 or 32 bytes.
+"""Encoding of gossip keys: standard base64 of 16, 24 or 32 bytes.
 
 Source: nomad v1.0.4, command/agent/config.go, EncryptBytes.
 """
@@ -17,10 +17,10 @@ _ALPHABET = re.compile(r"[A-Za-z0-9+/\r\n]*")
 
 
 def decode_key(text: str) -> bytes:
-    """The bytes of a key.
+    """Decode a base64 gossip key.
 
     Raises:
-        KeyringError: In Nomad's words, if the text is not base64 or the key has another length.
+        KeyringError: The text is not base64 or the key has the wrong length (Nomad's message).
     """
     try:
         key = decode_base64(text)
@@ -34,10 +34,10 @@ def decode_key(text: str) -> bytes:
 
 
 def decode_base64(text: str) -> bytes:
-    """The bytes that a text stands for, of whatever length.
+    """Decode base64 text of any length.
 
     Raises:
-        KeyringError: In Go's words, if it is not base64.
+        KeyringError: The text is not base64 (Go's message).
     """
     good = _ALPHABET.match(text)
     assert good is not None
@@ -45,17 +45,17 @@ def decode_base64(text: str) -> bytes:
     digits = len(good[0].replace("\r", "").replace("\n", ""))
     padding = -digits % 4
     if rest != "=" * padding or padding == 3:
-        # Where Go says so: at the first wrong character, or where the unfinished group begins.
+        # Go reports the first invalid character, or the start of the incomplete group.
         at = good.end() if rest else digits - digits % 4
         raise KeyringError(f"illegal base64 data at input byte {at}")
     return base64.b64decode(text)
 
 
 def fingerprint(key: bytes) -> str:
-    """What a key is called where the key itself must not stand: 16 hexadecimal digits."""
+    """Return 16 hex digits that identify a key without revealing it."""
     return hashlib.blake2b(key, digest_size=8, person=b"gossip key").hexdigest()
 
 
 def encode_key(key: bytes) -> str:
-    """A key as it stands in files and on command lines."""
+    """Encode a gossip key as base64."""
     return base64.b64encode(key).decode()

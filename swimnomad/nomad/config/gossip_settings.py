@@ -1,9 +1,8 @@
-"""Settings of the gossip layers by name, for agents and for scenarios.
+"""Named gossip settings, shared by agent configurations and scenarios.
 
-A profile is one point in a large space; a setting moves one coordinate of it. Every field of
-`SwimConfig` and `SerfConfig` can be named that does not belong to a single node: as a key in the
-`gossip` block of a configuration file, and in `cluster.overrides` of a scenario for every node.
-Those that Consul has in its block `gossip_lan` have the same names there.
+A setting overrides one value of a profile. Every cluster-wide field of `SwimConfig` and
+`SerfConfig` can be set, either in the `gossip` block of a configuration file or in
+`cluster.overrides` of a scenario. Names match Consul's `gossip_lan` block where both exist.
 """
 
 from __future__ import annotations
@@ -26,10 +25,10 @@ SET_ELSEWHERE: Mapping[str, str] = MappingProxyType(
     {
         "compat": "cluster.compat",
         "label": "cluster.labels",
-        "leave_timeout": "broadcast_timeout, which the Serf layer takes it from",
+        "leave_timeout": "broadcast_timeout, from which the Serf layer derives it",
     }
 )
-"""Settings that have a place of their own, and which it is in a scenario."""
+"""Settings that cannot be overridden directly, and the scenario key to use instead."""
 
 SECONDS_MIN: Final = 0.001
 SECONDS_MAX: Final = 365 * 24 * 3600.0
@@ -51,22 +50,22 @@ def _types(config: type[msgspec.Struct]) -> dict[str, Any]:
 
 SWIM_TYPES: Final[Mapping[str, Any]] = MappingProxyType(_types(SwimConfig))
 SERF_TYPES: Final[Mapping[str, Any]] = MappingProxyType(_types(SerfConfig))
-"""Name of each setting of a layer to the type of its value."""
+"""The type of each Serf setting, by name."""
 SHARES: Final = ("nack_fraction",)
-"""Numbers that are no seconds."""
+"""Float settings that are fractions rather than durations."""
 _OTHER_KEYS = ("coordinates", "name_conflict_vote")
 AGENT_SETTINGS: Final[Mapping[str, Any]] = MappingProxyType(
     {name: kind for name, kind in {**SWIM_TYPES, **SERF_TYPES}.items() if name not in _OTHER_KEYS}
 )
-"""Those that stand in the `gossip` block for themselves: its other keys are fields there."""
+"""Settings added to the `gossip` block, apart from those that it already declares."""
 
 if TYPE_CHECKING:
 
     class SettingsGiven(Value, frozen=True):
-        """Each of `AGENT_SETTINGS` as a field; None: as the profile has it."""
+        """A field for each of `AGENT_SETTINGS`; None keeps the profile's value."""
 
 else:
-    # Not written out: every field of the two layers would stand here once more.
+    # Generated, to avoid repeating every field of SwimConfig and SerfConfig.
     SettingsGiven = msgspec.defstruct(
         "SettingsGiven",
         [(name, kind | None, None) for name, kind in AGENT_SETTINGS.items()],
@@ -80,10 +79,10 @@ else:
 def gossip_settings(
     profile: str, scale: float = 1.0, overrides: Mapping[str, object] = MappingProxyType({})
 ) -> SwimConfig:
-    """The settings of every node's gossip layer; overrides are not scaled.
+    """Build the SWIM configuration from a scaled profile and unscaled overrides.
 
     Raises:
-        UsageError: If the profile is unknown or the scale not above 0.
+        UsageError: The profile is unknown or the scale is not positive.
     """
     settings = profile_settings(profile, scale)
     settings.update({name: overrides[name] for name in overrides if name in SWIM_TYPES})
@@ -91,7 +90,7 @@ def gossip_settings(
 
 
 def serf_settings(overrides: Mapping[str, object], base: SerfConfig) -> SerfConfig:
-    """A configuration with the overrides in both layers."""
+    """Return `base` with the overrides applied to its SWIM and Serf settings."""
     swim = msgspec.structs.replace(
         base.swim, **{name: overrides[name] for name in overrides if name in SWIM_TYPES}
     )
@@ -101,10 +100,10 @@ def serf_settings(overrides: Mapping[str, object], base: SerfConfig) -> SerfConf
 
 
 def check_for_agents(settings: Mapping[str, object]) -> None:
-    """Refuse settings that a core would refuse, and those unsuitable for an agent in real time.
+    """Reject settings that are invalid or out of range for a real agent.
 
     Raises:
-        UsageError: It begins with the name of the setting.
+        UsageError: A setting is invalid. The message starts with its name.
     """
     base = SerfConfig(swim=SwimConfig(name="any"))
     for name, value in settings.items():
@@ -121,14 +120,14 @@ def check_for_agents(settings: Mapping[str, object]) -> None:
 def _check_limits(name: str, value: object) -> None:
     if isinstance(value, float) and name not in SHARES:
         if value != 0 and not SECONDS_MIN <= value <= SECONDS_MAX:
-            raise UsageError(f"{name} is {duration_text(value)}; allowed are 0, and 1ms to 8760h")
+            raise UsageError(f"{name} is {duration_text(value)}; expected 0, or 1ms to 8760h")
     elif isinstance(value, int) and not isinstance(value, bool):
         most = MULTIPLE_MAX if name in _MULTIPLES else COUNT_MAX
         if value > most:
-            raise UsageError(f"{name} is {value}; allowed is at most {most}")
+            raise UsageError(f"{name} is {value}; expected at most {most}")
 
 
 def given_settings(block: SettingsGiven) -> dict[str, object]:
-    """The settings that a block has, by name."""
+    """Return the settings that a block sets explicitly, by name."""
     found = {name: getattr(block, name) for name in AGENT_SETTINGS}
     return {name: value for name, value in found.items() if value is not None}

@@ -1,9 +1,9 @@
-"""Configuration text to a tree of values that know their line: HCL version 1, and JSON.
+"""A parser for HCL 1 and JSON that records the line number of every value.
 
 Nomad's files are HCL 1: keys may be quoted, values carry no expressions, `a "b" { … }` is an object
-in an object, commas and line ends between items are optional. (Libraries for HCL 2 refuse some of
-this and know no lines.) Text that begins with `{` is JSON, whatever the file is called. Known
-keys may be written in any letter case; the code that looks them up sees to that.
+in an object, commas and line ends between items are optional. (Libraries for HCL 2 reject some of
+these forms and report no line numbers.) Text that starts with `{` is parsed as JSON, regardless of
+the file name. Keys keep their case here; callers match them case-insensitively.
 
     object = { item [","] }
     item   = key { key } object-in-braces  |  key ("=" | ":" in JSON) value
@@ -23,16 +23,16 @@ from swimnomad.base.texts import plain_lines
 from swimnomad.errors import ConfigError
 
 DEPTH_MAX = 32
-"""Objects and lists within each other."""
+"""Maximum nesting depth of objects and lists."""
 
 NUMBER_LENGTH_MAX = 40
-"""Characters of a number; none that means something here is longer."""
+"""Maximum length of a number literal, in characters."""
 
 Scalar = str | int | float | bool | None
 
 
 class Leaf(Value, frozen=True):
-    """A single value; `text` is a number as it was written, since 1.10 may mean a version."""
+    """A scalar. `text` preserves a number's spelling, since 1.10 may be a version."""
 
     line: int
     value: Scalar
@@ -47,7 +47,7 @@ class Items(Value, frozen=True):
 
 
 class HclEntry(Value, frozen=True):
-    """A key of an object and its value. Keys may come more than once."""
+    """A key-value pair in an object. Keys may repeat."""
 
     line: int
     key: str
@@ -65,12 +65,12 @@ Tree = Leaf | Items | Object
 
 
 def parse(text: str) -> Object:
-    """Read a whole file.
+    """Parse a complete HCL or JSON document.
 
     Raises:
         ConfigError: `At <line>:<column>: <what is wrong>`.
     """
-    text = plain_lines(text)  # rules of policies come from no file
+    text = plain_lines(text)  # ACL policy rules arrive without newline normalization
     is_json = text.lstrip("\ufeff \t\r\n").startswith("{")
     if is_json:
         _check_json(text)
@@ -79,7 +79,7 @@ def parse(text: str) -> Object:
 
 
 def plain(tree: Tree) -> object:
-    """A tree as ordinary values; a key that comes twice holds a list."""
+    """Convert a tree to plain Python values; a repeated key becomes a list."""
     match tree:
         case Leaf(value=value):
             return value
@@ -90,7 +90,7 @@ def plain(tree: Tree) -> object:
 
 
 def plain_object(entries: Sequence[HclEntry]) -> dict[str, object]:
-    """The same for what stands in an object."""
+    """Convert an object's entries to a dict; a repeated key becomes a list."""
     values: dict[str, list[object]] = {}
     for entry in entries:
         values.setdefault(entry.key, []).append(plain(entry.value))
@@ -143,12 +143,12 @@ class _Parser:
         self._token = self._next()
 
     def hcl_file(self) -> Object:
-        """Items until the end of the text."""
+        """Parse HCL entries up to the end of the input."""
         entries = self._entries("end")
         return Object(1, entries)
 
     def json_file(self) -> Object:
-        """One object and nothing else."""
+        """Parse a single top-level JSON object."""
         value = self._value()
         assert isinstance(value, Object)
         return value
@@ -224,7 +224,7 @@ class _Parser:
 
     def _nested(self, read: Callable[[], Tree]) -> Tree:
         if self._depth >= DEPTH_MAX:
-            raise self._error(f"more than {DEPTH_MAX} objects and lists within each other")
+            raise self._error(f"objects and lists are nested more than {DEPTH_MAX} levels deep")
         self._depth += 1
         tree = read()
         self._depth -= 1
@@ -253,7 +253,7 @@ class _Parser:
                 return _Token(match[0] if kind == "sign" else kind, match[0], start)
 
     def _string(self, start: int) -> _Token:
-        """A quoted string; what stands in `${…}` may hold quotes itself and is kept as it is."""
+        """Scan a quoted string, allowing nested quotes inside `${…}`."""
         at, depth = start + 1, 0
         while at < len(self._text):
             char = self._text[at]
@@ -289,7 +289,7 @@ class _Parser:
         body = self._text[self._at : end.start()]
         self._at = end.end()
         if opening["heredoc"].startswith("<<-"):
-            # What stands before the closing word is taken off, if every line begins with it.
+            # Strip the closing marker's indentation, but only if every line has it.
             indent = end[0][: len(end[0]) - len(end[0].lstrip())]
             lines = [f"{line}\n" for line in body.split("\n")[:-1]]
             if all(line.startswith(indent) for line in lines):
@@ -314,7 +314,7 @@ _WORDS: dict[str, Scalar] = {"true": True, "false": False, "null": None}
 
 
 def _unescape(match: re.Match[str]) -> str:
-    """What an escape stands for; ValueError says why it stands for nothing."""
+    """Decode an escape sequence, or raise ValueError if it is invalid."""
     for base, digits in ((16, match["x"] or match["u"] or match["U"]), (8, match["o"])):
         if digits:
             if int(digits, base) > 0x10FFFF:
@@ -335,16 +335,18 @@ _JSON_STRING_OR_LAST_COMMA = re.compile(r'("(?:[^"\\]|\\.)*")|,(?=\s*[}\]])', re
 
 
 def _check_json(text: str) -> None:
-    """Let the strict parser have the first word on JSON; ours is more generous, for HCL's sake.
+    """Validate JSON with the standard parser, since ours accepts the looser HCL syntax.
 
-    A comma behind the last item is fine, as for Nomad.
+    Trailing commas are allowed, as in Nomad.
     """
     text = _JSON_STRING_OR_LAST_COMMA.sub(lambda match: match[1] or " ", text)
     try:
         json.loads(text.removeprefix("\ufeff"))
     except json.JSONDecodeError as error:
         raise ConfigError(f"At {error.lineno}:{error.colno}: {error.msg}") from None
-    except ValueError as error:  # a number of thousands of digits
+    except ValueError as error:  # an integer exceeds Python's digit limit
         raise ConfigError(str(error)) from None
     except RecursionError:
-        raise ConfigError(f"more than {DEPTH_MAX} objects and lists within each other") from None
+        raise ConfigError(
+            f"objects and lists are nested more than {DEPTH_MAX} levels deep"
+        ) from None

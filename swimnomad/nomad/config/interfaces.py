@@ -1,4 +1,4 @@
-"""The network interfaces of this host, for templates that look for one of its addresses."""
+"""Discovery of the local network interfaces, for address templates."""
 
 from __future__ import annotations
 
@@ -12,15 +12,15 @@ from swimnomad.nomad.config.sockaddr.host import FLAGS, HostAddresses, IfAddr, I
 
 ROUTES = Path("/proc/self/net/route")
 ROUTES_BYTES_MAX = 1024 * 1024
-"""A default route stands among the first."""
+"""Bytes of the routing table to read; the default route is near the top."""
 INDEX = "/sys/class/net/{}/ifindex"
 _IS_UP, _HAS_GATEWAY = 1, 2
 
 
 def read_interfaces() -> HostAddresses:
-    """The interfaces that are there now, in the system's order, and where the default route leads.
+    """Return the current interfaces, in system order, and the default route's interface.
 
-    Addresses come as the system has them, those of IPv4 first.
+    Each interface lists its IPv4 addresses first.
     """
     addresses = psutil.net_if_addrs()
     found: list[IfAddr] = []
@@ -32,7 +32,7 @@ def read_interfaces() -> HostAddresses:
         known = tuple(flag for flag in FLAGS if flag in flags)
         interface = Interface(name, _index(name), stats.mtu, hardware, known)
         for entry in entries:
-            with suppress(ValueError):  # an address of the hardware
+            with suppress(ValueError):  # skip MAC addresses
                 host = entry.address.partition("%")[0]
                 ip = ip_interface(f"{host}/{_prefix_length(host, entry.netmask)}")
                 found.append(IfAddr(ip, interface))
@@ -51,7 +51,7 @@ def _index(name: str) -> int:
 
 
 def _default_interface() -> str:
-    """The interface of the first IPv4 route to everywhere: the one with the lowest metric."""
+    """Return the interface of the IPv4 default route with the lowest metric."""
     try:
         with ROUTES.open() as file:
             return default_interface_of(file.read(ROUTES_BYTES_MAX))
@@ -60,12 +60,12 @@ def _default_interface() -> str:
 
 
 def default_interface_of(routes: str) -> str:
-    """The interface that the default route leads through, empty for none.
+    """Return the name of the default route's interface, or "" if there is none.
 
-    A route by a gateway goes before one without, which go-sockaddr does not know.
+    Routes with a gateway are preferred, because go-sockaddr recognizes only those.
 
     Args:
-        routes: A table as Linux shows it in `/proc/net/route`.
+        routes: The contents of `/proc/net/route`.
     """
     without = ""
     for line in routes.splitlines()[1:]:

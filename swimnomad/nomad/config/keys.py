@@ -1,4 +1,4 @@
-"""What a key of a configuration file is: its type, its default, how sources are merged."""
+"""Descriptions of configuration keys: type, default and merge rule."""
 
 from __future__ import annotations
 
@@ -13,35 +13,35 @@ from swimnomad.base.names import Value
 
 
 class KeyKind(enum.Enum):
-    """Type of a value, and how a later source changes what an earlier one said."""
+    """The type of a value, which also determines how multiple sources are merged."""
 
     TEXT = enum.auto()
     SECRET = enum.auto()
     """Text that is never shown."""
     SWITCH = enum.auto()
-    """A boolean that a later source can only switch on."""
+    """A boolean that a later source can enable but not disable."""
     FLAG = enum.auto()
-    """A boolean that a later source sets either way."""
+    """A boolean that a later source can enable or disable."""
     INT = enum.auto()
     FLOAT = enum.auto()
     DURATION = enum.auto()
-    """Seconds; written with a unit."""
+    """A duration, written with a unit and stored in seconds."""
     DURATION_TEXT = enum.auto()
-    """Written and shown as text, used as seconds."""
+    """A duration that `/v1/agent/self` shows as a string."""
     APPENDED = enum.auto()
     """A list of strings; later sources add to it."""
     REPLACED = enum.auto()
     """A list of strings; a later source replaces it."""
     MAP = enum.auto()
-    """Strings by name; merged key by key."""
+    """A map of strings, merged key by key."""
     OPAQUE = enum.auto()
-    """A block of which only `Key.fields` are known; merged key by key."""
+    """A free-form block, merged key by key; only `Key.fields` are type-checked."""
     NAMED = enum.auto()
-    """Such blocks by name, as those of plugins and volumes; later ones replace those of a name."""
+    """Labelled blocks, such as plugins; a later block replaces one with the same label."""
 
     @property
     def words(self) -> str:
-        """What is allowed, for messages."""
+        """A description of the expected value, for error messages."""
         return _WORDS[self]
 
 
@@ -58,17 +58,16 @@ _WORDS = {
     KeyKind.REPLACED: "a list of strings",
     KeyKind.MAP: "a block of strings",
     KeyKind.OPAQUE: "a block",
-    KeyKind.NAMED: "blocks with a name each",
+    KeyKind.NAMED: "labelled blocks",
 }
 
 
 class Key(Value, frozen=True):
-    """One key.
+    """The description of a configuration key.
 
-    `shown` is its name in `/v1/agent/self`, empty if it is not shown there. `allowed` lists the
-    only values there are. With `has_zero` 0 is a value like any other, and not a way of saying
-    nothing. `fields` are keys within a block that is kept as it was written; others may stand
-    there, too.
+    `shown` is its name in `/v1/agent/self`, or empty if it is hidden. `allowed` restricts it to the
+    listed values. If `has_zero` is set, 0 is a real value rather than "unset". `fields` describes
+    the known keys of a free-form block.
     """
 
     kind: KeyKind
@@ -101,7 +100,7 @@ _DEFAULTS: Mapping[KeyKind, object] = {
 
 
 def nomad_name(key: str) -> str:
-    """What Nomad calls a key in its answers, but for exceptions: `rpc_addr` is `RPCAddr`."""
+    """Convert a key to Nomad's API naming style: `rpc_addr` becomes `RPCAddr`."""
     return "".join(
         word.upper() if word in _CAPITALS else word.capitalize() for word in key.split("_")
     )
@@ -114,14 +113,14 @@ def fields(
     within: Mapping[str, Mapping[str, Key]] = MappingProxyType({}),
     **kinds: str,
 ) -> dict[str, Key]:
-    """Keys of a block that mean nothing here: for each kind the names.
+    """Build the key table of an unimplemented block from key names grouped by kind.
 
     Args:
-        defaults: Those that are not empty, 0 or false.
-        shown: Names in `/v1/agent/self` that are not what `nomad_name` says.
-        within: What is known of blocks that are kept as they were written.
-        kinds: Names with spaces between them. A switch that is on by default is a flag, or nobody
-            could turn it off.
+        defaults: Default values other than empty, 0 or false.
+        shown: Names in `/v1/agent/self` that differ from `nomad_name`.
+        within: The known keys of nested free-form blocks.
+        kinds: Space-separated key names. A boolean that defaults to true must be a flag, because a
+            switch cannot be turned off.
     """
     return {
         name: Key(

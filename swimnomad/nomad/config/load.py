@@ -1,8 +1,8 @@
-"""From files and flags to one checked `AgentConfig`.
+"""Loading of configuration files and flags into a validated `AgentConfig`.
 
-Sources in order: built-in defaults, those of dev mode if asked for, files as given, flags. A
-directory stands for its `*.hcl` and `*.json` in alphabetical order; what editors leave behind is
-skipped. Blocks and keys are those of `schema.py`, the merge is that of `settings.py`.
+Later sources win, in this order: built-in defaults, dev mode defaults, files, flags. A directory
+expands to its `*.hcl` and `*.json` files in alphabetical order, skipping editor backups.
+`schema.py` defines the keys and `settings.py` merges them.
 
 Source: Nomad v1.0.4, command/agent/config.go and config_parse.go.
 """
@@ -43,13 +43,13 @@ _DEV: Settings = {
     "server.bootstrap_expect": 1,
     "client.enabled": True,
 }
-"""What dev mode changes before any file is read: both roles, in memory, with debugging open."""
+"""Dev mode defaults: server and client in one agent, with debugging enabled."""
 
 _ADDRESS_KEYS = ("bind_addr", *(f"addresses.{name}" for name in ("http", "rpc", "serf")))
 
 
 class Loaded(Value, frozen=True):
-    """A configuration, and warnings that its user should see before it is used."""
+    """A loaded configuration and the warnings to show at startup."""
 
     config: AgentConfig
     warnings: tuple[str, ...] = ()
@@ -62,18 +62,18 @@ def load_config(
     dev: bool = False,
     read_interfaces: ReadInterfaces = this_host,
 ) -> Loaded:
-    """Read and merge every source, and check the outcome as an agent does before it starts.
+    """Read and merge all configuration sources, then run the agent's startup checks.
 
     Args:
         paths: Files and directories, later ones win.
         flags: Values from the command line by dotted path of the key (`server.enabled`,
             `server.server_join.retry_join`); lists as tuples, durations in seconds. They win.
         dev: Start from the defaults of dev mode.
-        read_interfaces: Tells what templates of addresses look through.
+        read_interfaces: Returns the interfaces that address templates are evaluated against.
 
     Raises:
-        ConfigError: Naming the file, line and key where they are known, what was found and what is
-            allowed.
+        ConfigError: The configuration is invalid. The message gives the file, line and key if
+            known.
     """
     settings: Settings = dict(_DEV) if dev else {}
     places: Places = {}
@@ -100,7 +100,7 @@ def load_config(
         check_start(config, settings, flags)
     except ConfigError as error:
         placed = _with_place(error, {path: places[path] for path in places if path not in flags})
-        if warnings:  # a file without content may be all that is wrong
+        if warnings:  # an empty file may be the real cause
             placed = ConfigError(f"{placed} ({'; '.join(warnings)})")
         raise placed from None
     warnings += (*_without_address(config, settings), *_cloud_joins(config))
@@ -108,7 +108,7 @@ def load_config(
 
 
 def _without_address(config: AgentConfig, settings: Settings) -> Iterator[str]:
-    """Name the templates that found nothing to advertise."""
+    """Yield a warning for each `advertise` template that matched no address."""
     for service in config.advertise.__struct_fields__:
         text = settings.get(f"advertise.{service}")
         if text and not getattr(config.advertise, service):
@@ -116,21 +116,21 @@ def _without_address(config: AgentConfig, settings: Settings) -> Iterator[str]:
 
 
 def _cloud_joins(config: AgentConfig) -> Iterator[str]:
-    """Name the servers that Nomad would find through the API of a cloud (go-discover)."""
+    """Yield a warning for each cloud auto-join (go-discover) entry, which is unsupported."""
     joins = (config.server.joining, config.client.server_join)
     for text in dict.fromkeys(text for join in joins if join for text in join.retry_join):
         if text.startswith(CLOUD_MARK):
-            provider = text.split()[0]  # keys of the cloud may follow
+            provider = text.split()[0]  # the rest may contain cloud credentials
             yield (
-                f'retry_join has "{provider} …": this version asks no cloud for servers; give '
-                "their addresses, or a host name that stands for all of them"
+                f'retry_join has "{provider} …": cloud auto-join is not supported; list the '
+                "server addresses, or a host name that resolves to all of them"
             )
 
 
 def _with_place(error: ConfigError, places: Places) -> ConfigError:
-    """The same error with the file and line of the key it begins with, if a file gave that.
+    """Prefix an error with the file and line of the key that it starts with, if known.
 
-    Nomad's own words name a key without its block, and some as their flag is written.
+    Nomad's messages omit the key's block, and some spell the key like its flag.
     """
     text = str(error)
     named = text.partition(" ")[0].replace("-", "_")
@@ -147,10 +147,10 @@ def build_config(
     dev: bool = False,
     read_interfaces: ReadInterfaces = this_host,
 ) -> AgentConfig:
-    """The values that checked settings stand for.
+    """Build an `AgentConfig` from type-checked settings.
 
     Raises:
-        ConfigError: A value is out of range, or an address or its template gives no address.
+        ConfigError: A value is out of range, or an address or template is invalid.
     """
     ours: dict[str, object] = {"dev_mode": dev, "files": files}
     foreign: dict[str, object] = {}
@@ -198,7 +198,7 @@ def _read_file(path: Path) -> tuple[Settings, Places]:
     except OSError as error:
         raise ConfigError(f"{path}: {error_text(error)}") from None
     if len(data) > FILE_BYTES_MAX:
-        raise ConfigError(f"{path}: more than {FILE_BYTES_MAX} bytes")
+        raise ConfigError(f"{path}: file is larger than {FILE_BYTES_MAX} bytes")
     try:
         text = decode_text(data, path)
     except UsageError as error:

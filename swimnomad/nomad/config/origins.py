@@ -1,4 +1,4 @@
-"""Origins of web pages (RFC 6454 §6.2), as browsers write them in the header `Origin`."""
+"""Validation of web origins (RFC 6454 §6.2), as sent in the `Origin` header."""
 
 from __future__ import annotations
 
@@ -15,16 +15,16 @@ _DEFAULT_PORTS = {"http": 80, "https": 443}
 
 
 def check_origin(text: str, key: str) -> None:
-    """Refuse what no browser would send, so that a setting cannot be without effect unnoticed.
+    """Reject an origin that no browser would send, since it would silently never match.
 
-    `null` is refused as well: pages of every site can send it (sandboxed frames do).
+    `null` is also rejected, because any site can send it from a sandboxed frame.
 
     Args:
         text: An origin, or `*` for any.
-        key: The setting that has it, for the message.
+        key: The configuration key, for the error message.
 
     Raises:
-        ConfigError: Naming the key, and the right spelling if there is one.
+        ConfigError: The origin is invalid. The message suggests a correction if possible.
     """
     if text == ANY_ORIGIN:
         return
@@ -32,13 +32,13 @@ def check_origin(text: str, key: str) -> None:
     if not origin or origin != text:
         hint = f"; did you mean {origin}?" if origin else ""
         raise ConfigError(
-            f"{key} has {text!r}, which is no origin; allowed are those such as "
-            f'"https://tools.example:8443", and "{ANY_ORIGIN}" for any{hint}'
+            f"{key} has {text!r}, which is not an origin; expected a value such as "
+            f'"https://tools.example:8443", or "{ANY_ORIGIN}" for any{hint}'
         )
 
 
 def _origin_of(text: str) -> str:
-    """The origin of a URL; empty if it has none."""
+    """Return the origin of a URL, or "" if it has none."""
     try:
         parts = urlsplit(text.strip())
         port = parts.port

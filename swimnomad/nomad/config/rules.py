@@ -1,6 +1,6 @@
-"""What the keys of a configuration must be together, checked before an agent starts.
+"""Startup checks that involve several configuration keys.
 
-The words are Nomad's wherever it refuses too (v1.0.4, command/agent/command.go, isValidConfig).
+Messages match Nomad's where it has the same check (v1.0.4, command/agent/command.go).
 """
 
 from __future__ import annotations
@@ -16,21 +16,21 @@ from swimnomad.nomad.config.gossip_keys import decode_key
 Settings = Mapping[str, object]
 
 _INTERPOLATED = re.compile(r"[^.]+([.][^.]+)*")
-"""A name that jobs can refer to: parts with single dots between them."""
+"""A name that jobs can interpolate: segments separated by single dots."""
 
 _OLD_JOIN = ("retry_max", "retry_interval", "start_join", "retry_join")
 
 
 def check_start(config: AgentConfig, settings: Settings, flags: Settings) -> None:
-    """Refuse a configuration that an agent cannot start with.
+    """Reject a configuration that an agent cannot start with.
 
     Args:
         config: The configuration.
-        settings: All that was given, by dotted path.
-        flags: What came from the command line.
+        settings: Every explicitly set value, by dotted path.
+        flags: The values set on the command line.
 
     Raises:
-        ConfigError: One sentence, in Nomad's words where it has some.
+        ConfigError: A check failed.
     """
     for rule in _RULES:
         if problem := rule(config, settings):
@@ -131,20 +131,20 @@ _RULES: tuple[Callable[[AgentConfig, Settings], str], ...] = (
     _ranges,
     _limits,
 )
-"""Each returns what is wrong, or nothing."""
+"""The startup checks. Each returns an error message, or "" if it passes."""
 
 
 def warnings_of(config: AgentConfig, settings: Settings) -> Iterator[str]:
-    """What is allowed, but should be said."""
+    """Yield warnings about settings that are valid but risky or deprecated."""
     if config.server.bootstrap_expect == 1 and not config.dev_mode:
         yield "WARNING: Bootstrap mode enabled! Potentially unsafe operation."
     if config.acl.enabled and not config.acl.enforced:
         yield (
-            "WARNING: acl.enforced is false: tokens and policies are kept, secrets shown, and "
-            "whoever reaches the API may do everything"
+            "WARNING: acl.enforced is false: anyone who can reach the API has full access, "
+            "including to token secrets"
         )
     if any(settings.get(f"server.{name}") for name in _OLD_JOIN):
         yield "using deprecated retry_join fields. Upgrade configuration to use server_join"
     if config.server.enabled and not config.dev_mode and not config.data_dir:
-        # Nomad refuses to start. Here a server without a directory is useful, in tests above all.
+        # Nomad refuses to start here, but an in-memory server is useful in tests.
         yield "no data_dir: node id, gossip keys and known members are lost when the agent stops"

@@ -1,12 +1,11 @@
-"""Every key of an agent's configuration file: its type, its default, what becomes of it.
+"""The schema of an agent configuration file: every key with its type and default.
 
-One table serves three purposes: the loader accepts nothing else and checks types by it; sources are
-merged by it; and `/v1/agent/self` shows the configuration by it, under the names Nomad uses there.
+This table drives validation, merging, and the output of `/v1/agent/self`.
 
 Two kinds of keys:
 
-*   Ours (`ours`): the fields of `AgentConfig` and its blocks. A new one is declared there and
-    nowhere else; `typing.Annotated` says its kind where the type leaves it open.
+*   Implemented (`Key.ours`): the fields of `AgentConfig` and its blocks. Declare new keys there
+    only, using `typing.Annotated` if the type does not determine the `KeyKind`.
 *   Foreign: most belong to parts of Nomad that this program does not have (scheduling, Consul,
     Vault, …). Ignoring them does no harm, so existing files load; they are kept and shown. A few
     are read where they are needed (`READ_HERE`); the others are named in the log.
@@ -38,20 +37,20 @@ _SHOWN_AS = {
     "tls": "TLSConfig",
     "tls.http": "EnableHTTP",
     "tls.rpc": "EnableRPC",
-    # Nomad does not show its gossip key; the others are our own.
+    # Nomad does not show its gossip key; the others are swimnomad extensions.
     **dict.fromkeys(("server.encrypt", "acl.enforced", "limits.monitors_max"), ""),
     **dict.fromkeys(("gossip", "http", "rpc"), ""),
     # Added after Nomad 1.0.4.
     **dict.fromkeys(("acl.token_min_expiration_ttl", "acl.token_max_expiration_ttl"), ""),
 }
-"""Names in `/v1/agent/self` that are not what `nomad_name` says; empty for what is not there."""
+"""Names in `/v1/agent/self` that differ from `nomad_name`; empty hides the key."""
 _NO_KEYS = ("dev_mode", "foreign", "files", "checksum")
 """Fields that the loader sets."""
 _KINDS = {str: KeyKind.TEXT, int: KeyKind.INT, float: KeyKind.DURATION, Mapping: KeyKind.MAP}
 
 
 def _keys_of(path: str, config: type[msgspec.Struct] | None) -> dict[str, Key | Block]:
-    """The keys of a block: our fields, then what only Nomad reads, and the blocks within."""
+    """Collect a block's implemented keys, foreign keys and nested blocks."""
     prefix = f"{path}." if path else ""
     found: dict[str, Key | Block] = {}
     types = typing.get_type_hints(config, include_extras=True) if config else {}
@@ -79,18 +78,18 @@ def _is_block(type_: object) -> bool:
 
 
 def _own_key(path: str, name: str, type_: Any, default: object, shown: str) -> Key:  # noqa: ANN401
-    """The key that a field of ours is."""
+    """Build the `Key` for a field of `AgentConfig` or one of its blocks."""
     parts = typing.get_args(type_)
-    said = next((part for part in parts if isinstance(part, KeyKind)), None)
+    declared = next((part for part in parts if isinstance(part, KeyKind)), None)
     if type(None) in parts:
         type_ = parts[0]
     origin = typing.get_origin(type_) or type_
     allowed = typing.get_args(type_) if origin is Literal else ()
     is_setting = path == "gossip" and name in AGENT_SETTINGS
-    if said or allowed:
-        kind = said or KeyKind.TEXT
+    if declared or allowed:
+        kind = declared or KeyKind.TEXT
     elif origin is bool:
-        # What is on by default could never be turned off by a switch.
+        # A switch cannot be turned off, so a boolean that defaults to true must be a flag.
         kind = KeyKind.FLAG if default is True or path == "gossip" else KeyKind.SWITCH
     elif origin is tuple:
         kind = KeyKind.REPLACED if is_setting else KeyKind.APPENDED
@@ -101,7 +100,7 @@ def _own_key(path: str, name: str, type_: Any, default: object, shown: str) -> K
 
 
 SCHEMA: Mapping[str, Key | Block] = _keys_of("", AgentConfig)
-"""Every key at the top of a file."""
+"""The top-level keys of a configuration file."""
 
 OPEN_BLOCKS = ("client.template", "consul", "sentinel", "vault")
 """Blocks in which any key is accepted and listed as having no effect.
@@ -119,16 +118,16 @@ READ_HERE = (
     *("telemetry.collection_interval", "telemetry.disable_hostname", "telemetry.filter_default"),
     *("telemetry.prefix_filter", "telemetry.publish_node_metrics", "telemetry.use_node_name"),
 )
-"""Foreign keys, or the beginnings of their names, that some part reads all the same."""
+"""Foreign keys, or key prefixes, that swimnomad does use."""
 
 
 def idle_keys(foreign: Iterable[str]) -> Iterator[str]:
-    """Those of some foreign keys that have no effect here."""
+    """Yield the foreign keys that have no effect in swimnomad."""
     return (path for path in foreign if not path.startswith(READ_HERE))
 
 
 def walk(keys: Mapping[str, Key | Block] = SCHEMA, prefix: str = "") -> Iterator[tuple[str, Key]]:
-    """Every key with its dotted path, in the order of the table."""
+    """Yield every key with its dotted path, in schema order."""
     for name, item in keys.items():
         if isinstance(item, Block):
             yield from walk(item.keys, f"{prefix}{name}.")

@@ -1,6 +1,6 @@
-"""The configuration of an agent as `/v1/agent/self` shows it: names and types are Nomad's.
+"""The agent configuration as shown by `/v1/agent/self`, with Nomad's names and types.
 
-Durations are whole nanoseconds, secrets are masked, and the gossip key is nowhere.
+Durations are integer nanoseconds, secrets are redacted, and the gossip key is omitted.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ _DEV_FOREIGN: Mapping[str, object] = {
 
 
 def describe_config(config: AgentConfig) -> Json:
-    """The merged configuration as one JSON object."""
+    """Return the merged configuration as a JSON object."""
     shown = _describe_block(config, SCHEMA, "")
     tls = shown["TLSConfig"]
     assert isinstance(tls, dict)
     tls["Checksum"] = config.tls.checksum
     if not (config.server.enabled or config.tls.http or config.tls.rpc):
-        tls["KeyLoader"] = None  # what reads the files is made by servers, and where TLS is on
+        tls["KeyLoader"] = None  # Nomad creates it only for servers or when TLS is on
     shown["Addresses"] = {name: config.bind(key).host for name, key in _SERVICES.items()}
     shown["AdvertiseAddrs"] = {
         # Only servers gossip: a client's setting for it is shown as it was written.
@@ -89,7 +89,7 @@ _CONSTANTS: Mapping[str, Json] = {
     "tls.": {"KeyLoader": {}},
     "vault.": {"ConnectionRetryIntv": 30_000_000_000},
 }
-"""Fields that no key of a file sets."""
+"""Fields with a fixed value that no configuration key sets."""
 
 
 def _value_of(config: AgentConfig, path: str, key: Key) -> object:
@@ -114,7 +114,7 @@ _NULL_IF_EMPTY = (
     "client.server_join.start_join",
     "client.servers",
 )
-"""Lists of ours that Nomad shows as null when nothing is in them; the others are empty lists."""
+"""Lists that Nomad shows as null rather than [] when they are empty."""
 
 
 def _describe(path: str, key: Key, value: object) -> object:

@@ -1,7 +1,7 @@
-"""One source of configuration as checked values by dotted path, and the merge of several.
+"""Type checking and merging of configuration sources, as values keyed by dotted path.
 
-A tree from a file is held against the table of keys: what is not in it, or has another type than
-it says, is refused with the place. Later sources win by Nomad's rules, which depend on the kind.
+A parsed file is checked against the schema, and unknown keys or wrong types are reported with their
+location. Later sources override earlier ones by Nomad's rules for each `KeyKind`.
 """
 
 from __future__ import annotations
@@ -17,10 +17,10 @@ from swimnomad.nomad.config.keys import Block, Key, KeyKind
 from swimnomad.nomad.config.schema import OPEN_BLOCKS, SCHEMA, walk
 
 Settings = dict[str, object]
-"""Dotted path of a key to its value; keys that were not given are not there."""
+"""Explicitly set values, by dotted path."""
 
 Places = dict[str, str]
-"""Dotted path of a key to where it stands, as `<file>:<line>`."""
+"""The `<file>:<line>` location of each key, by dotted path."""
 
 KEYS: Mapping[str, Key] = dict(walk())
 _UNKNOWN = Key(KeyKind.FLAG)
@@ -33,14 +33,14 @@ def key_at(path: str) -> Key:
 
 
 def read_settings(tree: Object, file: str) -> tuple[Settings, Places]:
-    """Check a file's tree; return its values and where each stands.
+    """Type-check a parsed file and return its values and their locations.
 
     Args:
-        tree: As `hcl.parse` made it.
-        file: Its name, for messages.
+        tree: The result of `hcl.parse`.
+        file: The file name, for error messages.
 
     Raises:
-        ConfigError: `<file>:<line>: <block> <key> …`, with what is allowed.
+        ConfigError: A key is unknown or has the wrong type.
     """
     settings: Settings = {}
     places: Places = {}
@@ -59,7 +59,7 @@ def _read_block(
     if prefix.removesuffix(".") not in OPEN_BLOCKS:
         _refuse_unknown(tree, keys, prefix, file)
     for entry in tree.entries:
-        name = entry.key.lower()  # `Region` is `region`, as for Nomad
+        name = entry.key.lower()  # keys are case-insensitive, as in Nomad
         item, path, where = keys.get(name), prefix + name, f"{file}:{entry.line}"
         if item is None:
             settings[path], places[path] = True, where
@@ -69,7 +69,7 @@ def _read_block(
                 _read_block(settings, places, block, item.keys, f"{path}.", file)
             continue
         value = _read_value(item, entry.value, path, where)
-        # A key that comes twice in one file is merged like one from two files.
+        # A key repeated within a file is merged as if it came from two files.
         settings[path] = merge_value(item, settings.get(path), value)
         places[path] = where
 
@@ -82,16 +82,16 @@ def _refuse_unknown(tree: Object, keys: Mapping[str, Key | Block], prefix: str, 
         close = next(filter(None, (did_you_mean(name, keys) for name in found)), "")
         raise ConfigError(
             f"{file}:{unknown[0].line}: {block}unexpected keys {', '.join(found)}; "
-            f"allowed are {', '.join(keys)}{close}"
+            f"expected one of {', '.join(keys)}{close}"
         )
 
 
 def _blocks_of(tree: Tree, path: str, where: str) -> Iterator[Object]:
-    """A block, or in JSON a list of them."""
+    """Yield a single block, or each block of a JSON list."""
     items = tree.items if isinstance(tree, Items) else (tree,)
     for item in items:
         if not isinstance(item, Object):
-            raise ConfigError(f"{where}: {path} is {_shown(item)}; allowed is a block")
+            raise ConfigError(f"{where}: {path} is {_shown(item)}; expected a block")
         yield item
 
 
@@ -109,7 +109,7 @@ def _read_value(key: Key, tree: Tree, path: str, where: str) -> object:
             return _read_map(tree, path, where)
         case KeyKind.APPENDED | KeyKind.REPLACED:
             if isinstance(tree, Object) and not tree.entries:
-                return ()  # `tags = {}`, which Nomad takes for a list without members
+                return ()  # `tags = {}`, which Nomad reads as an empty list
             if isinstance(tree, Items):
                 texts = [_scalar_text(item) for item in tree.items]
                 if None not in texts:
@@ -119,11 +119,11 @@ def _read_value(key: Key, tree: Tree, path: str, where: str) -> object:
         case _:
             if isinstance(tree, Leaf) and (value := _read_scalar(key, tree)) is not None:
                 return _checked_range(key, value, path, where)
-    raise ConfigError(f"{where}: {path} is {_shown(tree)}; allowed is {key.kind.words}")
+    raise ConfigError(f"{where}: {path} is {_shown(tree)}; expected {key.kind.words}")
 
 
 def _read_fields(key: Key, tree: Tree, path: str, where: str) -> dict[str, object]:
-    """A block as it is, but for the keys that are known."""
+    """Read a free-form block, type-checking only its known keys."""
     found: dict[str, object] = {}
     file = where.rpartition(":")[0]
     for block in _blocks_of(tree, path, where):
@@ -137,7 +137,7 @@ def _read_fields(key: Key, tree: Tree, path: str, where: str) -> dict[str, objec
 
 
 def _read_scalar(key: Key, leaf: Leaf) -> object:
-    """A value of that kind, or None. Numbers and booleans may stand in quotes, as in Nomad."""
+    """Convert a scalar to the key's type, or return None. Quoted values are accepted."""
     value = leaf.value
     match key.kind:
         case KeyKind.SWITCH | KeyKind.FLAG:
@@ -145,8 +145,8 @@ def _read_scalar(key: Key, leaf: Leaf) -> object:
         case KeyKind.INT | KeyKind.FLOAT:
             return _number_of(value, whole=key.kind is KeyKind.INT)
         case _ if isinstance(value, bool) and not key.ours:
-            # Nomad takes them for texts everywhere, and documents some texts as booleans. Where a
-            # text means something here, one is a mistake.
+            # Nomad accepts a boolean wherever it expects a string, and documents some strings as
+            # booleans. For keys that swimnomad implements, it is treated as a mistake.
             return str(value).lower()
         case _:
             return _scalar_text(leaf)
@@ -162,13 +162,13 @@ def _number_of(value: object, *, whole: bool) -> int | float | None:
         number = int(value) if whole else float(value)
     except (ValueError, OverflowError):
         return None
-    if isinstance(value, float) and number != value:  # 1.5 is no whole number
+    if isinstance(value, float) and number != value:  # 1.5 is not an integer
         return None
     return number if math.isfinite(number) else None
 
 
 def _scalar_text(tree: Tree) -> str | None:
-    """A string, or a number as it was written; None for anything else."""
+    """Return the source text of a string or number, or None for any other value."""
     if isinstance(tree, Leaf) and not isinstance(tree.value, bool | None):
         return tree.text or str(tree.value)
     return None
@@ -178,11 +178,11 @@ def _read_map(tree: Tree, path: str, where: str) -> dict[str, str]:
     found: dict[str, str] = {}
     for item in tree.items if isinstance(tree, Items) else (tree,):
         if not isinstance(item, Object):
-            raise ConfigError(f"{where}: {path} is {_shown(item)}; allowed is {KeyKind.MAP.words}")
+            raise ConfigError(f"{where}: {path} is {_shown(item)}; expected {KeyKind.MAP.words}")
         for entry in item.entries:
             leaf = entry.value
             if not isinstance(leaf, Leaf) or leaf.value is None:
-                raise ConfigError(f"{where}: {path}.{entry.key} is no string")
+                raise ConfigError(f"{where}: {path}.{entry.key} must be a string")
             is_switch = isinstance(leaf.value, bool)
             found[entry.key] = str(leaf.value).lower() if is_switch else _scalar_text(leaf) or ""
     return found
@@ -199,7 +199,7 @@ def _read_duration(key: Key, tree: Tree, path: str, where: str) -> object:
         if path.startswith("limits."):  # Nomad reads these later than the others
             name = path.removeprefix("limits.")
             problem = f"error parsing {name}: time: invalid duration {_shown(tree)}"
-        raise ConfigError(f"{where}: {problem}; allowed is {key.kind.words}") from None
+        raise ConfigError(f"{where}: {problem}; expected {key.kind.words}") from None
     # Where Nomad keeps the text, foreign values are shown as written; ours are used as seconds.
     return text if key.kind is KeyKind.DURATION_TEXT and not key.ours else seconds
 
@@ -207,7 +207,7 @@ def _read_duration(key: Key, tree: Tree, path: str, where: str) -> object:
 def _checked_range(key: Key, value: object, path: str, where: str) -> object:
     if key.allowed and value not in key.allowed:
         allowed = choices(str(value), key.allowed)
-        raise ConfigError(f"{where}: {path} is {value!r}; allowed are {allowed}")
+        raise ConfigError(f"{where}: {path} is {value!r}; expected one of {allowed}")
     return value
 
 
@@ -226,7 +226,7 @@ def _shown(tree: Tree) -> str:
 
 
 def merge(earlier: Settings, later: Mapping[str, object]) -> Settings:
-    """Two sources as one; the later one wins by the rules of each key's kind."""
+    """Merge two sources, applying each key's merge rule."""
     merged = dict(earlier)
     for path, value in later.items():
         merged[path] = merge_value(key_at(path), merged.get(path), value)
@@ -234,17 +234,17 @@ def merge(earlier: Settings, later: Mapping[str, object]) -> Settings:
 
 
 def is_given(path: str, value: object) -> bool:
-    """Whether a value says anything: templates leave empty texts behind, which mean the default.
+    """Return whether a value counts as set.
 
-    So does a duration of 0, except for `limits`, where it means none, and for the settings of
-    gossip.
+    Empty strings, which templated files often contain, select the default. So does a zero duration,
+    except in `limits` (where it disables the timeout) and in gossip settings.
     """
     key = key_at(path)
     return value != "" and (value != 0 or key.kind is not KeyKind.DURATION or key.has_zero)
 
 
 def merge_value(key: Key, earlier: object, later: object) -> object:
-    """One value of two sources; `earlier` is None if that source did not give it."""
+    """Merge two values of a key; `earlier` is None if the first source did not set it."""
     match key.kind:
         case KeyKind.APPENDED if isinstance(earlier, tuple) and isinstance(later, tuple):
             return earlier + later
@@ -259,5 +259,5 @@ def merge_value(key: Key, earlier: object, later: object) -> object:
         case _ if key.has_zero:
             return earlier if later == "" and earlier is not None else later
         case _:
-            # What is empty counts as not given, as in Nomad: it cannot take anything back.
+            # As in Nomad, an empty value counts as unset and cannot clear an earlier one.
             return later if later or earlier is None else earlier

@@ -1,4 +1,4 @@
-"""The tags by which Nomad servers know each other, as they are read; `AgentConfig` writes ours.
+"""Parsing of the Serf tags that identify Nomad servers; `AgentConfig` generates them.
 
 Source: Nomad v1.0.4, nomad/util.go: isNomadServer.
 """
@@ -13,13 +13,13 @@ from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.events import Member, Status
 
 NOMAD_VERSION = "1.0.4"
-"""The version of Nomad whose behaviour this agent has; peers read it in the tag `build`."""
+"""The Nomad version that this agent emulates, advertised in the `build` tag."""
 NO_ID = "unknown"
-"""Node ID of a server whose tags have none."""
+"""Node ID used for a server with no `id` tag."""
 
 
 class Server(Value, frozen=True):
-    """A member that is a Nomad server, as its tags describe it.
+    """A Nomad server, as described by its Serf tags.
 
     `address` is where servers reach it: its gossip address with the RPC port. `rpc_address` is
     where client agents reach it.
@@ -42,9 +42,9 @@ class Server(Value, frozen=True):
 
 
 def parse_server(member: Member) -> Server | None:
-    """Read a member's tags; None if it is not a Nomad server.
+    """Parse a member's tags, or return None if it is not a Nomad server.
 
-    Tags come from peers: whatever they hold, nothing is raised.
+    Tags are untrusted input, so malformed ones never raise.
     """
     if len(member.name) > _CACHED_NAME_MAX:
         return _parse(member)
@@ -59,7 +59,7 @@ def parse_server(member: Member) -> Server | None:
 
 _CACHED_NAME_MAX = 256
 _parsed: dict[tuple[str, bytes, Status], tuple[Mapping[str, str], Server | None]] = {}
-"""The last result for each member: all nodes of a simulation read the very same tags."""
+"""Cache of the last result per member; all nodes in a simulation parse the same tags."""
 
 
 def _parse(member: Member) -> Server | None:
@@ -85,13 +85,13 @@ def _parse(member: Member) -> Server | None:
         minor_version=_integer(tags.get("mvn")) or 0,
         raft_version=raft,
         expect=expect,
-        # Their presence alone counts, whatever the value: so Nomad.
+        # As in Nomad, only the presence of these tags matters, not their value.
         is_bootstrap="bootstrap" in tags,
         is_nonvoter="nonvoter" in tags,
     )
 
 
-# What Go's version library takes: numbers, then a prerelease and metadata, both optional.
+# The syntax of Go's version library: numbers, then a prerelease and metadata, both optional.
 _VERSION = re.compile(
     r"v?[0-9]+(\.[0-9]+)*"
     r"(-[0-9]+[0-9A-Za-z~-]*(\.[0-9A-Za-z~-]+)*|-?[A-Za-z~-]+[0-9A-Za-z~-]*(\.[0-9A-Za-z~-]+)*)?"
@@ -101,7 +101,7 @@ _INTEGER = re.compile(r"[+-]?[0-9]{1,19}")
 
 
 def _integer(text: str | None) -> int | None:
-    """A decimal integer of at most 64 bits, as Go reads it; None if it is not one."""
+    """Parse a 64-bit decimal integer as Go does, or return None."""
     if text is None or not _INTEGER.fullmatch(text):
         return None
     value = int(text)
@@ -109,7 +109,7 @@ def _integer(text: str | None) -> int | None:
 
 
 def _ip_text(text: str) -> str:
-    """An IP address in its usual form; empty if the text is not one."""
+    """Return the canonical form of an IP address, or "" if it is invalid."""
     try:
         return host_of_ip(ip_of_host(text))
     except UsageError:

@@ -149,7 +149,7 @@ async def test_a_certificate_is_asked_for_with_verify_https_client(
         assert describe_failure(error) == "the peer says that our certificate has expired"
         assert await answer_on(await one.secure(known))
     assert handshake_lines(caplog) == [
-        "the peer gave no certificate",
+        "the peer presented no certificate",
         "the peer's certificate is signed by an unknown authority",
         "the peer's certificate has expired",
     ]
@@ -189,8 +189,8 @@ async def test_a_plain_request_is_answered_as_go_does(
 @pytest.mark.parametrize(
     ("junk", "says"),
     [
-        (b"\x06" * 100, "the peer does not speak TLS: what it sent is no TLS record"),
-        (b"GE", "the peer does not speak TLS: what it sent is no TLS record"),
+        (b"\x06" * 100, "the peer does not speak TLS: received data that is not a TLS record"),
+        (b"GE", "the peer does not speak TLS: received data that is not a TLS record"),
         (b"\x16\x03\x01\x00\x05hello", "unexpected message"),
         (b"\x16\x03\x01", "the peer closed the connection during the TLS handshake"),
     ],

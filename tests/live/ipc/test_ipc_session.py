@@ -208,10 +208,10 @@ async def test_a_client_that_reads_nothing_stalls_nobody() -> None:
     ("changes", "error"),
     [
         ({"gossip": GossipConfig(serf_rpc="nowhere")}, "gossip.serf_rpc is 'nowhere'"),
-        ({"acl": AclConfig(enabled=True)}, "it needs gossip.serf_rpc_auth"),
+        ({"acl": AclConfig(enabled=True)}, "set gossip.serf_rpc_auth"),
         (
             {"server": ServerConfig(), "client": ClientConfig(enabled=True)},
-            "only servers gossip: this is a client",
+            "requires server mode; clients do not gossip",
         ),
     ],
 )
@@ -226,7 +226,9 @@ async def test_a_port_that_is_taken_is_named() -> None:
             taken = msgspec.structs.replace(
                 config("s2").gossip, serf_rpc=agent.config.gossip.serf_rpc
             )
-            with pytest.raises(UsageError, match=r"cannot listen for Serf's clients on .* in use"):
+            with pytest.raises(
+                UsageError, match=r"cannot listen for Serf RPC clients on .* in use"
+            ):
                 async with open_agent(config("s2", gossip=taken)):
                     pass
 

@@ -296,7 +296,7 @@ async def test_a_call_is_never_made_twice() -> None:
 @pytest.mark.parametrize(
     ("answer", "text"),
     [
-        (data(an_answer("Status.Ping", 9)), "bad answer: answer 9 was not asked for"),
+        (data(an_answer("Status.Ping", 9)), "bad answer: unexpected response with sequence 9"),
         (data(b"\xc1"), "bad answer"),
         (data(b"\x80\x80"), "bad answer"),
         (data(an_answer("Status.Ping", 1)[:-1]) + fin(), "rpc error: EOF"),

@@ -151,7 +151,7 @@ def test_answers_belong_to_requests_in_their_order() -> None:
         reader.asked(request)
     replies = (RequestVoteReply(2, True), Refusal("no"), TimeoutNowReply())
     assert reader.receive(b"".join(encode_reply(reply, 2) for reply in replies)) == list(replies)
-    with pytest.raises(MalformedMessage, match="nothing that was asked"):
+    with pytest.raises(MalformedMessage, match="unsolicited response"):
         reader.receive(encode_reply(TimeoutNowReply(), 2))
 
 
@@ -316,9 +316,9 @@ def test_a_message_is_cut_off_when_it_is_too_long_and_not_when_it_is_whole() -> 
     limits = RaftWireLimits(message_bytes_max=1000)
     reader = RequestReader(limits)
     reader.receive(b"\x00\x81\xa4Data\xdb\x7f\xff\xff\xff")
-    with pytest.raises(MalformedMessage, match="more than 1000 bytes"):
+    with pytest.raises(MalformedMessage, match="exceeds 1000 bytes"):
         reader.next()
-    with pytest.raises(MalformedMessage, match="a message of"):
+    with pytest.raises(MalformedMessage, match="message too large"):
         decode_request_untrusted(RequestType.TIMEOUT_NOW, bytes(1001), limits)
 
 

@@ -108,11 +108,11 @@ def test_a_header_that_does_not_decode(header: bytes) -> None:
 
 
 def test_an_answer_that_was_not_asked_for() -> None:
-    with pytest.raises(MalformedMessage, match="not asked"):
+    with pytest.raises(MalformedMessage, match="unexpected response"):
         ClientCalls().receive(PING_ANSWER)
     client = ClientCalls()
     client.request(2, "Status.Ping")
-    with pytest.raises(MalformedMessage, match="not asked"):
+    with pytest.raises(MalformedMessage, match="unexpected response"):
         client.receive(PING_ANSWER)
 
 

@@ -115,7 +115,7 @@ async def test_a_region_no_certificate_can_name(pki: Pki) -> None:
     tls = AgentTls(pki.config(pki.issue(), **STRICT))
     async with tls_world(tls, tls) as world:
         failure = await world.failure("x" * 70)
-        assert "no certificate can have the name" in failure.text
+        assert "is not valid in a certificate" in failure.text
         assert not failure.may_have_happened
 
 

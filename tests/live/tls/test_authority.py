@@ -103,12 +103,12 @@ def test_a_certificate_does_not_outlive_its_authority() -> None:
 @pytest.mark.parametrize(
     ("role_region", "names", "addresses", "words"),
     [
-        ("eu west", (), (), "'server.eu west.nomad' is no DNS name"),
-        ("é", (), (), "is no DNS name"),
-        ("", (), (), "'server..nomad' is no DNS name"),
+        ("eu west", (), (), "'server.eu west.nomad' is not a valid DNS name"),
+        ("é", (), (), "is not a valid DNS name"),
+        ("", (), (), "'server..nomad' is not a valid DNS name"),
         ("x" * 64, (), (), "labels of 1 to 63"),
         ("x" * 60, (), (), "has 73 characters; at most 64"),
-        ("global", ("a..b",), (), "'a..b' is no DNS name"),
+        ("global", ("a..b",), (), "'a..b' is not a valid DNS name"),
         ("global", (), ("127.0.0",), "'127.0.0' is not an IP address"),
     ],
 )
@@ -155,15 +155,15 @@ def test_what_cannot_sign_is_named() -> None:
     key = ed25519.Ed25519PrivateKey.generate()
     encrypted = pem(key, BestAvailableEncryption(b"secret"))
     expected = {
-        KeyPair(b"x", authority.key): "the authority's certificate is no certificate in PEM form",
-        KeyPair(authority.certificate, b"x"): "the authority's key is no private key in PEM form",
-        KeyPair(authority.certificate, encrypted): "the authority's key is encrypted",
-        KeyPair(authority.certificate, other.key): "the authority's key is not that of its cert",
+        KeyPair(b"x", authority.key): "the CA certificate is not a valid PEM certificate",
+        KeyPair(authority.certificate, b"x"): "the CA key is not a valid PEM private key",
+        KeyPair(authority.certificate, encrypted): "the CA key is encrypted",
+        KeyPair(authority.certificate, other.key): "the CA key does not match the CA cert",
         KeyPair(
             authority.certificate, pem(x25519.X25519PrivateKey.generate())
-        ): "the authority's key cannot sign",
-        leaf: "the authority's certificate is not that of an authority",
-        create_authority(EXPIRED): "the authority expired on ",
+        ): "the CA key cannot sign",
+        leaf: "the signing certificate is not a CA certificate",
+        create_authority(EXPIRED): "the CA certificate expired on ",
     }
     for pair, words in expected.items():
         assert refusal(pair).startswith(words)
@@ -227,4 +227,4 @@ def test_a_certificate_without_constraints_is_no_authority() -> None:
         .sign(key, None)
     )
     text = refusal(KeyPair(plain.public_bytes(Encoding.PEM), pem(key)))
-    assert text == "the authority's certificate is not that of an authority"
+    assert text == "the signing certificate is not a CA certificate"

@@ -103,7 +103,7 @@ def test_expired_certificates_are_named_at_both_ends(pki: Pki) -> None:
     assert rpc_call(good, old) == (expired, ours)
     assert rpc_call(old, good) == (ours, expired)
     early = AgentTls(pki.config(pki.issue(validity=NOT_YET_VALID, name="early")))
-    not_yet = "the peer's certificate is not valid yet; compare the clocks"
+    not_yet = "the peer's certificate is not valid yet; check for clock skew"
     assert rpc_call(good, early) == (not_yet, "the peer refused our certificate")
 
 
@@ -142,7 +142,7 @@ def test_a_dialler_without_a_certificate_is_turned_away(pki: Pki) -> None:
     shake_hands(near, far)
     assert far.error is not None
     assert near.error is not None
-    assert describe_failure(far.error) == "the peer gave no certificate"
+    assert describe_failure(far.error) == "the peer presented no certificate"
     assert describe_failure(near.error) == "the peer wants a certificate and was given none"
     assert is_refusal(near.error)
     assert not is_refusal(far.error)
@@ -152,7 +152,7 @@ def test_a_certificate_for_commands_cannot_listen(pki: Pki) -> None:
     listener = AgentTls(pki.config(pki.issue(CertificateRole.CLI)))
     near, far = rpc_call(AgentTls(pki.config(pki.issue())), listener)
     assert "extended key usage" in near
-    assert far == "the peer says that our certificate is for another use"
+    assert far == "the peer does not support our certificate type"
 
 
 @pytest.mark.parametrize(
@@ -205,7 +205,7 @@ def test_a_client_of_https_shows_a_certificate_only_if_asked(pki: Pki, foreign: 
         return "" if far.error is None else describe_failure(far.error)
 
     assert outcome(None) == ""
-    assert outcome(None, verify_https_client=True) == "the peer gave no certificate"
+    assert outcome(None, verify_https_client=True) == "the peer presented no certificate"
     assert outcome(pki.issue(CertificateRole.CLI), verify_https_client=True) == ""
     assert outcome(foreign.issue(CertificateRole.CLI), verify_https_client=True) == UNKNOWN
 
@@ -238,7 +238,7 @@ def test_the_minimum_version(
     assert (far.error is None) is allowed
     if far.error is not None:
         assert near.error is not None
-        version = "the peer does not speak a TLS version that is allowed here"
+        version = "the peer supports none of the enabled TLS versions"
         assert describe_failure(far.error) == version
         assert describe_failure(near.error) == "the peer does not allow our TLS version"
 
@@ -299,7 +299,7 @@ def test_upgrade_mode_does_not_require_tls(pki: Pki) -> None:
 @pytest.mark.parametrize("region", ["", "a..b", "x" * 64])
 def test_a_region_that_no_certificate_can_name_cannot_be_called(pki: Pki, region: str) -> None:
     strict = AgentTls(pki.config(pki.issue(), **STRICT)).rpc_client
-    with pytest.raises(CertificateRefused, match="no certificate can have the name"):
+    with pytest.raises(CertificateRefused, match="is not valid in a certificate"):
         strict.context_for(region)
     careless = AgentTls(pki.config(pki.issue())).rpc_client
     assert careless.context_for(region) is not None
@@ -322,16 +322,22 @@ def test_files_that_cannot_be_used_are_named_with_their_key(pki: Pki, tmp_path: 
     gone = "no such file or directory"
     for found, expected in (
         (pki.config(good, ca_file=missing), f"tls.ca_file cannot be read: {missing}: {gone}"),
-        (pki.config(good, ca_file=str(junk)), f"tls.ca_file cannot be used: {junk} holds no cert"),
-        (pki.config(good, ca_file=str(huge)), f"tls.ca_file cannot be used: {huge} has more than"),
+        (
+            pki.config(good, ca_file=str(junk)),
+            f"tls.ca_file cannot be used: {junk} contains no PEM cert",
+        ),
+        (pki.config(good, ca_file=str(huge)), f"tls.ca_file cannot be used: {huge} is larger than"),
         (pki.config(good, ca_file=str(tmp_path)), f"tls.ca_file cannot be read: {tmp_path}: is a"),
         (pki.config(Files(missing, good.key)), f"tls.cert_file cannot be read: {missing}: {gone}"),
-        (pki.config(Files(str(junk), good.key)), f"tls.cert_file cannot be used: {junk} holds no"),
+        (
+            pki.config(Files(str(junk), good.key)),
+            f"tls.cert_file cannot be used: {junk} contains no",
+        ),
         (pki.config(Files(good.certificate, missing)), f"tls.key_file cannot be read: {missing}:"),
         (pki.config(Files(good.certificate, str(junk))), "tls.key_file cannot be used: "),
         (
             pki.config(Files(good.certificate, pki.issue(CertificateRole.CLIENT).key)),
-            "tls.key_file does not belong to tls.cert_file: the key in ",
+            "tls.key_file does not match tls.cert_file: ",
         ),
         (pki.config(Files("", good.key)), "tls.rpc needs tls.cert_file, which is not set"),
     ):
@@ -347,7 +353,7 @@ def test_authorities_may_have_a_mark_and_names_that_are_not_ascii(pki: Pki) -> N
 
 @pytest.mark.parametrize(
     ("encoding", "end", "found"),
-    [("utf-16", "\n", "text in UTF-16"), ("ascii", "\r", "lines that end with CR")],
+    [("utf-16", "\n", "UTF-16 encoding"), ("ascii", "\r", "CR line endings")],
 )
 def test_files_that_openssl_cannot_read_are_named_with_the_cause(
     pki: Pki, encoding: str, end: str, found: str
@@ -387,7 +393,7 @@ def test_a_key_that_openssl_finds_too_short_is_refused(pki: Pki, tmp_path: Path)
     Path(files.key).write_bytes(
         key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
     )
-    text = f"tls.cert_file cannot be used: {files.certificate}: OpenSSL says: ee key too small"
+    text = f"tls.cert_file cannot be used: {files.certificate}: OpenSSL error: ee key too small"
     assert problem(pki.config(files)) == text
 
 

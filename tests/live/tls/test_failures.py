@@ -33,7 +33,10 @@ def tls_error(reason: str) -> ssl.SSLError:
     [
         (CertificateRefused("no"), "no"),
         (caused(CertificateRefused("no")), "no"),
-        (caused(tls_error("NO_SHARED_CIPHER")), "the peer offers no cipher suite that is allowed"),
+        (
+            caused(tls_error("NO_SHARED_CIPHER")),
+            "the peer offers none of the enabled cipher suites",
+        ),
         (tls_error("SOME_NEW_REASON"), "some new reason"),
         (ssl.SSLError(1, "odd"), "odd"),
         (ssl.SSLEOFError(8, "eof"), "the peer closed the connection during the TLS handshake"),

@@ -92,7 +92,7 @@ def test_an_agent_does_not_listen_everywhere_because_a_template_finds_nothing() 
 
 
 def test_ports_to_listen_on_have_a_block_of_their_own() -> None:
-    hint = "; the port is set in the block ports"
+    hint = "; set the port in the ports block"
     assert problem("10.0.0.1:4646", "addresses.http").endswith(hint)
     assert problem("[::1]:4646", "addresses.http").endswith(hint)
     assert not problem("not a host", "addresses.http").endswith(hint)

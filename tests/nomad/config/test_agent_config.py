@@ -107,7 +107,7 @@ def test_dev_mode_runs_both_roles_in_memory() -> None:
 @pytest.mark.parametrize(
     ("config", "text"),
     [
-        (AgentConfig(ports=Ports(http=65_536)), "ports.http is 65536; allowed are 0 to 65535"),
+        (AgentConfig(ports=Ports(http=65_536)), "ports.http is 65536; expected 0 to 65535"),
         (
             AgentConfig(log_level="BOGUS"),
             "Invalid log level: BOGUS. Valid log levels are: [TRACE DEBUG INFO WARN ERROR]",
@@ -116,9 +116,12 @@ def test_dev_mode_runs_both_roles_in_memory() -> None:
         (AgentConfig(datacenter="a\0b"), "Datacenter contains invalid characters"),
         (
             AgentConfig(gossip=GossipConfig(profile="fast")),
-            "gossip.profile is 'fast'; allowed are lan, wan, local, nomad, paper",
+            "gossip.profile is 'fast'; expected one of lan, wan, local, nomad, paper",
         ),
-        (AgentConfig(gossip=GossipConfig(scale=0.0)), "gossip.scale is 0.0; it must be above 0"),
+        (
+            AgentConfig(gossip=GossipConfig(scale=0.0)),
+            "gossip.scale is 0.0; it must be greater than 0",
+        ),
     ],
 )
 def test_values_out_of_range_are_named(config: AgentConfig, text: str) -> None:

@@ -55,7 +55,7 @@ def test_a_file_means_what_it_means_to_nomad(name: str, monkeypatch: pytest.Monk
 def test_servers_that_only_a_cloud_knows_are_told(name: str) -> None:
     warnings = load_config([str(FOLDER / name)], read_interfaces=lambda: SERVER).warnings
     (warning,) = (text for text in warnings if text.startswith('retry_join has "provider=aws …"'))
-    assert "asks no cloud for servers" in warning
+    assert "cloud auto-join is not supported" in warning
 
 
 def test_a_template_that_finds_nothing_to_advertise_is_told() -> None:

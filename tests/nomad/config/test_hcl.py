@@ -116,7 +116,7 @@ def test_every_value_knows_its_line() -> None:
         ('{"a" 1}', "At 1:6: Expecting ':' delimiter"),
         ('{"a": NaN}', "At 1:7: Unknown token: NaN"),
         ("a = " + "1" * 41, "At 1:5: Unknown token: " + "1" * 41),
-        ("a = " + "[" * 40, "At 1:37: more than 32 objects and lists within each other"),
+        ("a = " + "[" * 40, "At 1:37: objects and lists are nested more than 32 levels deep"),
     ],
 )
 def test_errors_name_line_and_column(text: str, problem: str) -> None:

@@ -189,55 +189,55 @@ def test_repeated_blocks_of_one_file_are_one_block(write: Write) -> None:
 @pytest.mark.parametrize(
     ("text", "expected"),
     [
-        ("foo = 1", "1: unexpected keys foo; allowed are region, datacenter, name, "),
+        ("foo = 1", "1: unexpected keys foo; expected one of region, datacenter, name, "),
         ("\nfoo = 1\nbar = 2", "2: unexpected keys foo, bar; "),
-        ("server { foo = 1 }", "1: server unexpected keys foo; allowed are enabled, "),
+        ("server { foo = 1 }", "1: server unexpected keys foo; expected one of enabled, "),
         ("server { server_join { foo = 1 } }", "1: server.server_join unexpected keys foo; "),
         (
             'server { heartbeat_grace = "zz" }',
-            "1: server.heartbeat_grace can't parse time duration zz; allowed is a duration",
+            "1: server.heartbeat_grace can't parse time duration zz; expected a duration",
         ),
         (
             "server { heartbeat_grace = 10 }",
             "1: server.heartbeat_grace can't parse time duration 10",
         ),
-        ('ports { http = "x" }', '1: ports.http is "x"; allowed is a whole number'),
-        ("ports { http = 70000 }", "1: ports.http is 70000; allowed are 0 to 65535"),
-        ("ports { http = 1.5 }", "1: ports.http is 1.5; allowed is a whole number"),
-        ("log_json = 3", "1: log_json is 3; allowed is true or false"),
-        ("name = true", "1: name is true; allowed is a string"),
-        ("name { }", "1: name is a block; allowed is a string"),
-        ("server = 1", "1: server is 1; allowed is a block"),
-        ("server { retry_join = 1 }", "1: server.retry_join is 1; allowed is a list of strings"),
-        ("http_api_response_headers = 1", "1: http_api_response_headers is 1; allowed is a block"),
+        ('ports { http = "x" }', '1: ports.http is "x"; expected a whole number'),
+        ("ports { http = 70000 }", "1: ports.http is 70000; expected 0 to 65535"),
+        ("ports { http = 1.5 }", "1: ports.http is 1.5; expected a whole number"),
+        ("log_json = 3", "1: log_json is 3; expected true or false"),
+        ("name = true", "1: name is true; expected a string"),
+        ("name { }", "1: name is a block; expected a string"),
+        ("server = 1", "1: server is 1; expected a block"),
+        ("server { retry_join = 1 }", "1: server.retry_join is 1; expected a list of strings"),
+        ("http_api_response_headers = 1", "1: http_api_response_headers is 1; expected a block"),
         (
             '\ngossip { profile = "fast" }',
-            "2: gossip.profile is 'fast'; allowed are lan, wan, local, nomad, paper",
+            "2: gossip.profile is 'fast'; expected one of lan, wan, local, nomad, paper",
         ),
-        ("\n\ngossip { scale = 0 }", "3: gossip.scale is 0.0; it must be above 0"),
-        ('\nbind_addr = "x:y"', "2: bind_addr is 'x:y'; allowed are an IP address, a host name"),
+        ("\n\ngossip { scale = 0 }", "3: gossip.scale is 0.0; it must be greater than 0"),
+        ('\nbind_addr = "x:y"', "2: bind_addr is 'x:y'; expected an IP address, a host name"),
         (
             'http_api_response_headers { "X" = "a\\nb" }',
-            "1: http_api_response_headers has 'a\\nb' for X; allowed are printable",
+            "1: http_api_response_headers has 'a\\nb' for X; expected printable",
         ),
         (
             'http_api_response_headers { "Content-Length" = "1" }',
-            "1: http_api_response_headers has 'Content-Length', which is no name",
+            "1: http_api_response_headers has 'Content-Length', an invalid or reserved header name",
         ),
         ("\ntls { http = true }", "2: tls.http needs tls.cert_file, which is not set"),
         ("tls { rpc = true }", "1: tls.rpc needs tls.ca_file, which is not set"),
         (
             'tls { tls_min_version = "tls14" }',
-            '1: tls.tls_min_version is an unsupported TLS version "tls14"; allowed are tls10, ',
+            '1: tls.tls_min_version is an unsupported TLS version "tls14"; expected one of tls10, ',
         ),
         (
             'tls { tls_cipher_suites = "TLS_RSA_WITH_AES_128_CBC_SHA,RC4" }',
-            '1: tls.tls_cipher_suites has an unsupported TLS cipher "RC4"; allowed are TLS_ECDHE',
+            '1: tls.tls_cipher_suites has an unsupported TLS cipher "RC4"; expected one of TLS_',
         ),
-        ('log_rotate_duration = "86400"', "1: log_rotate_duration is '86400'; allowed is a dur"),
+        ('log_rotate_duration = "86400"', "1: log_rotate_duration is '86400'; expected a dur"),
         (
             'enable_syslog = true\nsyslog_facility = "local8"',
-            "2: syslog_facility is 'local8'; allowed are KERN, ",
+            "2: syslog_facility is 'local8'; expected one of KERN, ",
         ),
         ("server {\n", " At 2:1: object expected closing RBRACE got: EOF"),
     ],
@@ -316,7 +316,7 @@ def test_tls_is_shown_as_nomad_shows_it(write: Write) -> None:
 def test_a_flag_is_not_blamed_on_the_file_it_overrides(write: Write) -> None:
     path = write("gossip { scale = 2 }")
     text = problem(path, flags={"gossip.scale": -1.0})
-    assert text == "gossip.scale is -1.0; it must be above 0"
+    assert text == "gossip.scale is -1.0; it must be greater than 0"
 
 
 def test_files_that_cannot_be_read_are_named(tmp_path: Path) -> None:
@@ -447,8 +447,8 @@ def test_a_server_without_data_directory_is_told_what_it_loses() -> None:
         ({"limits.rpc_handshake_timeout": -1.0}, "rpc_handshake_timeout must be >= 0"),
         ({"limits.monitors_max": -1}, "monitors_max must be >= 0"),
         ({"limits.rpc_max_conns_per_client": 25}, "rpc_max_conns_per_client must be > 25; found"),
-        ({"bind_addr": "10.0.0.256"}, "bind_addr is '10.0.0.256'; allowed are an IP address, a ho"),
-        ({"advertise.rpc": "a b"}, "advertise.rpc is 'a b'; allowed are an IP address and a host "),
+        ({"bind_addr": "10.0.0.256"}, "bind_addr is '10.0.0.256'; expected an IP address, a ho"),
+        ({"advertise.rpc": "a b"}, "advertise.rpc is 'a b'; expected an IP address or host "),
     ],
 )
 def test_values_an_agent_cannot_start_with_are_refused(
@@ -463,7 +463,7 @@ def test_values_an_agent_cannot_start_with_are_refused(
 def test_a_timeout_that_is_none_is_refused(key: str, value: str, write: Write) -> None:
     """http-37, rpc-8"""
     path = write(f'limits {{ {key} = "{value}" }}')
-    text = f'{path}:1: error parsing {key}: time: invalid duration "{value}"; allowed is a duration'
+    text = f'{path}:1: error parsing {key}: time: invalid duration "{value}"; expected a duration'
     assert problem(path).startswith(text)
 
 
@@ -535,4 +535,4 @@ def test_acls_that_are_kept_but_not_enforced_are_announced() -> None:
     flags = {"server.enabled": True, "acl.enabled": True}
     assert not load_config(flags=flags, dev=True).warnings
     (warning,) = load_config(flags=flags | {"acl.enforced": False}, dev=True).warnings
-    assert "whoever reaches the API may do everything" in warning
+    assert "anyone who can reach the API has full access" in warning

@@ -48,7 +48,9 @@ def test_what_no_browser_sends_is_refused_with_the_right_spelling(text: str, mea
     with pytest.raises(ConfigError) as caught:
         check_origin(text, "http.allowed_origins")
     message = str(caught.value)
-    assert message.startswith(f"http.allowed_origins has {text!r}, which is no origin; allowed are")
+    assert message.startswith(
+        f"http.allowed_origins has {text!r}, which is not an origin; expected"
+    )
     assert message.endswith(f"; did you mean {meant}?" if meant else "for any")
 
 

@@ -316,18 +316,18 @@ def test_keys_that_nomad_1_11_accepts_are_listed_as_having_no_effect(
         ('\nclient { host_volume "a" { path = [] } }', "client.host_volume.a.path is a list; "),
         (
             'client { host_volume "a" { read_only = "perhaps" } }',
-            'client.host_volume.a.read_only is "perhaps"; allowed is true or false',
+            'client.host_volume.a.read_only is "perhaps"; expected true or false',
         ),
-        ("plugin = 5", "plugin is 5; allowed is a block"),
-        ('plugin "docker" { args = "x" }', 'plugin.docker.args is "x"; allowed is a list'),
+        ("plugin = 5", "plugin is 5; expected a block"),
+        ('plugin "docker" { args = "x" }', 'plugin.docker.args is "x"; expected a list'),
         (
             'server { default_scheduler_config { scheduler_algorithm = "spred" } }',
-            "server.default_scheduler_config.scheduler_algorithm is 'spred'; allowed are binpack, "
-            "spread; did you mean 'spread'?",
+            "server.default_scheduler_config.scheduler_algorithm is 'spred'; "
+            "expected one of binpack, spread; did you mean 'spread'?",
         ),
-        ("ui = true", "ui is true; allowed is a block"),
-        ("consul { ssl = 5 }", "consul.ssl is 5; allowed is true or false"),
-        ("limits { rpc_max_conns = 1 }", "limits unexpected keys rpc_max_conns; allowed are "),
+        ("ui = true", "ui is true; expected a block"),
+        ("consul { ssl = 5 }", "consul.ssl is 5; expected true or false"),
+        ("limits { rpc_max_conns = 1 }", "limits unexpected keys rpc_max_conns; expected one of "),
     ],
 )
 def test_types_are_checked_within_blocks_without_effect(text: str, problem: str) -> None:

@@ -291,7 +291,7 @@ def test_a_mistake_is_named_with_file_line_and_what_is_allowed(
         ("cluster: {regions: {eu: 2}}\n" + EXPECT, "not possible on live"),
         (
             "cluster: {overrides: {suspicion_mult: 1001}}\n" + EXPECT,
-            "overrides: suspicion_mult is 1001; allowed is at most 1000",
+            "overrides: suspicion_mult is 1001; expected at most 1000",
         ),
         (
             "cluster: {profile: paper, overrides: {suspicion_confirmations: ~}}\n" + EXPECT,

@@ -1,4 +1,4 @@
-"""Raft's messages over the RPC port.
+"""The Raft transport over the RPC port, wire-compatible with HashiCorp's Raft library.
 
 Start with `transport.py`.
 """

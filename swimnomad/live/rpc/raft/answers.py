@@ -1,7 +1,7 @@
-"""Raft's answers as HashiCorp's transport writes them: an error text and a map.
+"""Encoding of Raft responses in HashiCorp's format: an error string and a map.
 
-The map is nil if the text is not empty. An answer does not say what it answers: answers come in the
-order of requests. Whatever the bytes, decoding raises nothing but `MalformedMessage`.
+The map is nil if there is an error. Responses carry no ID or type, so they are matched to requests
+by order. Decoding raises only `MalformedMessage`, whatever the input.
 
 Source: hashicorp/raft v1.1.3, net_transport.go, commands.go.
 """
@@ -83,13 +83,13 @@ _INSTALLED: Final = codec_of(_WireInstalled)
 _RECALLED: Final = codec_of(_WireRecalled)
 _PROTOCOL_ALONE: Final = codec_of(WireProtocol)
 _IF_UNANIMOUS: Final = b"if unanimous"
-"""In `Peers` of a vote not granted. HashiCorp's raft has no use for that field any more."""
+"""Marker sent in the `Peers` field of a denied vote, which HashiCorp's Raft no longer uses."""
 _NO_ERROR: Final = b"\xa0"
 REFUSAL_CHARS_MAX: Final = 1024
 
 
 def encode_reply(reply: Reply, protocol: int) -> bytes:
-    """An answer: the error text, then the map, or nil behind a text."""
+    """Encode a response: the error string, then the map (nil if there is an error)."""
     match reply:
         case AppendEntriesReply(term, last_index, success, retry_at_once):
             body = _APPENDED.encode(
@@ -112,15 +112,15 @@ def encode_reply(reply: Reply, protocol: int) -> bytes:
 
 
 def decode_reply_untrusted(asked: Request, error: bytes, body: bytes) -> Reply:
-    """The answer to a request out of its two objects.
+    """Decode a response from its two MessagePack objects.
 
     Args:
-        asked: What it answers.
-        error: The error text as MessagePack.
-        body: The map as MessagePack; of no interest if there is a text.
+        asked: The request that it responds to.
+        error: The encoded error string.
+        body: The encoded map; ignored if there is an error.
 
     Raises:
-        MalformedMessage: It is no answer to such a request.
+        MalformedMessage: The data is not a valid response to this request.
     """
     text: str = TEXT.read(load_untrusted(error))
     if text:

@@ -1,11 +1,11 @@
-"""Raft's requests as HashiCorp's transport writes them on a connection that began with 0x02.
+"""Encoding of Raft requests in HashiCorp's format.
 
-A request is a type byte and a map; for answers see `raft_answers`. The contents of a snapshot
-follow their request as they are. Type 4 asks for a pre-vote; servers of
-Nomad 1.0.4 do not know it and close the connection, later ones of HashiCorp give it the same
-number. Type 83 (`S`) asks what a server remembers, and only this program knows it.
+A request is a type byte and a map; see `answers.py` for responses. Snapshot data follows its
+request unframed. Type 4 is a pre-vote, as in later HashiCorp versions; Nomad 1.0.4 closes the
+connection on it. Type 83 (`S`) is `Recall`, a swimnomad extension that asks what a server
+remembers.
 
-Whatever the bytes, decoding raises nothing but `MalformedMessage`.
+Decoding raises only `MalformedMessage`, whatever the input.
 
 Source: hashicorp/raft v1.1.3, net_transport.go, commands.go, configuration.go.
 """
@@ -55,7 +55,7 @@ SNAPSHOT_VERSION: Final = 1
 
 
 class RequestType(IntEnum):
-    """The byte before a request."""
+    """The type byte that precedes a Raft request."""
 
     APPEND_ENTRIES = 0
     REQUEST_VOTE = 1
@@ -66,7 +66,7 @@ class RequestType(IntEnum):
 
 
 def protocol_refusal(protocol: int, own: int) -> Refusal | None:
-    """What a server that speaks `own` answers to a request of that version; None: it is fine.
+    """Return a refusal if `protocol` is incompatible with version `own`, else None.
 
     Source: hashicorp/raft v1.1.3, raft.go, checkRPCHeader.
     """
@@ -128,11 +128,11 @@ _PROTOCOL_ALONE: Final = codec_of(WireProtocol)
 
 
 def encode_request(request: Request, protocol: int) -> bytes:
-    """A request with its type byte.
+    """Encode a request, including its type byte.
 
     Args:
-        request: What to ask. The contents of a snapshot have to follow.
-        protocol: The version that the sender speaks, 2 or 3.
+        request: The request. The caller must send any snapshot data after it.
+        protocol: The sender's Raft protocol version, 2 or 3.
     """
     match request:
         case AppendEntries(term, leader, previous_index, previous_term, entries, commit_index):
@@ -182,7 +182,7 @@ def _snapshot_to_wire(protocol: int, term: int, leader: str, snapshot: Snapshot)
 
 
 class Asked(NamedTuple):
-    """A request that arrived, and the version of the protocol that its sender speaks."""
+    """A received request and its sender's Raft protocol version."""
 
     request: Request
     protocol: int
@@ -191,19 +191,19 @@ class Asked(NamedTuple):
 def decode_request_untrusted(
     kind: RequestType, data: bytes, limits: RaftWireLimits | None = None
 ) -> Asked:
-    """A request out of its map.
+    """Decode a request.
 
     Args:
-        kind: The byte that stood before it.
-        data: The map; bytes behind it are ignored.
-        limits: Bounds.
+        kind: The request's type byte.
+        data: The encoded map; trailing bytes are ignored.
+        limits: Size limits.
 
     Raises:
-        MalformedMessage: It is no such request, or too large.
+        MalformedMessage: The request is invalid or too large.
     """
     limits = limits or RaftWireLimits()
     if len(data) > limits.message_bytes_max:
-        raise MalformedMessage(f"a message of {len(data)} bytes")
+        raise MalformedMessage(f"message too large: {len(data)} bytes")
     match kind:
         case RequestType.APPEND_ENTRIES:
             return _append_from_wire(_APPEND.decode_untrusted(data), limits)
@@ -255,7 +255,7 @@ def _snapshot_from_wire(found: _WireSnapshot, limits: RaftWireLimits) -> Asked:
             f"a snapshot of {found.size} bytes, at most {limits.snapshot_bytes_max} are allowed"
         )
     if found.version > SNAPSHOT_VERSION:
-        raise MalformedMessage(f"a snapshot of version {found.version}")
+        raise MalformedMessage(f"unsupported snapshot version {found.version}")
     if found.version:
         configuration = decode_configuration_untrusted(found.configuration, limits.servers_max)
     else:

@@ -1,14 +1,14 @@
-"""Outgoing Raft connections: what goes over which, and what becomes of each request.
+"""Outgoing Raft connections, and the outcome of each request sent on them.
 
-Which connection a request takes is said in `raft.lanes`. Connections are made when first needed; on
-those of their own kind requests follow one another without waiting for answers.
+`raft.lanes` assigns requests to connections. Connections are opened lazily, and requests on a
+dedicated lane are pipelined.
 
-A request ends in its answer or in a failure that says whether it can have arrived. It certainly has
-not as long as it was not begun to be written. A connection on which the oldest request waits too
-long is given up with all that are on it.
+Every request ends in a response, or in a failure that says whether it may have arrived. It cannot
+have arrived if writing it never started. If the oldest request on a connection times out, the
+connection is closed and all its requests fail.
 
-A server that hangs up on a pre-vote or a `Recall` twice, both times on a fresh connection that it
-had accepted, does not know what that is; a server that is being stopped accepts no second one.
+A server that closes two fresh connections in response to a pre-vote or `Recall` is assumed not to
+support it. Two are needed because a server that is shutting down would refuse the second.
 
 Source: hashicorp/raft v1.1.3, net_transport.go.
 """
@@ -45,17 +45,17 @@ from swimnomad.protocol.raft.messages import Reply, Request
 from swimnomad.protocol.raft.servers import ServerAddress
 
 RAFT: Final = 2
-"""The byte that a Raft connection begins with."""
+"""The protocol byte of a Raft connection."""
 _WRITE_BYTES: Final = 64 * 1024
 
 Contents = Callable[[], AsyncGenerator[bytes, None]]
-"""The contents of a snapshot, piece by piece; raises OSError if they cannot be had."""
+"""A function that yields snapshot data in chunks, raising OSError if it cannot be read."""
 
 
 class RaftLimits(Value, frozen=True):
-    """Bounds of the Raft ends. Durations are in seconds.
+    """Limits for the Raft transport. Durations are in seconds.
 
-    Nomad's servers have 128 requests in flight, 3 idle connections, and wait for 10 s.
+    Nomad allows 128 requests in flight and 3 idle connections, with a 10 s timeout.
     """
 
     wire: RaftWireLimits = RaftWireLimits()
@@ -63,17 +63,17 @@ class RaftLimits(Value, frozen=True):
     idle_timeout: float = IDLE_TIMEOUT
     idle_connections: int = IDLE_CONNECTIONS
     waiting_max: int = 256
-    """Requests that wait for one connection; for one more the oldest is given up."""
+    """Maximum requests queued per connection; the oldest fails when the queue is full."""
     in_flight_max: int = 128
-    """Requests of one connection that are not answered; a peer that sends more has to wait."""
+    """Maximum unanswered requests per incoming connection before reading pauses."""
     stall_timeout: float = 60.0
-    """How long a peer may make no progress within a request, or in taking answers."""
+    """How long a peer may stall while sending a request or reading responses."""
     unanswered_bytes_max: int = 256 * 1024 * 1024
-    """Bytes of all requests received and not answered; a peer that exceeds it is disconnected."""
+    """Maximum total bytes of unanswered requests; the peer that exceeds it is disconnected."""
 
 
 class RaftCall:
-    """A request on its way."""
+    """An outgoing Raft request in progress."""
 
     __slots__ = ("contents", "hang_ups", "needs_fresh", "number", "request", "sent_at", "to")
 
@@ -89,12 +89,12 @@ class RaftCall:
         self.needs_fresh = False
 
     def time_limit(self, io_timeout: float) -> float:
-        """Seconds that the answer may take."""
+        """Return the response timeout in seconds."""
         return answer_time(self.request, io_timeout)
 
 
 class LineFailed(Value, frozen=True):
-    """A call has no answer. `hung_up`: because the other side ended the connection."""
+    """A request got no response. `hung_up` means that the peer closed the connection."""
 
     failure: Failure
     reason: str
@@ -103,11 +103,11 @@ class LineFailed(Value, frozen=True):
 
 Report = Callable[[RaftCall, Reply | LineFailed], None]
 Open = Callable[[ServerAddress], Awaitable[trio.abc.Stream]]
-"""Opens a connection that has said it is for Raft; raises DialFailed."""
+"""A function that opens a Raft connection or raises `DialFailed`."""
 
 
 class RaftLine:
-    """One connection; requests are written in order, and so are their answers."""
+    """One outgoing Raft connection, with pipelined requests and in-order responses."""
 
     def __init__(
         self, to: ServerAddress, open_to: Open, protocol: int, limits: RaftLimits, report: Report
@@ -129,11 +129,11 @@ class RaftLine:
 
     @property
     def is_idle(self) -> bool:
-        """Whether nothing is on its way."""
+        """Whether no requests are queued or in flight."""
         return not self._waiting and not self._sent
 
     def ask(self, call: RaftCall) -> None:
-        """Send a request when its turn comes."""
+        """Queue a request for sending."""
         assert not self.is_over
         if len(self._waiting) >= self._limits.waiting_max:
             reason = f"too many requests wait for {self._to}"
@@ -142,11 +142,11 @@ class RaftLine:
         self._more.set()
 
     def close(self) -> None:
-        """Give the connection up."""
+        """Close the connection, failing any outstanding requests."""
         self._scope.cancel()
 
     async def run(self) -> None:
-        """Open the connection and serve it to its end; then every call has been reported."""
+        """Open and run the connection; every call's outcome is reported before this returns."""
         try:
             with self._scope:
                 connection = await self._open(self._to)
@@ -195,7 +195,7 @@ class RaftLine:
                     await self._more.wait()
                 await self._write_some(connection)
         except trio.BrokenResourceError as error:
-            # Why it broke may stand in what the other side wrote last: the reader goes on.
+            # Let the reader continue: the peer's last bytes may explain the failure.
             self._reason = f"connection to {self._to}: {describe_failure(error)}"
         except trio.ClosedResourceError:
             pass
@@ -204,7 +204,7 @@ class RaftLine:
             self._scope.cancel()
 
     async def _write_some(self, connection: trio.abc.Stream) -> None:
-        """Write what waits: small requests together, a snapshot by itself."""
+        """Write queued requests, batching small ones and sending a snapshot on its own."""
         data = bytearray()
         while self._waiting and len(data) < _WRITE_BYTES:
             call = self._waiting.popleft()
@@ -227,7 +227,7 @@ class RaftLine:
             oldest = self._sent[0]
             at = oldest.sent_at + oldest.time_limit(self._limits.io_timeout)
         elif self._waiting:
-            at = math.inf  # the writer comes to them at once
+            at = math.inf  # the writer is about to send them
         else:
             at = trio.current_time() + self._limits.idle_timeout
         self._scope.deadline = at
@@ -244,12 +244,12 @@ class RaftLine:
 
 
 class Lines:
-    """All outgoing connections.
+    """All outgoing Raft connections of a server.
 
     Args:
-        nursery: Where connections run.
-        open_to: Opens them.
-        protocol: The version of Raft's protocol that we speak, 2 or 3.
+        nursery: The nursery that runs the connections.
+        open_to: Opens a connection.
+        protocol: Our Raft protocol version, 2 or 3.
         limits: See `RaftLimits`.
         report: Called once for each call, when it ends.
     """
@@ -277,7 +277,7 @@ class Lines:
         return self._lines
 
     def ask(self, call: RaftCall) -> None:
-        """Send a request over the connection that is for its kind."""
+        """Send a request on the connection assigned to its type."""
         lane = lane_of(call.request)
         if lane is not None:
             key = (call.to, lane)

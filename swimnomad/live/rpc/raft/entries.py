@@ -1,9 +1,7 @@
-"""Raft's log entries and configurations as HashiCorp's raft writes them, sent as well as stored.
+"""Encoding of Raft log entries and configurations in HashiCorp's format, for wire and disk.
 
-At the end stands what several messages have in common.
-
-A server of protocol 2 bootstraps with a configuration in the form of the first protocol: a list of
-addresses in an entry of the type that once removed a peer.
+A protocol 2 server bootstraps with a legacy configuration: a list of addresses in an entry of the
+old "remove peer" type.
 
 Source: hashicorp/raft v1.1.3, log.go, configuration.go, api.go.
 """
@@ -26,18 +24,18 @@ PROTOCOL_MAX: Final = 3
 
 
 class RaftWireLimits(Value, frozen=True):
-    """Bounds of what is read. One message is in memory whole, the contents of a snapshot never."""
+    """Limits on decoding. A message is buffered in full, but snapshot data is streamed."""
 
     message_bytes_max: int = 16 * 1024 * 1024
     entries_max: int = 1024
-    """Entries of one message."""
+    """Maximum log entries per message."""
     servers_max: int = 64
-    """Servers of a configuration."""
+    """Maximum servers in a configuration."""
     snapshot_bytes_max: int = 1 << 30
 
     @property
     def objects_max(self) -> int:
-        """MessagePack objects of one message: an entry has eleven."""
+        """Maximum MessagePack objects per message; each log entry has eleven."""
         return 16 * (self.entries_max + self.servers_max) + 256
 
 
@@ -46,7 +44,7 @@ class RaftWireLimits(Value, frozen=True):
 
 def _read_name(value: object) -> str:
     name: str = TEXT.read(value)
-    # What is logged and compared must be text that can be written again.
+    # Names are logged, compared and re-encoded, so accept only printable ASCII.
     if len(name) > TEXT_BYTES_MAX or not (name.isprintable() and name.isascii()):
         raise MalformedMessage(f"expected an id or address of at most {TEXT_BYTES_MAX} characters")
     return name
@@ -58,11 +56,11 @@ def _read_data(value: object) -> bytes:
 
 
 Name = Annotated[str, As(Kind(_read_name))]
-"""An id or an address."""
+"""A server ID or address."""
 Data = Annotated[bytes, As(Kind(_read_data, None, lambda data: pack(data) if data else NIL))]
-"""Bytes of which nil and none at all are the same; written as nil."""
+"""A byte string for which nil means empty; empty is encoded as nil."""
 Protocol = Annotated[int, Named("ProtocolVersion")]
-"""Begins every message."""
+"""The protocol version field that starts every message."""
 
 # --- configurations -------------------------------------------------------------------------------
 
@@ -82,7 +80,7 @@ _PEERS: Final = list_of(BYTES)
 
 
 def encode_configuration(configuration: Configuration) -> bytes:
-    """A configuration as the data of its log entry."""
+    """Encode a configuration as log entry data."""
     servers = tuple(
         _WireServer(server.suffrage, server.id, server.address) for server in configuration.servers
     )
@@ -92,31 +90,31 @@ def encode_configuration(configuration: Configuration) -> bytes:
 def decode_configuration_untrusted(
     data: bytes, servers_max: int = RaftWireLimits().servers_max
 ) -> Configuration:
-    """A configuration out of the data of its log entry.
+    """Decode a configuration from log entry data.
 
     Raises:
-        MalformedMessage: It is none, or has more servers than allowed.
+        MalformedMessage: The data is invalid or has too many servers.
     """
     if len(data) > 2 * servers_max * (TEXT_BYTES_MAX + 64):
-        raise MalformedMessage(f"a configuration of {len(data)} bytes")
+        raise MalformedMessage(f"configuration too large: {len(data)} bytes")
     servers = _CONFIGURATION.decode_untrusted(data).servers or ()
     if len(servers) > servers_max:
         raise MalformedMessage(f"{len(servers)} servers, at most {servers_max} are allowed")
     if any(server.suffrage > max(Suffrage) for server in servers):
-        raise MalformedMessage("a server of unknown suffrage")
+        raise MalformedMessage("unknown suffrage value in configuration")
     return Configuration(
         tuple(Server(server.id, server.address, Suffrage(server.suffrage)) for server in servers)
     )
 
 
 def encode_peers(configuration: Configuration) -> bytes:
-    """The voters' addresses: a configuration in the form of the first protocol."""
+    """Encode a configuration in the legacy format, as a list of voter addresses."""
     assert _PEERS.pack is not None
     return _PEERS.pack([server.address.encode() for server in configuration.voters])
 
 
 def decode_peers_untrusted(data: bytes, servers_max: int) -> Configuration:
-    """A configuration of the first protocol: the addresses of voters, which are ids as well."""
+    """Decode a legacy configuration: voter addresses that also serve as IDs."""
     peers: tuple[bytes | None, ...] = _PEERS.read(load_untrusted(data)) or ()
     if len(peers) > servers_max:
         raise MalformedMessage(f"{len(peers)} servers, at most {servers_max} are allowed")
@@ -128,7 +126,7 @@ def decode_peers_untrusted(data: bytes, servers_max: int) -> Configuration:
 
 
 class WireEntry(ApiRecord, frozen=True):
-    """An entry as it is sent; `data` may make no sense yet."""
+    """A log entry in wire format; `data` is not yet validated."""
 
     index: int
     term: int
@@ -140,18 +138,18 @@ class WireEntry(ApiRecord, frozen=True):
 _KINDS: Final = {int(kind): kind for kind in EntryKind}
 _ADD_PEER: Final = 2
 _REMOVE_PEER: Final = 3
-"""The two have one form, the peers after the change, and one meaning: that configuration."""
+"""Legacy entry types; both contain the full peer list after the change."""
 
 
 def entry_data(entry: LogEntry) -> bytes:
-    """The data of an entry as it is sent and stored: of a configuration, its bytes."""
+    """Return an entry's data as sent and stored, encoding its configuration if it has one."""
     return entry.data if entry.configuration is None else encode_configuration(entry.configuration)
 
 
 def entry_from_data_untrusted(
     index: int, term: int, kind: int, data: bytes, servers_max: int = RaftWireLimits().servers_max
 ) -> LogEntry:
-    """The entry that has this data.
+    """Build a log entry from its wire or storage fields.
 
     Raises:
         MalformedMessage: The kind is unknown, or a configuration cannot be read.
@@ -169,10 +167,10 @@ def entry_from_data_untrusted(
 
 
 def entry_to_wire(entry: LogEntry, protocol: int) -> WireEntry:
-    """An entry as it is sent.
+    """Convert a log entry to its wire format.
 
-    A server of protocol 2 writes the configuration that it bootstraps with in the form of the
-    first protocol, and all later ones in today's.
+    A protocol 2 server encodes its bootstrap configuration in the legacy format, and all later ones
+    in the current format.
     """
     kind, data = int(entry.kind), entry_data(entry)
     configuration = entry.configuration
@@ -183,7 +181,7 @@ def entry_to_wire(entry: LogEntry, protocol: int) -> WireEntry:
     return WireEntry(entry.index, entry.term, kind, data)
 
 
-# --- what several messages have -------------------------------------------------------------------
+# --- shared message parts -------------------------------------------------------------------------
 
 
 class WireProtocol(ApiRecord, frozen=True):
@@ -193,7 +191,7 @@ class WireProtocol(ApiRecord, frozen=True):
 
 
 class WireMark(ApiRecord, frozen=True):
-    """A `Mark` as it is sent."""
+    """A `Mark` in wire format."""
 
     server: Name
     index: int
@@ -201,15 +199,14 @@ class WireMark(ApiRecord, frozen=True):
 
 
 def marks_to_wire(marks: tuple[Mark, ...]) -> tuple[WireMark, ...]:
-    """Marks as they are written."""
     return tuple(WireMark(mark.server, mark.index, mark.term) for mark in marks)
 
 
 def marks_from_wire(found: tuple[WireMark, ...] | None, marks_max: int) -> tuple[Mark, ...]:
-    """Marks as they were read.
+    """Convert marks from their wire format.
 
     Raises:
-        MalformedMessage: There are more than allowed.
+        MalformedMessage: There are more than `marks_max`.
     """
     marks = found or ()
     if len(marks) > marks_max:

@@ -1,4 +1,4 @@
-"""The two sides of a Raft connection as conversations: bytes cut anywhere in, messages out."""
+"""Incremental parsers for the two directions of a Raft connection."""
 
 from __future__ import annotations
 
@@ -18,40 +18,40 @@ _TYPES: Final = {int(kind): kind for kind in RequestType}
 
 
 class SnapshotPiece(NamedTuple):
-    """Contents of the snapshot whose `InstallSnapshot` came before; `is_last` once it is whole."""
+    """A chunk of the snapshot data that follows an `InstallSnapshot` request."""
 
     data: bytes
     is_last: bool
 
 
 class RequestReader:
-    """What a server reads: requests one after another, snapshots' contents between them.
+    """A parser for incoming Raft requests and the snapshot data between them.
 
-    Messages are taken out one at a time, so that a busy server leaves the rest undecoded.
+    Messages are decoded one at a time, on demand, so a busy server does no work ahead.
     """
 
     def __init__(self, limits: RaftWireLimits | None = None) -> None:
         self._limits = limits or RaftWireLimits()
         self._buffer = bytearray()
-        self._start = 0  # where the next message begins
-        self._walked = 0  # where the walk over its map has come
-        self._pending = 0  # objects missing of it
+        self._start = 0  # offset of the next message
+        self._walked = 0  # offset up to which its map has been scanned
+        self._pending = 0  # objects still missing from the map
         self._in_map = False  # whether its type byte was seen
         self._contents = 0  # bytes of a snapshot still to come
         self._in_contents = False
 
     @property
     def buffered_bytes(self) -> int:
-        """Bytes received of which nothing was made yet."""
+        """The number of bytes received but not yet parsed."""
         return len(self._buffer) - self._start
 
     @property
     def is_between_requests(self) -> bool:
-        """Whether the sender owes nothing: everything received is whole and taken out."""
+        """Whether all received data has been parsed and no message is incomplete."""
         return not self.buffered_bytes and not self._in_contents
 
     def receive(self, data: bytes) -> None:
-        """Take the next bytes."""
+        """Append received bytes to the buffer."""
         if self._start:
             del self._buffer[: self._start]
             self._walked -= self._start
@@ -59,10 +59,10 @@ class RequestReader:
         self._buffer += data
 
     def next(self) -> Asked | SnapshotPiece | None:
-        """The next message, or None until more bytes are there.
+        """Return the next message, or None if more data is needed.
 
         Raises:
-            MalformedMessage: What came is none. The connection is of no more use.
+            MalformedMessage: The data is invalid, and the connection is unusable.
         """
         if self._in_contents:
             return self._next_piece()
@@ -78,7 +78,7 @@ class RequestReader:
             self._buffer, self._walked, self._pending, limits.objects_max
         )
         if self._walked - self._start > limits.message_bytes_max:
-            raise MalformedMessage(f"a message of more than {limits.message_bytes_max} bytes")
+            raise MalformedMessage(f"message exceeds {limits.message_bytes_max} bytes")
         if self._pending or self._walked > len(self._buffer):
             return None
         return self._take()
@@ -104,7 +104,7 @@ class RequestReader:
 
 
 class ReplyReader:
-    """What a client reads: answers in the order of its requests."""
+    """A parser for Raft responses, which arrive in request order."""
 
     def __init__(self) -> None:
         self._splitter = ObjectSplitter(REPLY_BYTES_MAX)
@@ -113,19 +113,19 @@ class ReplyReader:
 
     @property
     def waiting_count(self) -> int:
-        """Requests without answer."""
+        """The number of requests awaiting a response."""
         return len(self._asked)
 
     def asked(self, request: Request) -> None:
-        """A request was, or is about to be, sent."""
+        """Register a request that has been, or is about to be, sent."""
         self._asked.append(request)
 
     def receive(self, data: bytes) -> list[Reply]:
-        """Take the next bytes; the answers they complete.
+        """Consume bytes and return the completed responses.
 
         Raises:
-            MalformedMessage: They are no answers, or nobody asked. What was whole before it in
-                these bytes is lost with it: the connection ends anyway.
+            MalformedMessage: A response is invalid or unsolicited. Valid responses earlier in
+                `data` are discarded, since the connection ends anyway.
         """
         replies = []
         for item in self._splitter.receive(data):
@@ -133,7 +133,7 @@ class ReplyReader:
                 self._error = item
                 continue
             if not self._asked:
-                raise MalformedMessage("an answer to nothing that was asked")
+                raise MalformedMessage("unsolicited response")
             replies.append(decode_reply_untrusted(self._asked[0], self._error, item))
             self._asked.popleft()
             self._error = None

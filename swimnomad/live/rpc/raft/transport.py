@@ -1,9 +1,8 @@
-"""Raft between servers on port 4647: what the task that owns a node speaks to.
+"""The Raft transport on port 4647, used by the task that owns the Raft node.
 
-It asks with `send` and hears of the end of every request through the inbox; it hears of requests
-of others through the inbox and answers with `answer`. A request that makes no sense ends its
-connection and is logged; one of another version of the protocol is refused here. Whether the sender
-may ask at all is for the node to judge.
+The task sends requests with `send` and responds with `answer`. Responses, failures and incoming
+requests arrive in its inbox. A malformed request is logged and closes its connection, and one with
+an incompatible protocol version is refused here. The node decides whether to accept the sender.
 
 Source: hashicorp/raft v1.1.3, net_transport.go.
 """
@@ -48,38 +47,38 @@ DIAL_TIMEOUT: Final = 10.0
 
 
 class RaftInbox(Protocol):
-    """The queue to the task that owns the node."""
+    """The input queue of the task that owns the Raft node."""
 
     async def put(self, incoming: Any, size: int = 0) -> None:  # noqa: ANN401
         """Add an input of `size` bytes once there is room."""
 
     def post(self, incoming: Any) -> None:  # noqa: ANN401
-        """Add an input even if there is none."""
+        """Add an input immediately, even if the queue is full."""
 
 
 class SnapshotSink(Protocol):
-    """Where the contents of a snapshot go that a leader sends."""
+    """The destination for snapshot data received from a leader."""
 
     async def write(self, data: bytes) -> None:
-        """Keep the next bytes.
+        """Store the next chunk.
 
         Raises:
-            OSError: They cannot be kept.
+            OSError: The write failed.
         """
 
 
 class RaftTransport:
-    """Both ends of Raft's connections; sends only while `run` runs.
+    """A server's incoming and outgoing Raft connections; sending requires `run`.
 
     Args:
-        inbox: Where inputs for the node go.
-        protocol: The version of Raft's protocol that we speak, 2 or 3.
-        region: Ours; with TLS a server's certificate may have to name it.
-        tls: How to speak TLS; None for plain connections.
-        source_host: Address to call from, if the system's choice will not do.
+        inbox: The node's input queue.
+        protocol: Our Raft protocol version, 2 or 3.
+        region: Our region, for verifying server certificates.
+        tls: The TLS configuration; None for plaintext.
+        source_host: The local address to bind to; None lets the OS pick.
         limits: See `RaftLimits`.
-        log: Where log lines go.
-        dial: Connects, instead of plain TCP.
+        log: The log sink.
+        dial: A replacement for `dial_tcp`.
     """
 
     def __init__(
@@ -112,11 +111,11 @@ class RaftTransport:
 
     @property
     def ticket_count(self) -> int:
-        """Requests of others that wait for an answer."""
+        """The number of incoming requests awaiting a response."""
         return len(self._open)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Hold the outgoing connections; ends by cancellation, and they with it."""
+        """Run the outgoing connections until cancelled."""
         assert self._lines is None, "a transport runs once"
         async with trio.open_nursery() as nursery:
             self._lines = Lines(
@@ -128,13 +127,13 @@ class RaftTransport:
     def send(
         self, to: ServerAddress, request: Request, number: int, contents: Contents | None = None
     ) -> None:
-        """Ask a server; `ReplyReceived` or `RequestFailed` with this number comes to the inbox.
+        """Send a request; the inbox later gets a `ReplyReceived` or `RequestFailed`.
 
         Args:
             to: `ip:port`.
-            request: What to ask.
-            number: Names the request.
-            contents: Of the snapshot, with `InstallSnapshot`: exactly as many bytes as it says.
+            request: The request to send.
+            number: The ID that the outcome will carry.
+            contents: For `InstallSnapshot`, the snapshot data, of exactly the declared size.
         """
         call = RaftCall(to, request, number, contents)
         if self._lines is None:
@@ -143,15 +142,15 @@ class RaftTransport:
             self._lines.ask(call)
 
     def answer(self, ticket: Ticket, reply: Reply) -> None:
-        """Answer a request; nobody may be there any more to hear it."""
+        """Respond to a request; does nothing if its connection has closed."""
         slot = self._open.pop(ticket, None)
         if slot is not None:
             slot.answer(encode_reply(reply, self.protocol))
 
     def receive(self, ticket: Ticket, sink: SnapshotSink) -> None:
-        """Take the contents that follow an `InstallSnapshot`.
+        """Stream the data that follows an `InstallSnapshot` into `sink`.
 
-        `SnapshotReceived` or `SnapshotNotReceived` comes to the inbox.
+        The inbox later gets a `SnapshotReceived` or `SnapshotNotReceived`.
         """
         slot = self._open.get(ticket)
         if slot is None:
@@ -161,21 +160,21 @@ class RaftTransport:
             slot.decided.set()
 
     async def serve(self, connection: trio.abc.Stream, remote: Address) -> None:
-        """Serve a connection that began with 0x02, to its end: a `RaftHandler`."""
-        visit = _Visit(self, connection, remote)
+        """Serve an incoming Raft connection until it ends (a `RaftHandler`)."""
+        inbound = _Incoming(self, connection, remote)
         try:
-            await visit.run()
+            await inbound.run()
         finally:
-            visit.end()
+            inbound.end()
 
     def admit(self, slot: _Slot) -> Ticket:
-        """A ticket for a request that waits for its answer."""
+        """Issue a ticket for an incoming request that awaits a response."""
         ticket = Ticket(next(self._tickets))
         self._open[ticket] = slot
         return ticket
 
     def forget(self, ticket: Ticket) -> None:
-        """Nobody waits for this answer any more."""
+        """Discard a ticket whose response is no longer needed."""
         self._open.pop(ticket, None)
 
     async def _open_connection(self, to: ServerAddress) -> trio.abc.Stream:
@@ -189,7 +188,7 @@ class RaftTransport:
 
 
 def address_of(server: ServerAddress) -> Address:
-    """A server's address taken apart.
+    """Parse a Raft server address.
 
     Raises:
         DialFailed: It is not `ip:port`.
@@ -201,20 +200,20 @@ def address_of(server: ServerAddress) -> Address:
 
 
 class _Slot:
-    """One request of a connection: its place in the order of answers.
+    """An incoming request's position in its connection's response queue.
 
     Attributes:
         ticket: None if it was answered without asking the node.
         size: Bytes of the request.
         reply: The answer, once there is one.
-        decided: For a snapshot: whether its contents are wanted is known.
-        sink: Where they go then.
+        decided: For a snapshot, set once the node has accepted or declined the data.
+        sink: The destination for accepted snapshot data.
     """
 
-    __slots__ = ("_visit", "decided", "reply", "sink", "size", "ticket")
+    __slots__ = ("_inbound", "decided", "reply", "sink", "size", "ticket")
 
-    def __init__(self, visit: _Visit, size: int) -> None:
-        self._visit = visit
+    def __init__(self, inbound: _Incoming, size: int) -> None:
+        self._inbound = inbound
         self.size = size
         self.ticket: Ticket | None = None
         self.reply: bytes | None = None
@@ -224,10 +223,10 @@ class _Slot:
     def answer(self, reply: bytes) -> None:
         self.reply = reply
         self.decided.set()
-        self._visit.wake()
+        self._inbound.wake()
 
 
-class _Visit:
+class _Incoming:
     """One incoming connection."""
 
     def __init__(
@@ -259,7 +258,7 @@ class _Visit:
             nursery.cancel_scope.cancel()
 
     def end(self) -> None:
-        """Forget what waits for answers."""
+        """Discard all requests that still await a response."""
         for slot in self._slots:
             if slot.ticket is not None:
                 self._transport.forget(slot.ticket)
@@ -267,7 +266,7 @@ class _Visit:
         self._hold(-self._held)
 
     def wake(self) -> None:
-        """An answer is there."""
+        """Wake the writer because a response is ready."""
         self._answered.set()
 
     def _hold(self, size: int) -> None:
@@ -277,7 +276,7 @@ class _Visit:
     # --- requests ---------------------------------------------------------------------------------
 
     async def _next(self) -> Asked | SnapshotPiece | None:
-        """The next message; None at the end."""
+        """Read the next message, or return None at EOF."""
         reader = self._reader
         while True:
             message = reader.next()
@@ -294,10 +293,10 @@ class _Visit:
             reader.receive(bytes(data))
             self._hold(len(data))
             if self._transport.unanswered_bytes > self._limits.unanswered_bytes_max:
-                raise MalformedMessage("too many bytes of requests are not answered")
+                raise MalformedMessage("too many bytes in unanswered requests")
 
     async def _take(self, asked: Asked) -> None:
-        """Pass a request on, and what follows it."""
+        """Deliver a request to the node, followed by its snapshot data if any."""
         while len(self._slots) >= self._limits.in_flight_max:
             self._room = trio.Event()
             await self._room.wait()
@@ -317,7 +316,7 @@ class _Visit:
             await self._take_contents(slot, asked.request.snapshot.size)
 
     async def _take_contents(self, slot: _Slot, size: int) -> None:
-        """Read the contents of a snapshot, and keep them if somebody wants them."""
+        """Read snapshot data, writing it to the sink if the node accepted it."""
         sink, ticket = slot.sink, slot.ticket
         missing: str | None = f"the connection ended before all {size} bytes were there"
         try:
@@ -329,7 +328,7 @@ class _Visit:
                 if sink is not None:
                     try:
                         await sink.write(piece.data)
-                    except OSError as error:  # the rest is read all the same, to get behind it
+                    except OSError as error:  # keep reading to reach the next request
                         missing, sink = f"cannot keep the snapshot: {error}", None
                 if piece.is_last:
                     if sink is not None:
@@ -363,7 +362,7 @@ class _Visit:
                 with trio.move_on_after(self._limits.stall_timeout) as sending:
                     await self._connection.send_all(data)
                 if sending.cancelled_caught:
-                    raise trio.BrokenResourceError("the peer takes no answers")
+                    raise trio.BrokenResourceError("the peer is not reading responses")
         except trio.BrokenResourceError as error:
             self._transport.log("debug", "failed to flush response", error=error)
         except trio.ClosedResourceError:

@@ -40,13 +40,13 @@ INTERNAL_ERROR: Final = 2
 _HEADER: Final = struct.Struct(">BBHII")
 
 pack_header: Final = _HEADER.pack
-"""Version, type, flags, stream, length to 12 bytes."""
+"""Encoder from (version, type, flags, stream, length) to a 12-byte header."""
 unpack_header: Final = _HEADER.unpack_from
-"""Version, type, flags, stream, length of the 12 bytes at a position."""
+"""Decoder from a buffer and offset to (version, type, flags, stream, length)."""
 
 
 class FrameHeader(NamedTuple):
-    """One frame header, for tests and tools; the session reads the bare numbers."""
+    """A frame header, for tests and tools; the session uses plain tuples for speed."""
 
     version: int
     kind: int
@@ -56,9 +56,8 @@ class FrameHeader(NamedTuple):
 
     @classmethod
     def from_bytes(cls, data: bytes) -> FrameHeader:
-        """The header at the beginning of `data`, which has at least 12 bytes."""
+        """Decode the header in the first 12 bytes of `data`."""
         return cls(*unpack_header(data, 0))
 
     def to_bytes(self) -> bytes:
-        """The 12 bytes."""
         return pack_header(*self)

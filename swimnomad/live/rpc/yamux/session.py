@@ -6,24 +6,23 @@ each direction is closed by its own FIN. A stream opened by the peer waits in th
 driver calls `accepted`, which sends the ACK; one opened by us counts as unacknowledged until the
 peer's ACK. Neither side has to wait for the ACK before it sends data.
 
-**Windows.** A direction begins with 262,144 bytes of credit, which each payload byte uses up. The
-receiver's session grants more when the application says it has read (`consumed`), and only once
-half a window has come together: a frame for every read would cost more than the data. Credit is
-checked at the header, before any payload is passed on. The payload itself is passed on as it
-comes, so what a session buffers is less than one header.
+**Windows.** Each direction starts with 262,144 bytes of credit, and each payload byte uses one. The
+receiver grants more after the application calls `consumed`, but only once half a window has
+accumulated, because a frame per read would cost more than the data. Credit is checked at the
+header. Payload is delivered as it arrives, so a session buffers less than one header.
 
-**What ends a session.** A violation that leaves no common state: unknown version or type, a second
-SYN for a live stream, a second FIN, more payload than credit, credit past 32 bits, a go-away with
-an error, no answer to a ping. Beyond the protocol, two limits of ours: payload the application has
-not read over all streams, and answers the peer provokes without reading them. Everything else a
-peer may send is ignored or answered. Texts are those of the reference, since they end up in the
-errors of calls.
+**Fatal errors.** The session ends on an unknown version or type, a duplicate SYN or FIN, payload
+beyond the credit, credit beyond 32 bits, a go-away with an error, or a ping timeout. swimnomad adds
+two limits: total unread payload, and responses that the peer triggers without reading them.
+Anything else is ignored or answered. Error messages match the reference implementation, because
+they appear in RPC errors.
 
-**Who may do what.** The driver calls from one task at a time, writes `take_output` after each
-batch of calls, and closes the connection after `SessionEnded` (what is left to write may be
-dropped). Events of one `receive` are in the order of the bytes.
+**Driver contract.** Call from one task at a time, write `take_output` after each batch of calls,
+and close the connection after `SessionEnded` (pending output may be dropped). `receive` returns
+events in wire order.
 
-Parity of the peer's ids is not checked, as in the reference; our own ids skip those in use.
+As in the reference implementation, the parity of the peer's stream IDs is not checked. Our own IDs
+skip those in use.
 
 Source: hashicorp/yamux v0.1.2, spec.md.
 """
@@ -57,31 +56,31 @@ from swimnomad.live.rpc.yamux.streams import WINDOW_BYTES, StreamState
 
 
 class YamuxRole(Enum):
-    """Which side opened the connection; the value is the first stream id it gives out."""
+    """Which side opened the connection; the value is that side's first stream ID."""
 
     DIALLER = 1
     ACCEPTOR = 2
 
 
 class YamuxLimits(Value, frozen=True):
-    """Limits and times of one session. Durations are in seconds."""
+    """Limits and timeouts for a yamux session. Durations are in seconds."""
 
     backlog: int = 256
     """Streams opened by the peer and not yet accepted; further ones are reset."""
     streams_max: int = 4096
     """Live streams opened by the peer, accepted or not; further ones are reset."""
     unacked_max: int = 256
-    """Streams of ours whose ACK has not come."""
+    """Maximum streams that we have opened and the peer has not acknowledged."""
     unread_bytes_max: int = 64 * 1024 * 1024
-    """Payload passed on and not yet consumed, over all streams."""
+    """Maximum payload delivered but not yet consumed, across all streams."""
     answers_bytes_max: int = 256 * 1024
-    """Frames that only the peer's frames caused, between two calls of `take_output`."""
+    """Maximum bytes of peer-triggered frames between two calls to `take_output`."""
     ping_interval: float = 30.0
     ping_timeout: float = 10.0
 
 
 class PeerOpened(Value, frozen=True):
-    """The peer opened a stream; call `accepted` once somebody serves it."""
+    """The peer opened a stream; call `accepted` when a task starts serving it."""
 
     stream: int
 
@@ -94,43 +93,43 @@ class DataReceived(Value, frozen=True):
 
 
 class PeerFinished(Value, frozen=True):
-    """The peer sends no more on this stream (FIN)."""
+    """The peer half-closed this stream (FIN)."""
 
     stream: int
 
 
 class StreamReset(Value, frozen=True):
-    """The stream is gone in both directions (RST); what is unread of it may be dropped."""
+    """The peer reset this stream (RST); its unread data may be dropped."""
 
     stream: int
 
 
 class StreamAcked(Value, frozen=True):
-    """The peer accepted a stream of ours."""
+    """The peer acknowledged a stream that we opened."""
 
     stream: int
 
 
 class WindowGrew(Value, frozen=True):
-    """The peer takes more on this stream: try `send` again."""
+    """The send window of this stream grew; retry `send`."""
 
     stream: int
 
 
 class GoAwayReceived(Value, frozen=True):
-    """The peer wants no new streams; those there are go on."""
+    """The peer accepts no new streams; existing ones continue."""
 
     code: int
 
 
 class PingAnswered(Value, frozen=True):
-    """The answer to a keep-alive came after so many seconds."""
+    """The peer answered a keep-alive ping; `seconds` is the round-trip time."""
 
     seconds: float
 
 
 class SessionEnded(Value, frozen=True):
-    """The last event: the session is over, all streams with it; `reason` for logs and errors."""
+    """The final event: the session and all its streams have ended."""
 
     reason: str
 
@@ -149,7 +148,7 @@ YamuxEvent = (
 
 
 class YamuxSession:
-    """One side of a session. Knows no socket and no clock.
+    """A sans-I/O state machine for one side of a yamux session.
 
     Args:
         role: Whether we dialled or accepted the connection.
@@ -181,7 +180,7 @@ class YamuxSession:
         self._ping_sent: float | None = None
         self._ping_value = 0
 
-    # --- what the driver may ask ------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     @property
     def is_closed(self) -> bool:
@@ -190,12 +189,12 @@ class YamuxSession:
 
     @property
     def reason(self) -> str:
-        """Why the session ended; empty while it goes on."""
+        """Why the session ended; empty while it is open."""
         return self._end
 
     @property
     def stream_count(self) -> int:
-        """Live streams of both sides."""
+        """The number of open streams, whichever side opened them."""
         return len(self._streams)
 
     @property
@@ -210,17 +209,17 @@ class YamuxSession:
 
     @property
     def is_refused(self) -> bool:
-        """Whether the peer said it takes no new streams."""
+        """Whether the peer has sent a go-away."""
         return self._is_refused
 
     @property
     def output_bytes(self) -> int:
-        """Bytes that wait for `take_output`."""
+        """The number of bytes queued for `take_output`."""
         return self._output_bytes
 
     @property
     def next_deadline(self) -> float:
-        """When to call `on_time`; infinity after the end."""
+        """The time at which to call `on_time`; infinite once the session has ended."""
         if self._end:
             return math.inf
         if self._ping_sent is not None:
@@ -228,12 +227,12 @@ class YamuxSession:
         return self._ping_at
 
     def send_credit(self, stream: int) -> int:
-        """Bytes the peer takes on this stream at once; 0 if it is gone."""
+        """Return the send window of a stream in bytes, or 0 if it is closed."""
         entry = self._streams.get(stream)
         return 0 if entry is None else entry.credit
 
     def take_output(self) -> bytes:
-        """Everything to be written since the last call."""
+        """Return and clear the bytes queued for writing."""
         output = self._output
         if not output:
             return b""
@@ -241,10 +240,10 @@ class YamuxSession:
         self._output_bytes = self._answers_bytes = 0
         return b"".join(output)
 
-    # --- what the application does ----------------------------------------------------------------
+    # --- application calls ------------------------------------------------------------------------
 
     def open_stream(self) -> int:
-        """Open a stream; its id.
+        """Open a stream and return its ID.
 
         Raises:
             SessionClosed: If the session has ended or the peer takes no new streams.
@@ -255,7 +254,7 @@ class YamuxSession:
         if self._is_refused:
             raise SessionClosed("remote end is not accepting connections")
         if self._unacked >= self._limits.unacked_max:
-            raise StreamsExhausted(f"{self._unacked} streams wait to be accepted")
+            raise StreamsExhausted(f"{self._unacked} streams are awaiting acknowledgement")
         while self._next_id in self._streams:  # the peer may have taken it
             self._next_id += 2
         if self._next_id > U32_MAX:
@@ -268,7 +267,7 @@ class YamuxSession:
         return stream
 
     def accepted(self, stream: int) -> None:
-        """Somebody serves this stream of the peer's: it leaves the backlog, the ACK is sent.
+        """Remove a peer's stream from the backlog and acknowledge it.
 
         To be called once for each `PeerOpened`, even if the stream is gone by then.
         """
@@ -282,10 +281,10 @@ class YamuxSession:
             self._write(WINDOW_UPDATE, ACK, stream, 0)
 
     def send(self, stream: int, data: bytes | bytearray | memoryview) -> int:
-        """Send as much of `data` as the peer's window takes; the number of bytes.
+        """Send as much of `data` as the window allows and return the byte count.
 
-        Less than all means: wait for `WindowGrew`, then send the rest. Bytes are kept by
-        reference, anything that can change is copied.
+        After a partial send, wait for `WindowGrew` and send the rest. Immutable data is kept by
+        reference; mutable data is copied.
 
         Raises:
             StreamClosed: If the stream is gone or was finished.
@@ -310,7 +309,7 @@ class YamuxSession:
         return size
 
     def consumed(self, stream: int, count: int) -> None:
-        """The application has read `count` bytes of what `DataReceived` gave it."""
+        """Record that the application has read `count` bytes, returning credit to the peer."""
         entry = self._streams.get(stream)
         if entry is None:
             return
@@ -324,7 +323,7 @@ class YamuxSession:
             entry.returnable = 0
 
     def finish(self, stream: int) -> None:
-        """Send no more on this stream (FIN); the peer may. Does nothing the second time."""
+        """Half-close a stream (FIN). Repeated calls do nothing."""
         entry = self._streams.get(stream)
         if entry is None or entry.is_finished:
             return
@@ -334,9 +333,9 @@ class YamuxSession:
             self._forget(entry)
 
     def abandon(self, stream: int) -> None:
-        """Finish the stream and read no more: what still comes is dropped without an event.
+        """Half-close a stream and silently discard any further incoming data.
 
-        The peer gets no more credit, so it cannot go on for ever; its FIN or RST ends the stream.
+        The peer gets no more credit, which bounds what it can send. Its FIN or RST ends the stream.
         """
         self.finish(stream)
         entry = self._streams.get(stream)
@@ -353,13 +352,13 @@ class YamuxSession:
             self._write(WINDOW_UPDATE, RST, stream, 0)
 
     def go_away(self, code: int = NORMAL) -> None:
-        """Tell the peer to open no more streams; those it opens all the same are reset."""
+        """Tell the peer to open no more streams, and reset any that it still opens."""
         if not self._end:
             self._refuses = True
             self._write(GO_AWAY, 0, 0, code)
 
     def end(self, reason: str = "session shutdown") -> None:
-        """The connection is gone, or about to be: no more streams, no more events."""
+        """Mark the session as ended, dropping all streams and suppressing further events."""
         if not self._end:
             self._end = reason or "session shutdown"
             self._streams.clear()
@@ -379,14 +378,14 @@ class YamuxSession:
             self._write(PING, SYN, 0, self._ping_value)
         return events
 
-    # --- what the peer does -----------------------------------------------------------------------
+    # --- incoming frames --------------------------------------------------------------------------
 
     def receive(self, data: bytes | bytearray | memoryview, now: float) -> list[YamuxEvent]:
-        """Take the next bytes of the connection, cut anywhere; what they mean, in order."""
+        """Consume bytes, which may be split anywhere, and return the resulting events."""
         events: list[YamuxEvent] = []
         if self._end:
             return events
-        # Whole slices below are then copies of payload and nothing else.
+        # Convert once, so that the slices below are immutable copies of the payload.
         data = self._partial + data if self._partial else bytes(data)
         self._partial = b""
         position, size = 0, len(data)
@@ -429,7 +428,7 @@ class YamuxSession:
     def _on_session_frame(
         self, events: list[YamuxEvent], kind: int, flags: int, value: int, now: float
     ) -> bool:
-        """A ping or go-away; whether the session goes on."""
+        """Handle a ping or go-away; return False if the session has ended."""
         if kind == PING:
             if flags & SYN:
                 return self._answer(events, PING, ACK, 0, value)
@@ -453,7 +452,7 @@ class YamuxSession:
         return not self._end
 
     def _on_syn(self, events: list[YamuxEvent], stream: int) -> bool:
-        """Open a stream for the peer, or refuse it; whether the session goes on."""
+        """Accept or reset a stream opened by the peer; return False if the session has ended."""
         if stream in self._streams:
             self._break(events, "duplicate stream initiated")
         elif (
@@ -472,9 +471,9 @@ class YamuxSession:
     def _on_flags(
         self, events: list[YamuxEvent], entry: StreamState, kind: int, flags: int
     ) -> bool:
-        """Take ACK, FIN and RST of a frame for a live stream; whether the session goes on.
+        """Handle a frame's ACK, FIN and RST flags; return False if the session has ended.
 
-        The FIN of a data frame takes effect behind its payload.
+        The FIN of a data frame takes effect after its payload.
         """
         if flags & ACK and entry.waits_for_ack:
             entry.waits_for_ack = False
@@ -500,7 +499,7 @@ class YamuxSession:
     def _on_data(
         self, events: list[YamuxEvent], entry: StreamState, flags: int, length: int
     ) -> bool:
-        """The header of a data frame for a stream; whether the session goes on."""
+        """Handle a data frame's header; return False if the session has ended."""
         if length > entry.window:
             self._break(events, "recv window exceeded")
             return False
@@ -514,13 +513,13 @@ class YamuxSession:
                 self._on_end(events, entry)
             return True
         self._payload_left = length
-        # The reference takes data behind a FIN and never shows it; it is skipped here.
+        # The reference implementation accepts data after a FIN but never delivers it.
         self._payload_of = None if entry.is_ended else entry
         self._payload_ends = ends
         return True
 
     def _on_payload(self, events: list[YamuxEvent], piece: bytes) -> None:
-        """A piece of the payload of the frame whose header came last."""
+        """Deliver a chunk of the current frame's payload."""
         entry = self._payload_of
         if entry is None or not entry.is_live:
             return
@@ -532,7 +531,7 @@ class YamuxSession:
             self._on_end(events, entry)
 
     def _on_credit(self, events: list[YamuxEvent], entry: StreamState, delta: int) -> bool:
-        """A window update for a stream; whether the session goes on."""
+        """Handle a window update; return False if the session has ended."""
         entry.credit += delta
         if entry.credit > U32_MAX:
             self._break(events, "send window overflow")
@@ -550,7 +549,7 @@ class YamuxSession:
     def _answer(
         self, events: list[YamuxEvent], kind: int, flags: int, stream: int, length: int
     ) -> bool:
-        """Write a frame that only the peer caused; whether the session goes on."""
+        """Queue a frame triggered by the peer; return False if the session has ended."""
         self._answers_bytes += HEADER_BYTES
         if self._answers_bytes > self._limits.answers_bytes_max:
             self._break(events, "the peer does not read its answers", INTERNAL_ERROR)
@@ -559,7 +558,7 @@ class YamuxSession:
         return True
 
     def _due_flags(self, entry: StreamState) -> int:
-        """ACK, if the stream waits for it and another frame is sent first."""
+        """Return the ACK flag if the stream still owes one, to piggyback on the next frame."""
         if entry.owes_ack:
             entry.owes_ack = False
             return ACK
@@ -579,7 +578,7 @@ class YamuxSession:
     def _break(
         self, events: list[YamuxEvent], reason: str, code: int | None = PROTOCOL_ERROR
     ) -> list[YamuxEvent]:
-        """End the session; `code` is that of the go-away, None for none."""
+        """End the session, first sending a go-away with `code` unless it is None."""
         if code is not None:
             self.go_away(code)
         self.end(reason)

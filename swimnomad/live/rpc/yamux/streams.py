@@ -1,4 +1,4 @@
-"""What a session knows of one live stream.
+"""Per-stream state of a yamux session.
 
 Source: hashicorp/yamux v0.1.2, spec.md, Flow Control.
 """
@@ -12,7 +12,7 @@ WINDOW_BYTES: Final = 262_144
 
 
 class StreamState:
-    """One live stream; `yamux` alone changes it."""
+    """The state of an open stream; only `YamuxSession` modifies it."""
 
     __slots__ = (
         "credit",
@@ -32,13 +32,13 @@ class StreamState:
     def __init__(self, stream: int, is_ours: bool) -> None:
         self.id = stream
         self.is_ours = is_ours
-        self.credit = WINDOW_BYTES  # what the peer still takes
-        self.window = WINDOW_BYTES  # what we still take
+        self.credit = WINDOW_BYTES  # send window
+        self.window = WINDOW_BYTES  # receive window
         self.unread = 0  # passed on and not consumed
         self.returnable = 0  # consumed and not yet granted again
         self.waits_for_ack = is_ours
         self.owes_ack = not is_ours
         self.is_finished = False  # we sent FIN
         self.is_ended = False  # the peer sent FIN
-        self.is_abandoned = False  # nobody reads it any more
+        self.is_abandoned = False  # incoming data is discarded
         self.is_live = True

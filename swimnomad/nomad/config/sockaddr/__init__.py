@@ -1,1 +1,5 @@
-"""Templates that find a host's addresses, as HashiCorp's agents take them: `{{ GetPrivateIP }}`."""
+"""Address templates such as `{{ GetPrivateIP }}`, compatible with HashiCorp's go-sockaddr.
+
+Start with `evaluate.py`. `lexer.py` and `parser.py` implement Go's template syntax, and
+`functions.py` lists the available functions.
+"""

@@ -1,4 +1,4 @@
-"""`math`: addresses computed from those that a host has.
+"""The `math` template function: arithmetic on addresses.
 
 Source: go-sockaddr v1.0.2, IfAddrMath.
 """
@@ -22,14 +22,14 @@ _OFFSET_MAX = {4: 2**32, 6: 2**63}
 
 
 def change(operation: str, value: str, addresses: Addresses) -> Addresses:
-    """The addresses with the operation carried out on each.
+    """Apply a `math` operation to each address.
 
     Raises:
-        EvaluationError: There is no such operation, or it takes no such value.
+        EvaluationError: The operation is unknown or the value is invalid.
     """
     name = operation.lower()
     if name not in OPERATIONS:
-        allowed = f"allowed are {', '.join(OPERATIONS)}"
+        allowed = f"expected one of {', '.join(OPERATIONS)}"
         raise EvaluationError(f'unsupported math operation: "{operation}"; {allowed}')
     return tuple(_changed(name, value, address) for address in addresses)
 
@@ -39,9 +39,9 @@ def _changed(operation: str, value: str, address: IfAddr) -> IfAddr:
     if operation == "mask":
         return msgspec.structs.replace(address, ip=_masked(ip, value))
     offset = _offset(operation, value, ip)
-    if operation == "address":  # past the end of the network, and round at the end of all
+    if operation == "address":  # may leave the network; wraps around the address space
         number = (int(ip) + offset) % 2**ip.max_prefixlen
-    else:  # from the start of the network, or from its end, and round within it
+    else:  # counts from the network's start (or end, if negative) and wraps within it
         number = int(ip.network.network_address) + offset % ip.network.num_addresses
     return msgspec.structs.replace(address, ip=_ip(ip, number, ip.network.prefixlen))
 
@@ -52,12 +52,12 @@ def _offset(operation: str, value: str, ip: Ip) -> int:
     limit = _OFFSET_MAX[ip.version]
     if not _SIGNED.fullmatch(value) or not -limit <= int(value) < limit:
         reason = f'unable to convert "{value}" to int for operation "{operation}"'
-        raise EvaluationError(f"{reason}; it is a number from {-limit} to +{limit - 1}")
+        raise EvaluationError(f"{reason}; expected a number from {-limit} to +{limit - 1}")
     return int(value)
 
 
 def _masked(ip: Ip, value: str) -> Ip:
-    """The first address of the network of that size; the larger of the two sizes stays with it."""
+    """Apply a network mask to an address, keeping the shorter of the two prefixes."""
     if not _BITS.fullmatch(value) or int(value) > ip.max_prefixlen:
         allowed = f"between 0 and {ip.max_prefixlen}"
         reason = f'parameter for operation "mask" on IPv{ip.version} addresses must be {allowed}'

@@ -1,4 +1,4 @@
-"""What `attr` and `join` read of an address, by name."""
+"""The address attributes available to the `attr` and `join` template functions."""
 
 from __future__ import annotations
 
@@ -11,18 +11,18 @@ from swimnomad.nomad.config.sockaddr.host import IfAddr, Ip, text_of
 
 
 def type_of(ip: Ip) -> str:
-    """`IPv4` or `IPv6`."""
+    """Return "IPv4" or "IPv6"."""
     return f"IPv{ip.version}"
 
 
 def first_usable(ip: Ip) -> str:
-    """The address after that of the network. IPv6 has no address that only names the network."""
+    """Return the first host address of the network; IPv6 reserves no network address."""
     skips = ip.version == 4 and ip.network.prefixlen < 31
     return str(ip.network.network_address + int(skips))
 
 
 def last_usable(ip: Ip) -> str:
-    """The last address that is not for broadcasts."""
+    """Return the last address of the network, excluding the broadcast address."""
     skips = ip.version == 4 and ip.network.prefixlen < 31
     return str(ip.network.broadcast_address - int(skips))
 
@@ -53,10 +53,10 @@ NAMES = ("name", "flags", *_OF_ALL, *_OF_IPV4, *_OF_IPV6)
 
 
 def attribute(name: str, address: IfAddr) -> str:
-    """The value of one attribute; letter case makes no difference.
+    """Return an attribute of an address by its case-insensitive name.
 
     Raises:
-        EvaluationError: There is none of that name, or not for this type of address.
+        EvaluationError: The attribute is unknown or does not apply to this address type.
     """
     name = name.lower()
     ip = address.ip

@@ -1,4 +1,4 @@
-"""Go's own template functions, as far as templates for addresses have a use for them.
+"""The built-in functions of Go templates that are useful in address templates.
 
 Source: Go's text/template, package documentation.
 """
@@ -18,17 +18,17 @@ _WIDTH_MAX = 1000
 
 
 def either(*values: object) -> object:
-    """`or`: the first value that counts as true, else the last."""
+    """Implement `or`: return the first truthy value, or else the last."""
     return next(filter(is_true, values), values[-1])
 
 
 def both(*values: object) -> object:
-    """`and`: the first value that counts as false, else the last."""
+    """Implement `and`: return the first falsy value, or else the last."""
     return next((value for value in values if not is_true(value)), values[-1])
 
 
 def length(value: object) -> int:
-    """`len`: of a text in bytes, of a list in members."""
+    """Implement `len`: count the bytes of a string or the items of a list."""
     if isinstance(value, str):
         return len(value.encode())
     if isinstance(value, tuple):
@@ -37,12 +37,12 @@ def length(value: object) -> int:
 
 
 def index(value: object, *places: object) -> object:
-    """`index`: the member of a list at a place, from 0."""
+    """Implement `index`: return the list item at a zero-based position."""
     for place in places:
         if not isinstance(value, tuple):
-            raise EvaluationError(f"{kind_of(value)} has no members")
+            raise EvaluationError(f"cannot index {kind_of(value)}")
         if isinstance(place, bool) or not isinstance(place, int):
-            raise EvaluationError(f"the place in a list is a number, not {kind_of(place)}")
+            raise EvaluationError(f"a list index must be a number, got {kind_of(place)}")
         if not 0 <= place < len(value):
             raise EvaluationError(f"index out of range: {place} of {len(value)}")
         value = value[place]
@@ -50,14 +50,14 @@ def index(value: object, *places: object) -> object:
 
 
 def equals(first: object, *others: object) -> bool:
-    """`eq`: whether the first value is one of the others."""
+    """Implement `eq`: return whether the first value equals any of the others."""
     for other in others:
         _check_comparable(first, other)
     return first in others
 
 
 def differs(first: object, second: object) -> bool:
-    """`ne`."""
+    """Implement `ne`."""
     return not equals(first, second)
 
 
@@ -65,7 +65,7 @@ def _order(compare: Callable[[Any, Any], bool]) -> Callable[[object, object], bo
     def ordered(first: object, second: object) -> bool:
         _check_comparable(first, second)
         if isinstance(first, bool):
-            raise EvaluationError("true and false have no order")
+            raise EvaluationError("booleans cannot be ordered")
         return compare(first, second)
 
     return ordered
@@ -80,7 +80,7 @@ def _check_comparable(first: object, second: object) -> None:
 
 
 def joined(*values: object) -> str:
-    """`print`: with spaces between those that are no texts."""
+    """Implement `print`: concatenate values, with a space between adjacent non-strings."""
     text = ""
     for number, value in enumerate(values):
         if number and not isinstance(value, str) and not isinstance(values[number - 1], str):
@@ -90,9 +90,9 @@ def joined(*values: object) -> str:
 
 
 def formatted(pattern: object, *values: object) -> str:
-    """`printf`, with %v, %s, %d, %q, %t, %x and %%."""
+    """Implement `printf` with the verbs %v, %s, %d, %q, %t, %x and %%."""
     if not isinstance(pattern, str):
-        raise EvaluationError(f"wanted a text, got {kind_of(pattern)}")
+        raise EvaluationError(f"expected a string, got {kind_of(pattern)}")
     rest = list(values)
 
     def fill(found: re.Match[str]) -> str:
@@ -105,7 +105,7 @@ def formatted(pattern: object, *values: object) -> str:
 
     text = _VERB.sub(fill, pattern)
     if rest:
-        raise EvaluationError(f"printf has {len(rest)} values more than its text has places for")
+        raise EvaluationError(f"too many arguments for the printf format ({len(rest)} unused)")
     return text
 
 
@@ -113,7 +113,7 @@ def _field(found: re.Match[str], value: object) -> str:
     verb, flags = found["verb"], found["flags"]
     width = int(found["width"][:5] or 0)
     if width > _WIDTH_MAX:
-        raise EvaluationError(f"printf makes fields of {_WIDTH_MAX} characters at most")
+        raise EvaluationError(f"printf field width must be at most {_WIDTH_MAX}")
     is_number = isinstance(value, int) and not isinstance(value, bool)
     if verb in "vst" and verb:
         text = written(value)
@@ -122,7 +122,7 @@ def _field(found: re.Match[str], value: object) -> str:
     elif verb in ("d", "x") and is_number:
         text = format(value, verb)
     else:
-        raise EvaluationError(f"printf cannot write {kind_of(value)} as {found[0]}")
+        raise EvaluationError(f"printf cannot format {kind_of(value)} as {found[0]}")
     if "+" in flags and is_number and not text.startswith("-"):
         text = f"+{text}"
     if "-" in flags:
@@ -146,4 +146,4 @@ BUILTINS: dict[str, tuple[Callable[..., object], int, int | None]] = {
     "println": (lambda *values: " ".join(map(written, values)) + "\n", 0, None),
     "printf": (formatted, 1, None),
 }
-"""Name -> function, the fewest arguments and the most; None for as many as one likes."""
+"""Each built-in with its minimum and maximum argument count; None means unlimited."""

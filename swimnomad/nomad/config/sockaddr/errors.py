@@ -1,4 +1,4 @@
-"""What can be wrong with a template."""
+"""Exceptions raised by address templates."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from swimnomad.errors import UsageError
 
 
 class TemplateError(UsageError):
-    """A template cannot be read or evaluated; the text names the place in it."""
+    """A template failed to parse or evaluate. The message includes the position."""
 
 
 class EvaluationError(UsageError):
-    """A function was given something that it cannot use; the caller adds the place."""
+    """A template function received an invalid argument. The caller adds the position."""

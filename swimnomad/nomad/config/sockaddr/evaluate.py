@@ -1,4 +1,4 @@
-"""From a template and a host to a text."""
+"""Evaluation of address templates against a host's interfaces."""
 
 from __future__ import annotations
 
@@ -27,23 +27,23 @@ from swimnomad.nomad.config.sockaddr.syntax import (
 from swimnomad.nomad.config.sockaddr.values import field_of, is_true, kind_of, written
 
 STEPS_MAX = 200_000
-"""Commands, rounds of loops and addresses looked through: loops in loops could go on for ever."""
+"""Limit on commands, loop iterations and addresses scanned, to bound nested loops."""
 TEXT_CHARACTERS_MAX = 16_384
-"""Of a text in a template, and of all that it writes."""
+"""Maximum length of any intermediate string and of the template's output."""
 
 
 def evaluate(template: str, host: HostAddresses) -> str:
-    """The text that a template gives on a host.
+    """Evaluate a template against a host's interfaces and return its output.
 
     Raises:
-        TemplateError: It cannot be read or evaluated; the text names the place.
+        TemplateError: The template failed to parse or evaluate.
     """
     run = _Run(template, host)
     return run.text(parse(template, run.functions))
 
 
 class _Run:
-    """One evaluation; `functions` are the names of all that there are."""
+    """The state of one template evaluation."""
 
     def __init__(self, template: str, host: HostAddresses) -> None:
         self._template = template
@@ -76,13 +76,13 @@ class _Run:
     def _counted(self, text: str) -> str:
         self._written += len(text)
         if self._written > TEXT_CHARACTERS_MAX:
-            raise TemplateError(f"gives more than {TEXT_CHARACTERS_MAX} characters")
+            raise TemplateError(f"output exceeds {TEXT_CHARACTERS_MAX} characters")
         return text
 
     def _count(self, steps: int, at: int) -> None:
         self._steps += steps
         if self._steps > STEPS_MAX:
-            raise self._error(at, f"more than {STEPS_MAX} steps")
+            raise self._error(at, f"evaluation exceeds {STEPS_MAX} steps")
 
     def _block(self, block: TemplateBlock, dot: object) -> Iterator[str]:
         value = self._pipeline(block.pipeline, dot)
@@ -100,7 +100,7 @@ class _Run:
         for number, item in enumerate(value):
             self._count(1, block.at)
             known = len(self._variables)
-            # One variable takes the member, two take its place and the member.
+            # One variable receives the item; two receive the index and the item.
             taken = (item,) if len(names) == 1 else (number, item)
             self._variables += zip(names, taken, strict=False)
             yield from self._write(block.body, item)
@@ -129,8 +129,8 @@ class _Run:
         self._count(1, command.at)
         first, *others = command.operands
         if isinstance(first, Pipeline):
-            # Newer versions of Go refuse what follows a parenthesis, and older ones pass over it.
-            # The library's own tests have `if ($x | len) gt 0`, and so have configurations.
+            # Newer Go versions reject arguments after a parenthesis; older ones ignore them.
+            # go-sockaddr's tests and real configurations use `if ($x | len) gt 0`.
             return self._pipeline(first, dot)
         arguments = (*(self._operand(operand, dot) for operand in others), *last)
         if isinstance(first, Function):
@@ -140,7 +140,7 @@ class _Run:
         if first == Constant(None):
             raise self._error(command.at, "nil is not a command")
         if arguments:
-            raise self._error(command.at, "can't give arguments to what is no function")
+            raise self._error(command.at, "can't give arguments to a non-function")
         return self._operand(first, dot)
 
     def _operand(self, operand: Operand, dot: object) -> object:
@@ -172,7 +172,7 @@ class _Run:
         self._count(sum(map(len, lists)), function.at)
         value = self._result(function, arguments)
         if isinstance(value, str) and len(value) > TEXT_CHARACTERS_MAX:
-            reason = f"{function.name} gives more than {TEXT_CHARACTERS_MAX} characters"
+            reason = f"{function.name} returned more than {TEXT_CHARACTERS_MAX} characters"
             raise self._error(function.at, reason)
         return value
 

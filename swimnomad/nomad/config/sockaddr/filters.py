@@ -1,8 +1,8 @@
-"""`include` and `exclude`: addresses that match a criterion, and those that do not.
+"""The `include` and `exclude` template functions, which filter addresses.
 
-Source: go-sockaddr v1.0.2, ifaddrs.go, IfBy…. Where several values stand between `|`, what that
-means differs by criterion, and some combinations do not exclude what one would think. They are kept
-as they are: a template must find the same addresses here and there.
+Source: go-sockaddr v1.0.2, ifaddrs.go, IfBy…. The meaning of `|`-separated values varies by
+criterion, and some combinations give surprising results. These quirks are preserved so that a
+template selects the same addresses as in Nomad.
 """
 
 from __future__ import annotations
@@ -19,28 +19,28 @@ from swimnomad.protocol.serf.query_filters import Pattern, compile_expression
 
 Addresses = tuple[IfAddr, ...]
 Split = tuple[Addresses, Addresses]
-"""Those that match, and the others."""
+"""A pair of matching and non-matching addresses."""
 
 ADDRESSES_MAX = 100_000
-"""Filters with several values may give an address several times; a template may not go on so."""
+"""Limit on list growth, since a filter with several values can duplicate addresses."""
 
 _DIGITS = re.compile("[0-9]{1,19}")
 
 
 def include(criterion: str, wanted: str, addresses: Addresses) -> Addresses:
-    """The addresses that match.
+    """Return the addresses that match a criterion.
 
     Raises:
-        EvaluationError: There is no such criterion, or it takes no such value.
+        EvaluationError: The criterion is unknown or the value is invalid.
     """
     return _filter("include", criterion, wanted, addresses)[0]
 
 
 def exclude(criterion: str, wanted: str, addresses: Addresses) -> Addresses:
-    """The addresses that do not match.
+    """Return the addresses that do not match a criterion.
 
     Raises:
-        EvaluationError: There is no such criterion, or it takes no such value.
+        EvaluationError: The criterion is unknown or the value is invalid.
     """
     return _filter("exclude", criterion, wanted, addresses)[1]
 
@@ -48,10 +48,10 @@ def exclude(criterion: str, wanted: str, addresses: Addresses) -> Addresses:
 def _filter(function: str, name: str, wanted: str, addresses: Addresses) -> Split:
     criterion = CRITERIA.get(name.lower())
     if criterion is None:
-        text = f'invalid {function} selector "{name}"; allowed are {choices(name, CRITERIA)}'
+        text = f'invalid {function} selector "{name}"; expected one of {choices(name, CRITERIA)}'
         raise EvaluationError(text)
     if len(addresses) * (wanted.count("|") + 1) > ADDRESSES_MAX:
-        raise EvaluationError(f"more than {ADDRESSES_MAX} addresses to look through")
+        raise EvaluationError(f"cannot filter more than {ADDRESSES_MAX} addresses")
     return criterion(wanted, addresses)
 
 
@@ -71,25 +71,25 @@ def _add(one: Split, other: Split) -> Split:
 
 
 def by_address(wanted: str, addresses: Addresses) -> Split:
-    """By a regular expression for the address with its prefix."""
+    """Match a regular expression against the address in CIDR notation."""
     pattern = _compile("address", wanted)
     return _split(addresses, lambda address: bool(pattern.search(text_of(address.ip))))
 
 
 def by_name(wanted: str, addresses: Addresses) -> Split:
-    """By a regular expression for the name of the interface."""
+    """Match a regular expression against the interface name."""
     pattern = _compile("name", wanted)
     return _split(addresses, lambda address: bool(pattern.search(address.interface.name)))
 
 
 def by_port(wanted: str, addresses: Addresses) -> Split:
-    """By a regular expression for the port. Addresses of interfaces have port 0."""
+    """Match a regular expression against the port, which is always 0 for an interface."""
     matches = bool(_compile("port", wanted).search("0"))
     return _split(addresses, lambda _: matches)
 
 
 def _compile(criterion: str, expression: str) -> Pattern:
-    """A regular expression as Go reads it."""
+    """Compile a regular expression with Go's syntax."""
     found = compile_expression(expression, len(expression))
     if isinstance(found, str):
         raise EvaluationError(f'unable to compile {criterion} regexp "{expression}": {found}')
@@ -97,21 +97,21 @@ def _compile(criterion: str, expression: str) -> Pattern:
 
 
 def by_network(wanted: str, addresses: Addresses) -> Split:
-    """By networks that hold them, with `|` between them."""
+    """Match addresses within any of the `|`-separated networks."""
     found: Split = ((), ())
     for text in wanted.split("|"):
         try:
             bare = text[1:-1] if text.startswith("[") and text.endswith("]") else text
             block = ip_interface(bare).network
         except ValueError:
-            reason = f'unable to create an IP address from "{text}"; wanted is one as 10.0.0.0/8'
+            reason = f'unable to create an IP address from "{text}"; expected e.g. 10.0.0.0/8'
             raise EvaluationError(reason) from None
         found = _add(found, _split(addresses, lambda address, b=block: holds(b, address.ip)))  # type: ignore[misc]
     return found
 
 
 def by_rfc(wanted: str, addresses: Addresses) -> Split:
-    """By RFCs that set their network aside, with `|` between the numbers."""
+    """Match addresses reserved by any of the `|`-separated RFC numbers."""
     found: Split = ((), ())
     for text in wanted.split("|"):
         number = _number("RFC number", text)
@@ -121,7 +121,7 @@ def by_rfc(wanted: str, addresses: Addresses) -> Split:
 
 
 def by_size(wanted: str, addresses: Addresses) -> Split:
-    """By the length of their prefix."""
+    """Match addresses by prefix length."""
     bits = _number("size", wanted)
     for address in addresses:
         if bits > address.ip.max_prefixlen:
@@ -140,14 +140,14 @@ _VERSIONS = {"ip": (4, 6), "ipv4": (4,), "ipv6": (6,), "unix": ()}
 
 
 def by_type(wanted: str, addresses: Addresses) -> Split:
-    """By `IP`, `IPv4`, `IPv6` or `unix`, with `|` between them.
+    """Match addresses by `|`-separated types: `IP`, `IPv4`, `IPv6` or `unix`.
 
-    An address counts once for each of the types, on one side or the other.
+    Each address appears in the result once per type, as a match or a non-match.
     """
     types = wanted.lower().split("|")
     for name in types:
         if name not in _VERSIONS:
-            allowed = "allowed are IP, IPv4, IPv6 and unix"
+            allowed = "expected IP, IPv4, IPv6 or unix"
             raise EvaluationError(f'unsupported type "{name}"; {allowed}')
     each = tuple(address for address in addresses for _ in types)
     found = [address.ip.version in _VERSIONS[name] for address in addresses for name in types]
@@ -181,7 +181,7 @@ _OF_ADDRESS: dict[str, Callable[[Ip], bool]] = {
 }
 _OF_INTERFACE = {
     "broadcast": "broadcast",
-    "down": "",  # asks for nothing, and so matches every interface
+    "down": "",  # requires no flag, so it matches every interface
     "loopback": "loopback",
     "multicast": "multicast",
     "point-to-point": "pointtopoint",
@@ -191,15 +191,14 @@ _FLAGS = tuple(dict.fromkeys((*_OF_INTERFACE, *_OF_ADDRESS)))
 
 
 def by_flag(wanted: str, addresses: Addresses) -> Split:
-    """By flags with `|` between them.
+    """Match addresses by `|`-separated flags.
 
-    Matching is who has all those that are of the interface, or one of those that are of the
-    address.
+    An address matches if it has all of the interface flags or any of the address flags.
     """
     names = wanted.lower().split("|")
     for name in names:
         if name not in _FLAGS:
-            text = f'unknown interface flag: "{name}"; allowed are {choices(name, _FLAGS)}'
+            text = f'unknown interface flag: "{name}"; expected one of {choices(name, _FLAGS)}'
             raise EvaluationError(text)
     asked = [_OF_INTERFACE[name] for name in names if name in _OF_INTERFACE]
     needed = {flag for flag in asked if flag}

@@ -1,4 +1,4 @@
-"""The functions of go-sockaddr over the addresses of one host.
+"""The go-sockaddr template functions.
 
 Source: go-sockaddr v1.0.2, template/template.go and ifaddr.go.
 """
@@ -19,20 +19,20 @@ from swimnomad.nomad.config.sockaddr.order import sort
 from swimnomad.nomad.config.sockaddr.rfcs import NOT_FORWARDED
 from swimnomad.nomad.config.sockaddr.values import kind_of
 
-TEXT, NUMBER, ADDRESSES, ONE_OR_MORE = "a text", "a number", "a list of addresses", "an address"
+TEXT, NUMBER, ADDRESSES, ONE_OR_MORE = "a string", "a number", "a list of addresses", "an address"
 SEPARATORS_CHARACTERS_MAX = 1_000_000
 _WHOLE = re.compile("[+-]?[0-9]{1,9}")
 
 
 class Signature(NamedTuple):
-    """A function and what its arguments are."""
+    """A template function and its argument types."""
 
     call: Callable[..., object]
     kinds: tuple[str, ...] = ()
 
 
 def functions_of(host: HostAddresses) -> dict[str, Signature]:
-    """Every function by its name."""
+    """Return the template functions for a host, by name."""
     return {
         "GetAllInterfaces": Signature(lambda: host.addresses),
         "GetDefaultInterfaces": Signature(partial(default_interfaces, host)),
@@ -53,19 +53,19 @@ def functions_of(host: HostAddresses) -> dict[str, Signature]:
         "math": Signature(change, (TEXT, TEXT, ADDRESSES)),
         "join": Signature(join, (TEXT, TEXT, ADDRESSES)),
         "attr": Signature(attr, (TEXT, ONE_OR_MORE)),
-        # Both stand in the library's manual and not among its functions.
+        # These two are documented by go-sockaddr but missing from its function table.
         "Attr": Signature(attr, (TEXT, ONE_OR_MORE)),
         "reverse": Signature(lambda addresses: addresses[::-1], (ADDRESSES,)),
     }
 
 
 def checked(kind: str, value: object) -> object:
-    """An argument, if it is what the function wants.
+    """Check the type of a function argument and return it.
 
-    Numbers may stand in quotes, as in the library's manual.
+    Quoted numbers are accepted, because go-sockaddr's documentation uses them.
 
     Raises:
-        EvaluationError: It is something else.
+        EvaluationError: The argument has the wrong type.
     """
     if kind == NUMBER and isinstance(value, str) and _WHOLE.fullmatch(value):
         return int(value)
@@ -77,24 +77,24 @@ def checked(kind: str, value: object) -> object:
         ONE_OR_MORE: is_list or isinstance(value, IfAddr),
     }
     if not fits[kind]:
-        raise EvaluationError(f"wanted {kind}, got {kind_of(value)}")
+        raise EvaluationError(f"expected {kind}, got {kind_of(value)}")
     return value
 
 
 def default_interfaces(host: HostAddresses) -> Addresses:
-    """The addresses of the interface that the default route leads through."""
+    """Return the addresses of the default route's interface."""
     if not host.default_interface:
         raise EvaluationError("no default interface found: this host has no IPv4 default route")
     return tuple(one for one in host.addresses if one.interface.name == host.default_interface)
 
 
 def private_interfaces(host: HostAddresses) -> Addresses:
-    """Private addresses, those of the interface with the default route first."""
+    """Return the private addresses, starting with the default route's interface."""
     return include("rfc", "6890", _reachable(host))
 
 
 def public_interfaces(host: HostAddresses) -> Addresses:
-    """Public addresses, those of the interface with the default route first."""
+    """Return the public addresses, starting with the default route's interface."""
     return exclude("rfc", "6890", _reachable(host))
 
 
@@ -130,9 +130,9 @@ def _sort(host: HostAddresses, clauses: str, addresses: Addresses) -> Addresses:
 
 
 def unique(name: str, addresses: Addresses) -> Addresses:
-    """Without those that have the same address or interface as the one before them."""
+    """Drop consecutive entries with the same address or interface name."""
     if name.lower() not in ("address", "name"):
-        raise EvaluationError(f'unsupported unique constraint "{name}"; allowed are address, name')
+        raise EvaluationError(f'unsupported unique constraint "{name}"; expected address or name')
     key = "string" if name.lower() == "address" else "name"
     found = [attribute(key, address) for address in addresses]
     return tuple(
@@ -143,14 +143,14 @@ def unique(name: str, addresses: Addresses) -> Addresses:
 
 
 def limit(count: int, addresses: Addresses) -> Addresses:
-    """The first addresses."""
+    """Return the first `count` addresses."""
     if count < 0:
-        raise EvaluationError(f"a limit is 0 or more, not {count}")
+        raise EvaluationError(f"limit must be at least 0, got {count}")
     return addresses[:count]
 
 
 def offset(count: int, addresses: Addresses) -> Addresses:
-    """The addresses from a place on; below 0 it is counted from the end."""
+    """Skip the first `count` addresses; a negative count is relative to the end."""
     if abs(count) > len(addresses):
         raise EvaluationError(
             "unable to seek past the end of the interface array: "
@@ -160,14 +160,14 @@ def offset(count: int, addresses: Addresses) -> Addresses:
 
 
 def join(name: str, separator: str, addresses: Addresses) -> str:
-    """One attribute of each address, with a text between them."""
+    """Join one attribute of each address with a separator."""
     if len(separator) * len(addresses) > SEPARATORS_CHARACTERS_MAX:
-        raise EvaluationError(f"more than {SEPARATORS_CHARACTERS_MAX} characters between addresses")
+        raise EvaluationError(f"separators exceed {SEPARATORS_CHARACTERS_MAX} characters in total")
     return separator.join(attribute(name, address) for address in addresses)
 
 
 def attr(name: str, found: IfAddr | Addresses) -> str:
-    """One attribute of an address, or of the first of several; empty if there is none."""
+    """Return an attribute of an address or of a list's first address ("" if it is empty)."""
     if isinstance(found, tuple):
         return attribute(name, found[0]) if found else ""
     return attribute(name, found)

@@ -1,4 +1,4 @@
-"""The network interfaces of a host and their addresses, as a template sees them."""
+"""The model of a host's network interfaces that templates operate on."""
 
 from __future__ import annotations
 
@@ -7,14 +7,14 @@ import ipaddress
 from swimnomad.base.names import Value
 
 Ip = ipaddress.IPv4Interface | ipaddress.IPv6Interface
-"""An IP address with the length of its network's prefix."""
+"""An IP address with its prefix length."""
 
 FLAGS = ("up", "broadcast", "loopback", "pointtopoint", "multicast")
-"""What an interface can be, in the order in which Go writes it."""
+"""Interface flags, in the order that Go prints them."""
 
 
 class Interface(Value, frozen=True):
-    """A network interface: `flags` are some of `FLAGS`, `hardware` is its address or empty."""
+    """A network interface. `flags` is a subset of `FLAGS`; `hardware` is the MAC, if any."""
 
     name: str
     index: int = 0
@@ -23,31 +23,30 @@ class Interface(Value, frozen=True):
     flags: tuple[str, ...] = ()
 
     def __str__(self) -> str:
-        """As Go prints one."""
+        """Format the interface as Go does."""
         return f"{{{self.index} {self.mtu} {self.name} {self.hardware} {self.flags_text}}}"
 
     @property
     def flags_text(self) -> str:
-        """Its flags as one text; `0` for none."""
+        """The flags joined with `|`, or `0` if there are none."""
         return "|".join(flag for flag in FLAGS if flag in self.flags) or "0"
 
 
 class IfAddr(Value, frozen=True):
-    """One address of one interface."""
+    """An IP address and the interface that it belongs to."""
 
     ip: Ip
     interface: Interface
 
     def __str__(self) -> str:
-        """As go-sockaddr prints one."""
+        """Format the address as go-sockaddr does."""
         return f"{text_of(self.ip)} {self.interface}"
 
 
 class HostAddresses(Value, frozen=True):
-    """What templates are evaluated over.
+    """A host's addresses, which are the input to a template.
 
-    `default_interface` is the name of the interface that the IPv4 default route leads through,
-    empty if there is none.
+    `default_interface` names the interface of the IPv4 default route, or is empty.
     """
 
     addresses: tuple[IfAddr, ...] = ()
@@ -55,5 +54,5 @@ class HostAddresses(Value, frozen=True):
 
 
 def text_of(ip: Ip) -> str:
-    """An address as go-sockaddr writes it: with its prefix, unless that covers the host alone."""
+    """Format an address as go-sockaddr does, omitting a /32 or /128 prefix."""
     return str(ip.ip) if ip.network.prefixlen == ip.max_prefixlen else ip.with_prefixlen

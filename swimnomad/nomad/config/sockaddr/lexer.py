@@ -1,7 +1,7 @@
-"""The words of a template: text, and between `{{` and `}}` the tokens of Go's text/template.
+"""A lexer for Go's text/template syntax.
 
-A dash trims: `{{- ` takes away the space before it, ` -}}` the space after it. Comments,
-`{{/* … */}}`, are gone.
+`{{- ` trims the preceding whitespace and ` -}}` the following whitespace. Comments (`{{/* … */}}`)
+are dropped.
 
 Source: Go's text/template, package documentation.
 """
@@ -16,10 +16,10 @@ from swimnomad.nomad.config.sockaddr.errors import TemplateError
 
 
 class TemplateToken(NamedTuple):
-    """One token.
+    """A token of an address template.
 
-    `kind` is `text`, `end` (of an action) or a group of `_TOKEN`; `at` is the place of its first
-    character in the template, from 0. `is_apart` says that a space stands before it.
+    `kind` is `text`, `end` (of an action) or a group name in `_TOKEN`. `at` is the zero-based
+    offset in the template. `is_apart` is true if whitespace precedes the token.
     """
 
     kind: str
@@ -46,15 +46,15 @@ _TOKEN = re.compile(
 _UNREADABLE = {
     '"': "unterminated quoted string",
     "`": "unterminated raw quoted string",
-    "'": "unexpected '; strings stand in double quotes or backquotes",
+    "'": "unexpected '; use double quotes or backquotes for strings",
 }
 
 
 def tokens_of(template: str) -> Iterator[TemplateToken]:
-    """The tokens of a template, in order.
+    """Yield the tokens of a template.
 
     Raises:
-        TemplateError: Something that cannot stand there, or an action without an end.
+        TemplateError: A character is invalid or an action is unclosed.
     """
     at, trims = 0, False
     while at < len(template):
@@ -76,7 +76,7 @@ def tokens_of(template: str) -> Iterator[TemplateToken]:
 
 
 def _action(template: str, at: int, start: int) -> Generator[TemplateToken, None, tuple[int, bool]]:
-    """The tokens to the end of an action; returns where the text goes on, and if it is trimmed."""
+    """Yield an action's tokens; return the next offset and whether to trim whitespace there."""
     while True:
         space = _SPACE.match(template, at)
         assert space is not None
@@ -97,7 +97,7 @@ def _action(template: str, at: int, start: int) -> Generator[TemplateToken, None
 
 
 def place(template: str, at: int) -> str:
-    """Where something stands, as people count: `character 4`, with the line if there are more."""
+    """Format an offset as `character 4`, adding the line for a multi-line template."""
     if "\n" not in template:
         return f"character {at + 1}"
     column = at - template.rfind("\n", 0, at)

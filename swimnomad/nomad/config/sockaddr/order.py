@@ -1,8 +1,8 @@
-"""`sort`: addresses by one or several clauses, as `default,-type,size`.
+"""The `sort` template function, with clauses such as `default,-type,size`.
 
-Source: go-sockaddr v1.0.2, SortIfBy. Its comparisons call two addresses equal that cannot be
-compared, such as IPv4 and IPv6 by `address`. What comes of that depends on how one sorts, so short
-lists are sorted as Go sorts them, by insertion.
+Source: go-sockaddr v1.0.2, SortIfBy. It treats incomparable addresses, such as IPv4 and IPv6 under
+`address`, as equal. The result therefore depends on the algorithm, so short lists use insertion
+sort, as in Go.
 """
 
 from __future__ import annotations
@@ -17,17 +17,17 @@ from swimnomad.nomad.config.sockaddr.host import HostAddresses, IfAddr
 from swimnomad.nomad.config.sockaddr.rfcs import is_in_rfc
 
 Compare = Callable[[IfAddr, IfAddr], int]
-"""Below 0 if the first stands before the second, above 0 if after it."""
+"""A comparison function: negative if the first address sorts first, positive if last."""
 
 INSERTION_MAX = 12
-"""Longer lists Go sorts otherwise, and so that equal ones stand anyhow."""
+"""Longest list that Go sorts by insertion; beyond it, the order of ties is unspecified."""
 
 
 def sort(clauses: str, addresses: Addresses, host: HostAddresses) -> Addresses:
-    """The addresses in order.
+    """Sort addresses by comma-separated clauses.
 
     Raises:
-        EvaluationError: A clause is none.
+        EvaluationError: A clause is unknown.
     """
     compares = [_clause(clause, host) for clause in clauses.split(",")]
 
@@ -52,7 +52,7 @@ def _clause(text: str, host: HostAddresses) -> Compare:
     if name == "default":
         compare = _by_key(lambda address: address.interface.name != host.default_interface)
     if compare is None:
-        raise EvaluationError(f'unknown sort type: "{text}"; allowed are {choices(name, KEYS)}')
+        raise EvaluationError(f'unknown sort type: "{text}"; expected one of {choices(name, KEYS)}')
     if not clause.startswith("-"):
         return compare
     return lambda one, other: -compare(one, other)
@@ -67,7 +67,7 @@ def _by_key(key: Callable[[IfAddr], int | str]) -> Compare:
 
 
 def _within_type(compare: Compare) -> Compare:
-    """The same comparison, which finds addresses of different types equal."""
+    """Wrap a comparison so that addresses of different IP versions compare equal."""
     return lambda one, other: compare(one, other) if one.ip.version == other.ip.version else 0
 
 
@@ -88,4 +88,4 @@ _COMPARES: dict[str, Compare] = {
 }
 
 KEYS = ("default", *_COMPARES)
-"""What addresses can be sorted by."""
+"""The valid sort keys."""

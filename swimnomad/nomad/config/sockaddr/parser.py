@@ -1,6 +1,6 @@
-"""From the tokens of a template to its nodes.
+"""A parser for address templates.
 
-What is read is text/template without named templates (`define`, `template`, `block`).
+It accepts Go's text/template syntax, except for `define`, `template` and `block`.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from swimnomad.nomad.config.sockaddr.syntax import (
 TEMPLATE_CHARACTERS_MAX = 8192
 INT_MAX = 2**63 - 1
 DEPTH_MAX = 50
-"""How deep blocks and parentheses may lie in each other."""
+"""Maximum nesting depth of blocks and parentheses."""
 
 _BLOCKS = ("if", "with", "range")
 _CONSTANTS = {"true": True, "false": False, "nil": None}
@@ -42,17 +42,17 @@ _ESCAPED = dict(zip('abfnrtv\\"', '\a\b\f\n\r\t\v\\"', strict=True))
 
 
 def parse(template: str, functions: Collection[str]) -> tuple[Node, ...]:
-    """The nodes of a template.
+    """Parse a template into syntax nodes.
 
     Args:
-        template: Its text.
-        functions: The names that a function can have.
+        template: The template source.
+        functions: The names of the available functions.
 
     Raises:
-        TemplateError: It is none; the text names the place.
+        TemplateError: The template is malformed.
     """
     if len(template) > TEMPLATE_CHARACTERS_MAX:
-        raise TemplateError(f"longer than {TEMPLATE_CHARACTERS_MAX} characters")
+        raise TemplateError(f"template is longer than {TEMPLATE_CHARACTERS_MAX} characters")
     return _Parser(template, functions).read()
 
 
@@ -76,7 +76,7 @@ class _Parser:
         return TemplateError(f"{place(self._template, at)}: {reason}")
 
     def _peek(self) -> TemplateToken:
-        return self._tokens[self._next]  # an action has its end, or there were no tokens
+        return self._tokens[self._next]  # safe: the lexer closes every action with an end token
 
     def _take(self) -> TemplateToken:
         self._next += 1
@@ -88,7 +88,7 @@ class _Parser:
             raise self._error(token, f"unexpected {token.text!r}")
 
     def _nodes(self) -> tuple[tuple[Node, ...], TemplateToken | None]:
-        """Nodes to the end, or to an `else` or `end`, which is taken and returned."""
+        """Parse nodes up to the end of input or an `else` or `end`, which is also returned."""
         nodes: list[Node] = []
         while self._next < len(self._tokens):
             token = self._peek()
@@ -117,7 +117,7 @@ class _Parser:
         body, ending = self._nodes()
         otherwise: tuple[Node, ...] = ()
         if ending is not None and ending.text == "else":
-            if self._peek().text in _BLOCKS:  # `else if` has the `end` of both
+            if self._peek().text in _BLOCKS:  # `else if` shares the outer block's `end`
                 otherwise = (self._block(self._take()),)
                 return TemplateBlock(opening.text, pipeline, body, otherwise, opening.at)
             self._expect_end()
@@ -130,24 +130,24 @@ class _Parser:
     def _enter(self, token: TemplateToken) -> None:
         self._depth += 1
         if self._depth > DEPTH_MAX:
-            raise self._error(token, f"more than {DEPTH_MAX} blocks or parentheses in each other")
+            raise self._error(token, f"blocks or parentheses are nested more than {DEPTH_MAX} deep")
 
     def _pipeline(self) -> Pipeline:
-        """Commands to a closing parenthesis or the end of the action, which stays."""
+        """Parse commands up to, but not including, a `)` or the end of the action."""
         variables, declares = self._assigned()
         commands = [self._command()]
         while self._peek().text == "|":
             bar = self._take()
             if self._peek().kind == "end":
-                break  # Go lets a pipeline end so
+                break  # Go allows a trailing |
             commands.append(self._command())
             if not isinstance(commands[-1].operands[0], Function | TemplateField | Variable):
-                raise self._error(bar, "what follows | must be a function")
+                raise self._error(bar, "expected a function after |")
         self._variables += variables if declares else ()
         return Pipeline(tuple(commands), variables, declares)
 
     def _assigned(self) -> tuple[tuple[str, ...], bool]:
-        """The `$a :=`, `$a =` or `$a, $b :=` at the beginning of a pipeline, if it has one."""
+        """Parse an optional leading `$a :=`, `$a =` or `$a, $b :=`."""
         start = self._next
         names: list[str] = []
         while self._peek().kind == "variable":
@@ -231,7 +231,9 @@ class _Parser:
                 return _ESCAPED[digits]
             number = int(digits, 8 if kind == "octal" else 16) if kind != "bad" else -1
             if not 0 <= number <= 0x10FFFF:
-                reason = f"invalid escape {found[0]} in a quoted string; backquotes need none"
+                reason = (
+                    f"invalid escape {found[0]} in a quoted string; use backquotes for a raw string"
+                )
                 raise self._error(token.at + 1 + found.start(), reason)
             return chr(number)
 

@@ -1,7 +1,7 @@
-"""The address blocks that the filter `rfc` knows, by the number of the RFC that sets them aside.
+"""Reserved address blocks by RFC number, for the `rfc` filter.
 
-Source: go-sockaddr v1.0.2, rfc.go, KnownRFCs. Where a block there is wider than in the RFC (2928,
-and 6890 after it), the wider one counts: templates must find the same addresses.
+Source: go-sockaddr v1.0.2, rfc.go, KnownRFCs. Where its blocks are wider than the RFC's (2928 and
+6890), they are kept, so that templates select the same addresses as in Nomad.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from swimnomad.nomad.config.sockaddr.errors import EvaluationError
 from swimnomad.nomad.config.sockaddr.host import Ip
 
 NOT_FORWARDED = 4_294_967_295
-"""No RFC: the blocks that routers do not forward. go-sockaddr gives them this number."""
+"""The pseudo RFC number that go-sockaddr uses for non-forwardable blocks."""
 
 _DOCUMENTATION = "192.0.2.0/24 198.51.100.0/24 203.0.113.0/24"
 KNOWN = {
@@ -53,16 +53,16 @@ KNOWN = {
     " 240.0.0.0/4 255.255.255.255/32 ::1/128 ::/128 ::ffff:0:0/96 2001:db8::/32 2001:10::/28"
     " fe80::/10",
 }
-"""Number of an RFC -> its blocks."""
+"""Space-separated address blocks, by RFC number."""
 
 
 def is_in_rfc(number: int, ip: Ip) -> bool:
-    """Whether one of the blocks of a known RFC holds the whole network of an address."""
+    """Return whether an address's entire network lies in a block reserved by an RFC."""
     return any(holds(block, ip) for block in blocks_of(number))
 
 
 def holds(block: IPv4Network | IPv6Network, ip: Ip) -> bool:
-    """Whether a block holds the whole network of an address."""
+    """Return whether `block` contains the entire network of `ip`."""
     network = ip.network
     if isinstance(block, IPv4Network):
         return isinstance(network, IPv4Network) and network.subnet_of(block)
@@ -71,12 +71,12 @@ def holds(block: IPv4Network | IPv6Network, ip: Ip) -> bool:
 
 @cache
 def blocks_of(number: int) -> tuple[IPv4Network | IPv6Network, ...]:
-    """The blocks of an RFC.
+    """Return the address blocks reserved by an RFC.
 
     Raises:
-        EvaluationError: It is not one of those known here.
+        EvaluationError: The RFC is not in the table.
     """
     if number not in KNOWN:
         known = ", ".join(str(rfc) for rfc in KNOWN if rfc != NOT_FORWARDED)
-        raise EvaluationError(f"unsupported RFC {number}; known are {known}")
+        raise EvaluationError(f"unsupported RFC {number}; expected one of {known}")
     return tuple(map(ip_network, KNOWN[number].split()))

@@ -1,7 +1,7 @@
-"""What a template is made of.
+"""The syntax tree of an address template.
 
-A pipeline is a chain of commands: what one gives is the last argument of the next. `at` is the
-place in the template, for messages.
+A pipeline is a chain of commands, each passing its result as the last argument of the next. `at` is
+a node's offset in the template, for error messages.
 """
 
 from __future__ import annotations
@@ -16,11 +16,11 @@ class Constant(Value, frozen=True):
 
 
 class Dot(Value, frozen=True):
-    """`.`, the value that is looked at: at first all addresses of the host."""
+    """The current value, `.`, which is initially the list of all host addresses."""
 
 
 class Variable(Value, frozen=True):
-    """`$name`, or `$` for what the dot was at first."""
+    """A variable: `$name`, or `$` for the initial value of the dot."""
 
     name: str
     at: int
@@ -34,7 +34,7 @@ class Function(Value, frozen=True):
 
 
 class TemplateField(Value, frozen=True):
-    """`base.Name`: something that a value has, or answers when it is given arguments."""
+    """A field access or method call, `base.Name`."""
 
     base: Operand
     name: str
@@ -49,9 +49,9 @@ class TemplateCommand(Value, frozen=True):
 
 
 class Pipeline(Value, frozen=True):
-    """Commands with `|` between them, and the variables that take the result.
+    """Commands separated by `|`, and the variables assigned the result.
 
-    `declares` says that the variables are new ones (`:=`).
+    `declares` is true for `:=` and false for `=`.
     """
 
     commands: tuple[TemplateCommand, ...]
@@ -66,13 +66,13 @@ class Text(Value, frozen=True):
 
 
 class TemplateAction(Value, frozen=True):
-    """A pipeline whose result is written down, unless a variable takes it."""
+    """A pipeline whose result is output unless it is assigned to a variable."""
 
     pipeline: Pipeline
 
 
 class TemplateBlock(Value, frozen=True):
-    """`if`, `with` or `range` (the `kind`) with its body, and what `else` has."""
+    """An `if`, `with` or `range` block with its body and `else` branch."""
 
     kind: str
     pipeline: Pipeline

@@ -1,4 +1,4 @@
-"""The values that templates work with: how they are written, and what a dot reads of them.
+"""Template values: formatting, truthiness and field access.
 
 Source: Go's text/template and fmt; go-sockaddr v1.0.2 for the names.
 """
@@ -14,16 +14,16 @@ Value = str | int | bool | IfAddr | Interface | Ip | tuple[object, ...] | None
 
 
 def kind_of(value: object) -> str:
-    """What a value is, in the words of messages."""
+    """Describe the type of a value for an error message."""
     match value:
         case None:
-            return "nothing"
+            return "nil"
         case bool():
-            return "true or false"
+            return "a boolean"
         case int():
             return "a number"
         case str():
-            return "a text"
+            return "a string"
         case tuple():
             return "a list"
         case IfAddr():
@@ -35,12 +35,12 @@ def kind_of(value: object) -> str:
 
 
 def is_true(value: object) -> bool:
-    """Whether `if` and `with` go on: no to what is empty, and to 0."""
+    """Return whether a value is truthy in a template: not empty, zero or nil."""
     return bool(value) if isinstance(value, str | int | tuple) else value is not None
 
 
 def written(value: object) -> str:
-    """A value as `{{ value }}` writes it."""
+    """Format a value as `{{ value }}` prints it."""
     match value:
         case None:
             return "<no value>"
@@ -65,7 +65,7 @@ OF_ADDRESS: dict[str, Callable[[IfAddr], object]] = {
     "Type": lambda address: type_of(address.ip),
     "String": str,
 }
-"""What `.Name` and others give of an address with its interface."""
+"""The template fields of an interface address, such as `.Name`."""
 
 OF_IP: dict[str, Callable[[Ip], object]] = {
     "NetIP": lambda ip: str(ip.ip),
@@ -80,15 +80,15 @@ OF_IP: dict[str, Callable[[Ip], object]] = {
     "IPPort": lambda ip: 0,
     "Port": lambda ip: 0,
 }
-"""What `.SockAddr.NetIP` and others give."""
+"""The template fields of an IP address, such as `.SockAddr.NetIP`."""
 
 
 def field_of(value: object, name: str, arguments: tuple[object, ...]) -> object:
-    """What a value has, or answers, under a name.
+    """Read a field or call a method of a template value.
 
     Raises:
-        LookupError: It has nothing of that name, or not with such arguments.
-        EvaluationError: `Attr` was asked for an attribute that there is not.
+        LookupError: There is no such field, or it does not take these arguments.
+        EvaluationError: `Attr` was called with an unknown attribute.
     """
     if isinstance(value, IfAddr) and name == "Attr":
         (wanted,) = arguments if len(arguments) == 1 else ("",)

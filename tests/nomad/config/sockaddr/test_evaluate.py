@@ -29,7 +29,7 @@ def problem(template: str, host: HostAddresses = SERVER) -> str:
         ("{{ GetPrivateIP", "character 1: unclosed action: }} is missing"),
         ('{{ GetInterfaceIP "eth0 }}', "character 19: unterminated quoted string"),
         ("{{ GetInterfaceIP `eth0 }}", "character 19: unterminated raw quoted string"),
-        ("{{ GetInterfaceIP 'eth0' }}", "character 19: unexpected '; strings stand in double"),
+        ("{{ GetInterfaceIP 'eth0' }}", "character 19: unexpected '; use double"),
         ("{{ GetInterfaceIP eth0 }}", 'character 19: function "eth0" not defined'),
         (r'{{ GetInterfaceIP "eth\d" }}', r"character 23: invalid escape \d in a quoted string"),
         ("{{ GetPrivateIp }}", 'character 4: function "GetPrivateIp" not defined; did you mean \''),
@@ -48,14 +48,17 @@ def problem(template: str, host: HostAddresses = SERVER) -> str:
         ("{{ . ; }}", "character 6: unexpected ';' in action"),
         (
             '{{ . | include "nme" "lo" }}',
-            'character 8: include: invalid include selector "nme"; al',
+            'character 8: include: invalid include selector "nme"; ex',
         ),
-        ('{{ . | include "flag" "ip" }}', 'character 8: include: unknown interface flag: "ip"; al'),
-        ('{{ . | include "rfc" "1" }}', "character 8: include: unsupported RFC 1; known are 919, "),
+        ('{{ . | include "flag" "ip" }}', 'character 8: include: unknown interface flag: "ip"; ex'),
+        (
+            '{{ . | include "rfc" "1" }}',
+            "character 8: include: unsupported RFC 1; expected one of 919, ",
+        ),
         ('{{ . | include "name" "(" }}', 'character 8: include: unable to compile name regexp "("'),
         (
             '{{ . | sort "sze" }}',
-            'character 8: sort: unknown sort type: "sze"; allowed are default',
+            'character 8: sort: unknown sort type: "sze"; expected one of default',
         ),
         ('{{ . | attr "adress" }}', 'character 8: attr: unsupported attribute name "adress"; did'),
         (
@@ -63,7 +66,10 @@ def problem(template: str, host: HostAddresses = SERVER) -> str:
             'character 8: join: unsupported attribute name "uint32" of',
         ),
         ('{{ . | math "address" "1" }}', "character 8: math: sign (+/-) is required for operation"),
-        ('{{ GetPrivateIP | attr "name" }}', "character 19: attr: wanted an address, got a text"),
+        (
+            '{{ GetPrivateIP | attr "name" }}',
+            "character 19: attr: expected an address, got a string",
+        ),
         (
             "{{ GetDefaultInterfaces }}",
             "character 4: GetDefaultInterfaces: no default interface fo",
@@ -84,16 +90,20 @@ def test_a_close_name_is_suggested() -> None:
 @pytest.mark.parametrize(
     ("template", "expected"),
     [
-        ("x" * 9000, "longer than 8192 characters"),
-        ("{{ " + "(" * 60 + "1" + ")" * 60 + " }}", "character 54: more than 50 blocks or"),
-        ("{{ if 1 }}" * 60 + "{{ end }}" * 60, "character 504: more than 50 blocks or"),
-        ("{{ range . }}" + "{{ range $ }}" * 6 + "{{ end }}" * 7, "character 82: more than 200000"),
+        ("x" * 9000, "template is longer than 8192 characters"),
+        ("{{ " + "(" * 60 + "1" + ")" * 60 + " }}",
+         "character 54: blocks or parentheses are nested"),
+        ("{{ if 1 }}" * 60 + "{{ end }}" * 60, "character 504: blocks or parentheses are nested"),
+        ("{{ range . }}" + "{{ range $ }}" * 6 + "{{ end }}" * 7,
+         "character 82: evaluation exceeds 200000"),
         ('{{ $x := "ab" }}{{ range . }}{{ range $ }}{{ $x = print $x $x }}{{ end }}{{ end }}',
-         "character 51: print gives more than 16384 characters"),
-        ('{{ range . }}{{ printf "%999d" 1 }}{{ printf "%999d" 1 }}{{ end }}', "gives more than"),
-        ('{{ printf "%99999999999d" 1 }}', "character 4: printf: printf makes fields of 1000"),
+         "character 51: print returned more than 16384 characters"),
+        ('{{ range . }}{{ printf "%999d" 1 }}{{ printf "%999d" 1 }}{{ end }}', "output exceeds"),
+        ('{{ printf "%99999999999d" 1 }}',
+         "character 4: printf: printf field width must be at most 1000"),
         ('{{ . | include "type" "' + "|".join(["ip"] * 99) + '" | include "type" "'
-         + "|".join(["ip"] * 999) + '" | len }}', "character 324: include: more than 100000"),
+         + "|".join(["ip"] * 999) + '" | len }}',
+         "character 324: include: cannot filter more than 100000"),
     ],
 )  # fmt: skip
 def test_a_template_cannot_use_up_time_and_memory(template: str, expected: str) -> None:

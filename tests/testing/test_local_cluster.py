@@ -93,11 +93,11 @@ async def test_misuse_is_named() -> None:
         async with local_cluster(1, elects=False) as cluster:
             with pytest.raises(UsageError, match=r"agent 's7' is not running \(running: s1"):
                 cluster["s7"]
-            with pytest.raises(UsageError, match="agent s1 is running"):
+            with pytest.raises(UsageError, match="agent s1 is already running"):
                 await cluster.start("s1")
             with pytest.raises(UsageError, match="unknown node 's7'; expected one of s1"):
                 await cluster.start("s7")
-        with pytest.raises(UsageError, match="1 to 250 agents, not 0"):
+        with pytest.raises(UsageError, match="between 1 and 250, got 0"):
             async with local_cluster(0):
                 pytest.fail("the cluster started")
 

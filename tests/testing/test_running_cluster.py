@@ -72,7 +72,7 @@ def test_what_goes_wrong_is_said() -> None:
             cluster.wait_until(lambda: False, 0.1)
     with pytest.raises(UsageError, match="the cluster has shut down"):
         cluster.stop("s1")
-    with pytest.raises(UsageError, match="1 to 250 agents, not 0"), running_cluster(0):
+    with pytest.raises(UsageError, match="between 1 and 250, got 0"), running_cluster(0):
         pytest.fail("the cluster started")
     with pytest.raises(ZeroDivisionError), running_cluster(1, elects=False):
         raise ZeroDivisionError

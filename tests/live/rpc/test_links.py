@@ -121,7 +121,9 @@ async def test_an_answer_that_is_none_is_told() -> None:
             return b"\x01"
 
     async with world(Nonsense()) as one:
-        with pytest.raises(OperationError, match=r"answered Agent\.Host with nonsense") as caught:
+        with pytest.raises(
+            OperationError, match=r"sent a malformed reply to Agent\.Host"
+        ) as caught:
             await one.link.ask(AgentHost())
         assert caught.value.may_have_happened
 

@@ -80,7 +80,7 @@ async def test_a_reply_of_another_kind_is_a_failure_of_the_call() -> None:
     with pytest.raises(RpcFailed) as caught:
         await PoolRemote(FakePool(b"\x07")).ask(THERE, "eu", StatusLeader())
     assert str(caught.value) == (
-        "rpc error: 127.0.0.9:4647 answered Status.Leader with nonsense: expected text"
+        "rpc error: 127.0.0.9:4647 sent a malformed reply to Status.Leader: expected text"
     )
     assert caught.value.may_have_happened
 

@@ -6,6 +6,7 @@ BIN := $(VENV)/bin
 RUNTIME := $(VENV)/.runtime
 CHECKOUT := $(VENV)/.checkout
 DEV := $(VENV)/.dev
+DOCS := $(VENV)/.docs
 WHOLE := $(VENV)/.whole
 # Many tests wait for processes and sockets, so more workers than cores keep two cores busy.
 TEST_WORKERS ?= 6
@@ -24,14 +25,14 @@ define install  # $(1): the lock, of which $@ is a copy afterwards; $(2): megaby
 @cmp -s requirements/$(1).txt $@ || { set -e; \
   echo "== installing $$(grep -c == requirements/$(1).txt) packages into $(VENV), $(2) MB to download"; \
   rm -f $(WHOLE); \
-  test $(1) = dev || $(PYTHON) -m venv --clear $(VENV); \
+  test $(1) != runtime || $(PYTHON) -m venv --clear $(VENV); \
   $(BIN)/python -m pip install --quiet --disable-pip-version-check --no-compile --require-hashes -r requirements/$(1).txt; \
   cp requirements/$(1).txt $@; \
   echo "$(CURDIR)" >$(WHOLE); }
 @touch $@
 endef
 
-.PHONY: setup demo test test-needed test-properties test-containers test-nomad-api check format bench reproduce lock clean
+.PHONY: setup demo test test-needed test-properties test-containers test-nomad-api check format docs bench reproduce lock clean
 
 setup: $(DEV)
 
@@ -48,6 +49,9 @@ $(CHECKOUT): $(RUNTIME) pyproject.toml scripts/link_checkout.py $(shell find swi
 $(DEV): requirements/dev.txt $(RUNTIME) | $(CHECKOUT)
 	$(call install,dev,120)
 	@$(BIN)/python -W ignore -m compileall -q -j 0 $(VENV)/lib >/dev/null || true
+
+$(DOCS): requirements/docs.txt $(RUNTIME)
+	$(call install,docs,25)
 
 demo: $(CHECKOUT)  ## five agents on loopback: kill, force-leave, leave, return
 	@$(BIN)/swimnomad demo
@@ -79,6 +83,9 @@ format: $(DEV)
 	$(BIN)/ruff format .
 	$(BIN)/ruff check --fix .
 
+docs: $(DOCS)  ## build the manual into build/site; fails on a broken link
+	$(BIN)/python -m mkdocs build
+
 bench: $(DEV)
 	$(BIN)/python -m bench
 
@@ -90,6 +97,7 @@ lock:  ## renew the locks; needs uv on PATH
 	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header -c requirements/runtime.txt pyproject.toml --all-extras --group dev -o requirements/dev.txt
 	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header -c requirements/dev.txt pyproject.toml --extra cluster -o requirements/cluster.txt
 	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header -c requirements/dev.txt --group build -o requirements/build.txt
+	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header -c requirements/dev.txt --group docs -o requirements/docs.txt
 	uv pip compile --quiet --universal --python-version 3.11 --generate-hashes --no-emit-index-url --no-header --group go -o requirements/go.txt
 
 clean:

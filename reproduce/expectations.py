@@ -29,7 +29,7 @@ def _detection() -> list[Expectation]:
     rows = [
         Expectation(
             f"sync-detection-{size}",
-            f"crash to first detection, common rounds, random targets, n = {size:,}, mean",
+            f"crash to first detection, common rounds, n = {size:,}, mean",
             f"{SWIM}, §3",
             f"{first_detection(size):.3f} periods",
             around(first_detection(size), 0.02),
@@ -52,7 +52,7 @@ def _probing() -> list[Expectation]:
     rows = [
         Expectation(
             f"round-robin-gap-{size}",
-            f"round-robin targets, worst gap between two probes of one target, n = {size}",
+            f"longest gap between probes of one target, n = {size}",
             f"{SWIM}, §4.3",
             f"≤ {2 * size - 1} periods",
             Band(0, 2 * size - 1 + 1e-6),
@@ -60,7 +60,7 @@ def _probing() -> list[Expectation]:
         for size in (10, 50)
     ]
     for key, what in (("messages-sent", "sent"), ("messages-received", "received")):
-        quantity = f"failure detector's messages {what} by a member in a period, no faults"
+        quantity = f"messages {what} per member and period"
         rows.append(Expectation(key, quantity, f"{SWIM}, §3", "2.0", around(2.0, 0.02)))
     return rows
 
@@ -69,8 +69,7 @@ def _false_detection() -> list[Expectation]:
     return [
         Expectation(
             f"false-detection-{arrival:.2f}-{helpers}",
-            f"wrong accusations of a live member in the time of one detection (e/(e - 1) periods), "
-            f"{1 - arrival:.0%} loss, {helpers} helpers",
+            f"false accusations, {1 - arrival:.0%} loss, {helpers} helpers",
             f"{SWIM}, §3",
             f"{expected_rate(arrival, helpers):.3g}",
             around(expected_rate(arrival, helpers), 0.10),
@@ -83,11 +82,11 @@ def _infection() -> list[Expectation]:
     return [
         Expectation(
             f"infection-{size}-{label}",
-            f"periods until {label} % know an update, piggyback on probes alone, n = {size:,}",
+            f"periods until {label} % have the update, n = {size:,}",
             f"{SWIM}, §4.1",
             f"{infection_model(size, share):.2f} ± 1",
             Band(-1, 1),
-            "value judged: the distance to the model",
+            "band: difference from the model",
         )
         for size in (100, 1000)
         for label, share in (("50", 0.5), ("99", 0.99))
@@ -95,7 +94,9 @@ def _infection() -> list[Expectation]:
 
 
 def _formula(key: str, quantity: str, source: str, expected: str) -> Expectation:
-    return Expectation(key, quantity, source, expected, EXACT, "value judged: figures that differ")
+    return Expectation(
+        key, quantity, source, expected, EXACT, "the band is the number of figures that differ"
+    )
 
 
 def _formulas() -> list[Expectation]:
@@ -151,7 +152,7 @@ def _dissemination() -> list[Expectation]:
                 "push on a complete graph: log₁₊f n + ln n / f + O(1)",
                 f"{model:.2f} ± 2",
                 Band(-2, 2),
-                "value judged: the distance to the model",
+                "band: difference from the model",
             )
         )
         rows.append(
@@ -161,7 +162,7 @@ def _dissemination() -> list[Expectation]:
                 "any protocol with f sends a round: ⌈log₁₊f n⌉",
                 f"≥ {least}",
                 Band(0, math.inf),
-                "value judged: rounds above the bound",
+                "band: rounds above the bound",
             )
         )
     return rows
@@ -263,7 +264,7 @@ def _tuning() -> list[Expectation]:
         ),
         Expectation(
             "rapid-flapping",
-            "1 % of 1,000 lose what comes in, 20 s on and off: share of cycles with changed views",
+            "1 % of 1,000 lose inbound traffic, 20 s on and off: fraction of cycles with changed views",
             f"{rapid}, fig. 9",
             "all: the views oscillate",
             Band(1, 1),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from textwrap import fill
 
 from reproduce.expectations import EXPECTATIONS
 from reproduce.reasons import REASONS, UNKNOWN
@@ -12,13 +13,12 @@ from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 
 HEAD = """\
-# Published numbers, run again
+# Published results
 
-Written by `make reproduce` (`python -m reproduce`); do not edit. Every figure was measured on the
-program's own protocol cores in its simulator. What is expected, and the band within which it counts
-as reproduced, were fixed beforehand (`reproduce/expectations.py`); a row that misses its band
-stays, marked, with the reason found. All follows from the seed: the same seed gives the same
-figures, whatever the number of processes.
+`make reproduce` generates this page by repeating published experiments in the simulator. The
+expected values and their tolerance bands were fixed in advance, in `reproduce/expectations.py`.
+Rows that miss their band are kept and explained. `python -m reproduce NAME` runs one section, and
+the same seed always gives the same figures.
 """
 
 
@@ -76,11 +76,13 @@ def page(session: Session) -> str:
     rows = sum(len(run.measurements) for run in runs)
     wall, cpu = sum(run.wall for run in runs), sum(run.cpu for run in runs)
     missed = misses(runs)
+    pythons = " and ".join(sorted({run.python for run in runs}))
     size = "Quick runs, too small to judge by" if session.quick else "Full runs"
     lines = [
         HEAD,
         f"{rows} rows, {rows - len(missed)} in band, {len(missed)} missed. {size}, "
-        f"{wall / 60:.1f} minutes in all ({cpu / 60:.1f} of processor time), seed {session.seed}.",
+        f"{wall / 60:.1f} minutes "
+        f"({cpu / 60:.1f} of CPU time), seed {session.seed}, Python {pythons}.",
     ]
     for run in runs:
         lines += _section(run)
@@ -88,35 +90,45 @@ def page(session: Session) -> str:
 
 
 def _section(run: Run) -> list[str]:
+    rows = [EXPECTATIONS[one.key] for one in run.measurements]
+    # What all rows have in common is stated once, above the table.
+    source = _common(row.source for row in rows)
+    remark = _common(row.remark for row in rows)
+    intro = [SETUPS[run.name], remark and f"Note: {remark}.", source and f"Source: {source}."]
+    columns = ["Quantity", "Source", "Expected", "Band", "Measured", "Result", "Trials"]
+    if source:
+        columns.remove("Source")
     lines = [
         "",
         f"## {run.name}",
         "",
-        " ".join(SETUPS[run.name].split()),
+        fill(" ".join(" ".join([*intro, f"CPU time: {run.cpu:.0f} s."]).split()), 100),
         "",
-        f"`python -m reproduce {run.name}`: {run.wall:.0f} s with {run.jobs} "
-        f"process{'es' if run.jobs > 1 else ''}, {run.cpu:.0f} s of processor time, "
-        f"Python {run.python}.",
-        "",
-        "| Quantity | Source | Expected | Band | Measured | Verdict | Trials |",
-        "|---|---|---|---|---|---|---|",
+        f"| {' | '.join(columns)} |",
+        "|" + "---|" * len(columns),
     ]
-    lines += [_row(one) for one in run.measurements]
+    lines += [_row(one, not source, not remark) for one in run.measurements]
     for one in misses([run]):
         reason = " ".join(REASONS.get(one.key, UNKNOWN).split())
         lines += ["", f"**MISS** {EXPECTATIONS[one.key].quantity}: {reason}."]
     return lines
 
 
-def _row(measurement: Measurement) -> str:
+def _common(values: Iterable[str]) -> str:
+    """Return the value if all are equal, and an empty string otherwise."""
+    distinct = set(values)
+    return distinct.pop() if len(distinct) == 1 else ""
+
+
+def _row(measurement: Measurement, with_source: bool, with_remark: bool) -> str:
     row = EXPECTATIONS[measurement.key]
     verdict = verdict_of(measurement)
-    quantity = f"{row.quantity} ({row.remark})" if row.remark else row.quantity
+    quantity = f"{row.quantity} ({row.remark})" if row.remark and with_remark else row.quantity
     measured = f"{measurement.shown}; {measurement.note}" if measurement.note else measurement.shown
     marked = f"**{verdict.value}**" if verdict is Verdict.MISS else verdict.value
     cells = (
         quantity,
-        row.source,
+        *([row.source] if with_source else []),
         row.expected,
         str(row.band),
         measured,
@@ -128,7 +140,7 @@ def _row(measurement: Measurement) -> str:
 
 def terminal_lines(run: Run) -> list[str]:
     """One experiment for the terminal."""
-    lines = [f"{run.name}  {run.wall:.1f} s, {run.cpu:.1f} s of processor time"]
+    lines = [f"{run.name}  {run.wall:.1f} s, {run.cpu:.1f} s of CPU time"]
     for one in run.measurements:
         row = EXPECTATIONS[one.key]
         note = f"; {one.note}" if one.note else ""

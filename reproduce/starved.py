@@ -129,7 +129,7 @@ def shown(outcome: Outcome) -> str:
 def measure_anew(cases: Sequence[Case], agents: str) -> None:
     """Let real agents, called so, go through the cases, and keep each outcome at once."""
     results, found = read_results(), []
-    system = f"Linux {platform.release().partition('-')[0]}, {os.cpu_count()} processors"
+    system = f"Linux {platform.release().partition('-')[0]}, {os.cpu_count()} cores"
     for outcome in measure(cases, SIZE, LENGTH):
         print("real     ", shown(outcome), flush=True)
         found.append(outcome)
@@ -145,7 +145,7 @@ def read_results() -> Results:
 def table(real: Sequence[Outcome], simulated: Sequence[Sequence[Outcome]]) -> list[str]:
     """Both side by side; of the simulated runs the means."""
     lines = [
-        "| Starved | Processor | About starved: real | simulated | First after: real | simulated "
+        "| Starved | CPU | About starved: real | simulated | First after: real | simulated "
         "| About healthy: real | simulated | By healthy: real | simulated |",
         "|---|---|---|---|---|---|---|---|---|---|",
     ]

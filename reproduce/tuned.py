@@ -173,7 +173,7 @@ def on_hosts(
     within = sum(low <= one <= high for one in real)
     return (
         f"{', '.join(f'{one:.1f} s' for one in real)}; {within} of {len(real)} within the"
-        f" simulator's {low:.1f} to {high:.1f} s; {result.false_positives} false reports"
+        f" simulator's {low:.1f} to {high:.1f} s; {result.false_positives} false positives"
     )
 
 
@@ -184,8 +184,8 @@ def times(result: Result) -> list[float]:
 
 
 HEADING = (
-    "| Network | Settings | Half of all crashes known within | 99 % | Stalls with false verdicts |"
-    " Sent by a member | On real agents |\n|---|---|---|---|---|---|---|"
+    "| Network | Settings | Detection p50 | p99 | Stalls with flaps |"
+    " Traffic per member | On real agents |\n|---|---|---|---|---|---|---|"
 )
 
 

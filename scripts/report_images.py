@@ -1,4 +1,4 @@
-"""Writes the images of docs/reference/reports.md and docs/how-to/sweeps.md.
+"""Write the images of the tutorial, docs/reference/reports.md and docs/how-to/sweeps.md.
 
 They are parts of real reports, drawn by Chromium without a window.
 
@@ -63,6 +63,7 @@ REPORTS: Mapping[str, Report] = {
     "partition-heal": Report(
         {"timeline": "#timeline", "faults": "#faults", "sees": "#sees .frame"}, moment=60.0
     ),
+    "gc-pause": Report({"timeline": "#timeline"}),
     "kill-one": Report({"overview": "main"}, "index.html", ("--seeds", "1..100")),
     "crash-during-loss": Report(MEASURES, "index.html", SWEEP, command="sweep"),
 }

@@ -10,13 +10,13 @@ from reproduce.scale.trials import Case, Figures
 TABLES = (
     {
         "suspected": "First suspicion",
-        "detected": "First verdict",
+        "detected": "First failure event",
         "spread": "Suspicion reaches 90 %",
-        "known": "First to last verdict",
+        "known": "First to last failure event",
     },
     {
         "false_deaths": "Wrongly declared dead",
-        "false_verdicts": "False verdicts per member",
+        "false_verdicts": "False positives per member",
         "refutations": "Refutations",
         "datagrams": "Datagrams per member and interval",
     },

@@ -17,8 +17,8 @@ from swimnomad.sim.model.crash import crash_one
 SIZES = ((10, 50), (100, 50), (1_000, 50), (5_000, 20), (10_000, 20), (66_000, 10), (10**6, 5))
 """Members and seeds."""
 HEADINGS = (
-    *("Members", "Seeds", "First verdict", "All know", "Sent per member, quiet"),
-    *("State in a push/pull", "Joins per second that fill gossip", "CPU for one crash"),
+    *("Members", "Seeds", "First failure event", "Detected by all", "Idle traffic per member"),
+    *("Push/pull size", "Maximum joins per second", "CPU for one crash"),
 )
 LAN = SwimConfig(name="any")
 

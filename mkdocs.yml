@@ -1,0 +1,78 @@
+# `make docs` builds this site into build/site. Any warning, such as a broken link, is an error.
+site_name: swimnomad
+site_dir: build/site
+strict: true
+
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false  # no requests to a font service
+  features: [navigation.sections, navigation.footer, content.code.copy, search.highlight]
+  palette:
+    - {media: "(prefers-color-scheme: light)", scheme: default}
+    - {media: "(prefers-color-scheme: dark)", scheme: slate}
+
+use_directory_urls: false
+
+markdown_extensions:
+  - pymdownx.highlight
+  - pymdownx.superfences
+  - toc:
+      permalink: true
+      # The same anchors as on GitHub, so that links work in both places.
+      slugify: !!python/object/apply:pymdownx.slugs.slugify {kwds: {case: lower}}
+
+nav:
+  - Overview: index.md
+  - Tutorial: tutorial.md
+  - How-to guides:
+      - how-to/rolling-restart.md
+      - how-to/sweeps.md
+      - how-to/tuning.md
+      - how-to/measure.md
+      - how-to/explore.md
+      - how-to/lab.md
+      - how-to/testing.md
+      - how-to/agents.md
+      - how-to/observe.md
+      - how-to/containers.md
+      - how-to/dask.md
+      - how-to/backup.md
+      - how-to/recovery.md
+  - Explanation:
+      - explanation/swim.md
+      - explanation/accuracy.md
+      - explanation/architecture.md
+      - explanation/server-design.md
+      - explanation/safe-rules.md
+      - explanation/scale.md
+      - explanation/speed.md
+      - explanation/starved-members.md
+      - explanation/compared.md
+      - explanation/reproduction.md
+  - Reference:
+      - reference/commands.md
+      - reference/scenarios.md
+      - reference/backends.md
+      - reference/networks.md
+      - reference/results.md
+      - reference/reports.md
+      - reference/output-files.md
+      - reference/records.md
+      - reference/journals.md
+      - reference/settings.md
+      - reference/addresses.md
+      - reference/metrics.md
+      - reference/warnings.md
+      - reference/nomad-api.md
+      - reference/access.md
+      - reference/jobs.md
+      - reference/lists.md
+      - reference/http-limits.md
+      - reference/conformance.md
+      - reference/glossary.md

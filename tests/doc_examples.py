@@ -1,0 +1,89 @@
+"""Run the commands that a page of the manual shows, and compare their output with the page.
+
+A `console` block holds one command after `$ `, followed by its standard output. If that is just
+`…`, the output varies and only the exit status is checked. A `yaml` block that starts with
+`# NAME.yaml` is a file that the reader saves.
+
+After changing what the program prints, update the pages with `python -m tests.doc_examples`.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import subprocess
+import sys
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+ROOT = Path(__file__).resolve().parent.parent
+PAGES = ("README.md", "docs/tutorial.md", "docs/how-to/rolling-restart.md")
+VARIES = "…\n"
+_CONSOLE = re.compile(r"^```console\n\$ (.+)\n((?s:.*?))^```", re.MULTILINE)
+_FILE = re.compile(r"^```yaml\n(# (\S+\.yaml)\n(?s:.*?))^```", re.MULTILINE)
+_REAL_TIME = re.compile(r"(?<=simulated in ).+")
+
+
+class Example(NamedTuple):
+    page: str
+    command: str
+    output: str
+
+    @property
+    def is_slow(self) -> bool:
+        return any(word in self.command for word in (" sweep ", "--on live", "--seeds"))
+
+    @property
+    def status(self) -> int:
+        """The exit status that the output on the page implies."""
+        return int("FAILED" in self.output)
+
+
+def examples(page: str) -> list[Example]:
+    return [Example(page, *found) for found in _CONSOLE.findall((ROOT / page).read_text())]
+
+
+def run(page: str, command: str, directory: Path) -> subprocess.CompletedProcess[str]:
+    """Run a command in a directory that holds the files of its page."""
+    for content, name in _FILE.findall((ROOT / page).read_text()):
+        (directory / name).write_text(content)
+    return subprocess.run(
+        [sys.executable, "-m", *shlex.split(command)],
+        cwd=directory,
+        env={**os.environ, "COLUMNS": "80", "XDG_CACHE_HOME": str(directory / "cache")},
+        capture_output=True,
+        text=True,
+        timeout=600,
+    )
+
+
+def comparable(output: str) -> list[str]:
+    """Return the lines of an output without the real time that the run took."""
+    return [line.rstrip() for line in _REAL_TIME.sub("", output).splitlines()]
+
+
+def update(page: str) -> None:
+    """Replace each outdated output on a page with the current one."""
+
+    def current(block: re.Match[str]) -> str:
+        command, shown = block.groups()
+        if shown == VARIES:
+            return block[0]
+        with TemporaryDirectory() as directory:
+            done = run(page, command, Path(directory))
+        if not done.stdout:
+            sys.exit(f"{page}: {command}: {done.stderr}")
+        if comparable(done.stdout) == comparable(shown):
+            return block[0]
+        output = "".join(f"{line.rstrip()}\n" for line in done.stdout.splitlines())
+        return f"```console\n$ {command}\n{output}```"
+
+    updated = _CONSOLE.sub(current, (ROOT / page).read_text())
+    (ROOT / page).write_text(updated)
+
+
+if __name__ == "__main__":
+    for name in sys.argv[1:] or PAGES:
+        update(name)

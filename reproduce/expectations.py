@@ -264,7 +264,7 @@ def _tuning() -> list[Expectation]:
         ),
         Expectation(
             "rapid-flapping",
-            "1 % of 1,000 lose inbound traffic, 20 s on and off: fraction of cycles with changed views",
+            "1 % of 1,000 lose inbound traffic, 20 s on and off: cycles with changed views",
             f"{rapid}, fig. 9",
             "all: the views oscillate",
             Band(1, 1),

@@ -334,7 +334,7 @@ async def test_a_message_longer_than_allowed_is_cut_off() -> None:
         guest = await guest_of(made)
         await guest.stream.send_all(encode_request(ENTRY, 2))
         await guest.until_closed()
-        assert "more than 500 bytes" in str(made.log.lines[0].pairs["error"])
+        assert "exceeds 500 bytes" in str(made.log.lines[0].pairs["error"])
 
 
 # --- TLS ------------------------------------------------------------------------------------------

@@ -116,7 +116,7 @@ async def test_an_upload_without_end_is_refused_early(monkeypatch: pytest.Monkey
     keeper = Keeper()
     error = await refusal(keeper, RESTORE)
     assert str(error) == "a snapshot must not exceed 1000000 bytes"
-    assert "more than 1000000 bytes" in str(await refusal(keeper, SAVE))
+    assert "larger than 1000000 bytes" in str(await refusal(keeper, SAVE))
     assert keeper.asked == [SAVE]
 
 

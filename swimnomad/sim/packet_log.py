@@ -1,30 +1,29 @@
-"""What was sent in the last seconds of a simulation, to explain what came of it.
+"""A log of recently sent packets, used to explain the events of a simulation.
 
-Noting a packet must cost hardly anything, since there are many and few that anybody asks about.
-When it will arrive is known as it leaves; if that turns out wrong, the network corrects it.
+Logging must be cheap, because there are many packets and few are ever looked up. The arrival time
+is recorded when a packet is sent; the network corrects it later if necessary.
 """
 
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
 from operator import itemgetter
-from typing import Final, Literal
+from typing import Literal
 
 from swimnomad.base.names import Address
-from swimnomad.base.native import find_native
 
 Way = Literal["datagram", "request", "answer"]
-"""How it travelled: by itself, or on a connection, from who opened it or back."""
+"""How a packet travelled: by UDP, or by TCP from the caller or back to it."""
 
 SentPacket = tuple[int, float, Address, Address, bytes, float | None, Way]
-"""A datagram, or what was written to a connection at one time: its number, when it was sent, from
-and to which machine, its bytes, when it arrived (None if it was lost), and how."""
+"""A datagram or a single TCP write: number, send time, source, destination, data, arrival time
+(None if lost) and transport."""
 
 _sent = itemgetter(1)
 
 
 class PacketLog:
-    """Packets in the order of sending, numbered from 0. `_packet_log.c` has the same in C."""
+    """Packets in the order they were sent, numbered from 0."""
 
     def __init__(self) -> None:
         self._packets: list[SentPacket] = []
@@ -34,25 +33,25 @@ class PacketLog:
     def note(
         self, sent: float, source: Address, to: Address, data: bytes, at: float | None, way: Way
     ) -> int:
-        """Add a packet that leaves and will arrive `at` a time, or never; return its number."""
+        """Add a packet that arrives at time `at` (None if lost) and return its number."""
         number = self._forgotten + len(self._packets)
         self._packets.append((number, sent, source, to, data, at, way))
         return number
 
     def correct(self, number: int, arrived: float | None) -> None:
-        """A packet arrives at another time, or never. It may be forgotten already."""
+        """Update a packet's arrival time, unless the packet has already been discarded."""
         place = number - self._forgotten
         if 0 <= place < len(self._packets):
             packet = self._packets[place]
             self._packets[place] = (*packet[:5], arrived, packet[6])
 
     def between(self, start: float, end: float) -> list[SentPacket]:
-        """The packets that left in some seconds, both ends included."""
+        """Return the packets sent between `start` and `end`, inclusive."""
         first = bisect_left(self._packets, start, key=_sent)
         return self._packets[first : bisect_right(self._packets, end, first, key=_sent)]
 
     def take(self, start: float, end: float, machines: set[Address]) -> list[SentPacket]:
-        """Those of them from or to some machines, but none that was taken before."""
+        """Return the packets from or to `machines` in a time range, each at most once."""
         found = [
             packet
             for packet in self.between(start, end)
@@ -62,16 +61,8 @@ class PacketLog:
         return found
 
     def forget(self, before: float) -> None:
-        """Drop what is older than a time."""
+        """Discard the packets sent before the given time."""
         count = bisect_left(self._packets, before, key=_sent)
         del self._packets[:count]
         self._forgotten += count
         self._taken = {number for number in self._taken if number >= self._forgotten}
-
-
-NativePacketLog: Final[type[PacketLog] | None] = find_native("sim._packet_log", "PacketLog")
-
-
-def new_packet_log() -> PacketLog:
-    """An empty log."""
-    return (NativePacketLog or PacketLog)()

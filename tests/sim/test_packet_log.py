@@ -1,19 +1,16 @@
-"""The log of a simulation's last packets, in Python and in C."""
-
-import random
-import sys
+"""The log of a simulation's last packets."""
 
 import pytest
 
 from swimnomad.base.names import Address
-from swimnomad.sim.packet_log import NativePacketLog, PacketLog
+from swimnomad.sim.packet_log import PacketLog
 
 A, B, C = (Address(f"10.0.0.{number}", 4648) for number in (1, 2, 3))
 
 
-@pytest.fixture(params=["python", pytest.param("c", marks=pytest.mark.needs("compiler"))])
-def log(request):
-    return (PacketLog if request.param == "python" else NativePacketLog)()
+@pytest.fixture
+def log():
+    return PacketLog()
 
 
 def note(log, *ends):
@@ -44,31 +41,3 @@ def test_the_last_correction_counts_and_only_for_its_packet(log):
     for number, arrived in ((0, 7.0), (1, 1.5), (1, None), (2, 2.7), (4, 7.0)):
         log.correct(number, arrived)
     assert [packet[5] for packet in log.between(0, 9)] == [None, 2.7, 3.1]
-
-
-def test_nothing_is_held_of_forgotten_packets(log):
-    held = Address("10.0.0.9", 1), bytes(100_000)
-    before = list(map(sys.getrefcount, held))
-    log.note(0.0, held[0], held[0], held[1], None, "request")
-    assert log.take(0, 1, {held[0]}) == log.between(0, 1)
-    log.forget(1)
-    assert list(map(sys.getrefcount, held)) == before
-
-
-@pytest.mark.needs("compiler")
-def test_logs_in_c_and_in_python_are_the_same():
-    rng, both, now = random.Random(1), (PacketLog(), NativePacketLog()), 0.0
-    for step in range(5000):
-        now += rng.choice((0, 0.25))
-        data = rng.randbytes(rng.choice((0, 1, 90, 2048, 2049)))
-        past, arrived = now - rng.randrange(40) / 4, rng.choice((None, now + 1))
-        call, *given = rng.choice(
-            [
-                *[("note", now, *rng.sample((A, B, C), 2), data, arrived, "answer")] * 4,
-                ("correct", step // 2 - rng.randint(-50, 100), arrived),
-                ("between", past, past + 2),
-                ("take", past, now, {rng.choice((A, B, C))}),
-                ("forget", past),
-            ]
-        )
-        assert getattr(both[0], call)(*given) == getattr(both[1], call)(*given)

@@ -9,7 +9,7 @@ from swimnomad.protocol.swim.effects import SendDatagram
 from swimnomad.protocol.swim.inputs import DatagramReceived
 from swimnomad.sim.host import DATAGRAM_OVERHEAD_BYTES, RECEIVE_BUFFER_BYTES
 from swimnomad.sim.network import Link
-from swimnomad.sim.packet_log import new_packet_log
+from swimnomad.sim.packet_log import PacketLog
 from swimnomad.sim.world import World
 from tests.sim.sim_toys import Command, Toy, two_hosts
 
@@ -35,7 +35,7 @@ def test_a_datagram_arrives_after_the_latency_of_the_link() -> None:
 def test_the_log_tells_apart_what_became_of_equal_datagrams() -> None:
     world = World(1)
     world.network.default_link = constant(0.25)
-    log = world.network.log = new_packet_log()
+    log = world.network.log = PacketLog()
     a, _, b, _ = two_hosts(world)
     for change in (
         lambda: None,

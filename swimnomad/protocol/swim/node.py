@@ -60,7 +60,7 @@ from swimnomad.protocol.swim.probe import Prober
 from swimnomad.protocol.swim.pushpull import Exchanger
 from swimnomad.protocol.swim.relays import Relays, reply_address
 from swimnomad.protocol.swim.remarks import BroadcastsDropped, NoteRemark, PublicWithoutKey
-from swimnomad.protocol.swim.sent_kinds import SentCounts, counters_of, new_sent_counts
+from swimnomad.protocol.swim.sent_kinds import SentCounts, counters_of
 from swimnomad.protocol.swim.streams import Streams
 from swimnomad.protocol.swim.timers import (
     GossipTick,
@@ -259,7 +259,7 @@ class SwimNode:
 
     def count_kinds(self, counts: SentCounts | None = None) -> None:
         """Count sent messages by kind from now on; several nodes may share `counts`."""
-        self._context.sent = counts or new_sent_counts()
+        self._context.sent = counts or SentCounts()
 
     def open_datagram(self, data: bytes) -> tuple[bytes, ...]:
         """The messages in a datagram of this node's pool, not decoded; none if it is not."""

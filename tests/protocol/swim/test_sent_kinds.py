@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import random
-
 import pytest
 
 from swimnomad.protocol.swim.datagrams import USER_PREFIX
 from swimnomad.protocol.swim.effects import OpenStream, SendDatagram
 from swimnomad.protocol.swim.inputs import SendUserMessage
-from swimnomad.protocol.swim.sent_kinds import NAMES, NativeSentCounts, SentCounts
+from swimnomad.protocol.swim.sent_kinds import NAMES, SentCounts
 from swimnomad.protocol.swim.timers import ProbeTick, ProbeTimeout, PushPullTick
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.compound import make_compound
@@ -17,9 +15,9 @@ from swimnomad.protocol.wire.messages import Alive, Nack, Ping, Suspect
 from tests.protocol.swim.swim_support import PEER, rig_with
 
 
-@pytest.fixture(params=["python", pytest.param("c", marks=pytest.mark.needs("compiler"))])
-def counts(request):
-    return (SentCounts if request.param == "python" else NativeSentCounts)(NAMES)
+@pytest.fixture
+def counts():
+    return SentCounts()
 
 
 def test_nothing_is_counted_unless_somebody_asks() -> None:
@@ -78,12 +76,6 @@ def test_shared_bytes_go_by_length_and_none_is_lost_however_many_datagrams_wait(
     assert counts.kinds() == {}
 
 
-def test_terabytes_are_shared_out_as_well(counts) -> None:
-    parts = [bytes(3 << 20), b"\x03" * (1 << 20)]
-    counts.add_datagram(b"\x07", 4 << 50, parts)
-    assert counts.take() == {"ping": (1, 3 << 50), "suspect": (1, 1 << 50)}
-
-
 def test_what_is_no_message_is_refused(counts) -> None:
     for wrong in (b"", b"\x0e", b"\xff"):
         with pytest.raises(IndexError):
@@ -92,23 +84,3 @@ def test_what_is_no_message_is_refused(counts) -> None:
             counts.add_datagram(b"\x07", 1, [wrong, wrong])
     with pytest.raises(IndexError):
         counts.add(len(NAMES), 1)
-
-
-@pytest.mark.needs("compiler")
-def test_counts_in_c_and_in_python_are_the_same() -> None:
-    rng, both = random.Random(1), (SentCounts(NAMES), NativeSentCounts(NAMES))
-    for _ in range(3000):
-        parts = [
-            bytes([rng.choice((0, 1, 2, 3, 4, 5, 8, 11))]) * rng.randint(1, 99)
-            for _ in range(rng.randint(1, 4))
-        ]
-        call, *given = rng.choice(
-            [
-                *[("add_datagram", parts[0], rng.randint(1, 1400), parts)] * 5,
-                ("add_datagram", parts[0], rng.randint(1, 1400), None),
-                ("add", rng.choice((6, 13)), rng.randint(1, 9999)),
-                ("kinds",),
-                ("take",),
-            ]
-        )
-        assert getattr(both[0], call)(*given) == getattr(both[1], call)(*given)

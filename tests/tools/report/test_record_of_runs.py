@@ -73,15 +73,6 @@ def of(record, kind):
     return [line for line in record.lines if isinstance(line, kind)]
 
 
-@pytest.mark.needs("compiler")
-def test_the_record_is_the_same_without_the_modules_in_c(run, monkeypatch):
-    _, in_c = run(CUT)
-    monkeypatch.setattr("swimnomad.sim.packet_log.NativePacketLog", None)
-    monkeypatch.setattr("swimnomad.protocol.swim.sent_kinds.NativeSentCounts", None)
-    assert of(in_c, MessageLine)
-    assert run(CUT)[1].lines == in_c.lines
-
-
 def test_a_frozen_leader_and_how_close_it_came(run):
     result, record = run(FROZEN)
     names = record.names

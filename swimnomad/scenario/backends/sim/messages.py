@@ -13,7 +13,7 @@ from swimnomad.base.names import Address, Value
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.scenario.backends.shared.message_texts import describe_message, describe_raw
 from swimnomad.scenario.runtime.observer import PacketsCaptured, RunObserver, ShownPacket
-from swimnomad.sim.packet_log import Way, new_packet_log
+from swimnomad.sim.packet_log import PacketLog, Way
 from swimnomad.sim.world import World
 
 SMALL = 12
@@ -73,7 +73,7 @@ class SimMessages:
         self._observer = observer
         self._names = names
         self._nodes = nodes
-        self._log = world.network.log = new_packet_log()
+        self._log = world.network.log = PacketLog()
         self._windows: list[_Window] = []
         self._whole = 0
         """Number of windows so far that show the packets of all nodes."""

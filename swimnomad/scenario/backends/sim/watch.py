@@ -13,7 +13,7 @@ from swimnomad.protocol.serf.events import (
 from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.events import HealthChanged, NodeRecovered, NodeSuspected, SelfRefuted
 from swimnomad.protocol.swim.node import SwimNode
-from swimnomad.protocol.swim.sent_kinds import new_sent_counts
+from swimnomad.protocol.swim.sent_kinds import SentCounts
 from swimnomad.scenario.backends.sim.events import SEEN, Handler
 from swimnomad.scenario.backends.sim.messages import SimMessages
 from swimnomad.scenario.runtime.observer import (
@@ -50,7 +50,7 @@ class SimWatch:
         """The SWIM layer of each node's most recent process."""
         self.messages = SimMessages(world, observer, names, self._nodes)
         self._messages_due = MESSAGES_INTERVAL
-        self._sent = new_sent_counts()
+        self._sent = SentCounts()
         """Traffic since the previous sample."""
         self._suspected: set[str] = set()
         """Members whose current suspicion has already been explained with packets."""

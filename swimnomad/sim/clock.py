@@ -1,8 +1,7 @@
-"""A machine's own clock: what it shows while world time passes, and when it will show something.
+"""A host's local clock, and conversion between local and simulated time.
 
-It may run fast or slow, jump ahead, or stand still for a while; it never goes back, as the
-monotonic clocks that processes take their timeouts from never do. A wish to set it back by some
-seconds makes it stand until the world has caught up.
+The clock can run fast or slow, jump forward or stall. Like the monotonic clock that real processes
+use for timeouts, it never goes backwards: a negative jump stalls it for that many seconds instead.
 """
 
 from __future__ import annotations
@@ -15,48 +14,48 @@ JUMP_MAX = 86_400.0
 
 
 class Clock:
-    """Shows `own` seconds since the world began; all other times here are the world's."""
+    """A local clock. `own` values are local time; all other times are simulated time."""
 
     __slots__ = ("_base", "_own_base", "rate")
 
     def __init__(self) -> None:
         self.rate = 1.0
-        """Own seconds that pass in one of the world."""
+        """Local seconds per simulated second."""
         self._base = 0.0
         self._own_base = 0.0
 
     def own(self, now: float) -> float:
-        """What it shows at `now`."""
+        """Convert simulated time to local time."""
         return self._own_base + max(now - self._base, 0.0) * self.rate
 
     def world(self, own: float) -> float:
-        """When it shows, or showed, `own`."""
+        """Convert local time to simulated time."""
         return self._base + (own - self._own_base) / self.rate
 
     def set_rate(self, rate: float, now: float) -> None:
-        """Let it run fast or slow from now on.
+        """Change the clock rate from `now` on.
 
         Raises:
-            UsageError: If the rate is not `RATE_MIN` to `RATE_MAX`.
+            UsageError: If the rate is outside `RATE_MIN` to `RATE_MAX`.
         """
         if not RATE_MIN <= rate <= RATE_MAX:
-            raise UsageError(f"a clock's rate must be {RATE_MIN:g} to {RATE_MAX:g}, not {rate:g}")
+            raise UsageError(f"clock rate must be {RATE_MIN:g} to {RATE_MAX:g}, got {rate:g}")
         self._own_base = self.own(now)
-        self._base = max(now, self._base)  # one that stands stands on
+        self._base = max(now, self._base)  # a stalled clock stays stalled
         self.rate = rate
 
     def jump(self, seconds: float, now: float) -> None:
-        """Show `seconds` more at once; below 0, stand still until that much less is right.
+        """Move the clock forward by `seconds`, or stall it if `seconds` is negative.
 
         Raises:
-            UsageError: If it is more than a day either way.
+            UsageError: If the jump exceeds one day in either direction.
         """
         if not -JUMP_MAX <= seconds <= JUMP_MAX:
-            raise UsageError(f"a clock jumps -{JUMP_MAX:g} to {JUMP_MAX:g} s, not {seconds:g}")
+            raise UsageError(f"clock jump must be -{JUMP_MAX:g} to {JUMP_MAX:g} s, got {seconds:g}")
         self._own_base = self.own(now)
-        standing = max(self._base - now, 0.0)
+        stalled = max(self._base - now, 0.0)
         if seconds >= 0:
             self._own_base += seconds
-            self._base = now + standing
+            self._base = now + stalled
         else:
-            self._base = now + standing - seconds / self.rate
+            self._base = now + stalled - seconds / self.rate

@@ -1,4 +1,4 @@
-"""A cluster in a simulated world, started from nothing: every node boots alone and joins."""
+"""A simulated cluster, whose nodes boot individually and then join."""
 
 from __future__ import annotations
 
@@ -34,17 +34,17 @@ from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
 
 BOOT_SPACING = 0.01
-"""Seconds between the boots of two nodes, so that they are not in step."""
+"""Seconds between node boots, so that their timers are not synchronised."""
 JOIN_RETRY_INTERVAL = 2.0
-"""Seconds until a node whose first join reached nobody tries again."""
+"""Seconds before a node retries a failed initial join."""
 
 
 class NodeSpec(Value, frozen=True):
-    """What a node is to be: its short name, its region, and the profile it runs.
+    """A node's short name, region and profile.
 
-    `expect` is how many servers its region begins with (`bootstrap_expect`), if it runs Raft; 0 for
-    one that joins a region which has a leader. The cluster fills in the rest when it boots such a
-    server: the address of its machine, the id on its disk, and the version of Raft's protocol.
+    `expect` is the Raft `bootstrap_expect` value, or 0 for a server that joins a region with a
+    leader. When it boots a Raft server, the cluster fills in the host address, the stored node ID
+    and the Raft protocol version.
     """
 
     name: str
@@ -58,14 +58,14 @@ class NodeSpec(Value, frozen=True):
 
     @property
     def member_name(self) -> str:
-        """The name the others know it by."""
+        """The node's name in member lists."""
         return f"{self.name}.{self.region}"
 
 
 def node_names(sizes: Mapping[str, int]) -> dict[str, str]:
-    """Short names and regions of a cluster's nodes, in order of boot.
+    """Map the short name of each node to its region, in boot order.
 
-    One region's nodes are named `node-1` and so on, several regions' `<region>-1`.
+    Nodes are named `node-1` and so on, or `<region>-1` if there are several regions.
     """
     return {
         f"{region if len(sizes) > 1 else 'node'}-{number}": region
@@ -75,22 +75,20 @@ def node_names(sizes: Mapping[str, int]) -> dict[str, str]:
 
 
 class GossipCore(Core, Protocol):
-    """A core whose Serf layer can be looked at."""
+    """A core that exposes its Serf layer."""
 
     @property
-    def serf(self) -> SerfNode:
-        """The Serf layer."""
-        ...
+    def serf(self) -> SerfNode: ...
 
 
 CoreFactory = Callable[[NodeSpec, random.Random], GossipCore]
-"""Makes the core of a node that boots; the generator is the node's own."""
+"""Factory for the core of a booting node, given that node's random generator."""
 
 
 def nomad_core(spec: NodeSpec, rng: random.Random) -> GossipCore:
-    """The stack of a Nomad server with default settings, but for coordinates.
+    """Create a Nomad server core with default settings and coordinates disabled.
 
-    Nothing in a simulation needs them, and they would change what recorded seeds repeat.
+    Simulations do not use coordinates, and enabling them would change the runs of recorded seeds.
     """
     config = AgentConfig(
         name=spec.name,
@@ -103,21 +101,21 @@ def nomad_core(spec: NodeSpec, rng: random.Random) -> GossipCore:
 
 
 def server_settings(spec: NodeSpec) -> ServerConfig:
-    """What a simulated server is configured with."""
+    """Return the server configuration for a simulated node."""
     return ServerConfig(
         enabled=True, bootstrap_expect=spec.expect, raft_protocol=spec.raft_protocol
     )
 
 
 def node_id_of(spec: NodeSpec, rng: random.Random) -> str:
-    """The id that a server kept, else one that differs by node and repeats by seed."""
-    # Drawn in any case, as a replay does.
+    """Return the server's stored node ID, or generate one from the seed."""
+    # Always consume the random bits, because a replay does too.
     drawn = f"{rng.getrandbits(NODE_ID_BITS):032x}"
     return spec.node_id or drawn
 
 
 class SimCluster:
-    """Nodes by short name on a `World`; commands go in, outcomes and members can be read."""
+    """A set of named nodes in a `World`, with methods to command and inspect them."""
 
     def __init__(
         self,
@@ -125,22 +123,22 @@ class SimCluster:
         make_core: CoreFactory = nomad_core,
         raft: RaftSettings | None = None,
     ) -> None:
-        """Begin without nodes.
+        """Create an empty cluster.
 
         Args:
-            world: Where they will run.
-            make_core: Makes their gossip cores.
-            raft: What all servers have in common; None: they run gossip alone.
+            world: The world in which the nodes run.
+            make_core: Factory for gossip cores.
+            raft: Raft settings for all servers, or None to run gossip only.
         """
         self.world = world
         self.servers = None if raft is None else Servers(world, raft, self._force_leave, self.stop)
-        """What runs Raft; None if nothing does."""
+        """The Raft servers, or None in a gossip-only cluster."""
         self.specs: dict[str, NodeSpec] = {}
         self._make_core = make_core
         self._cores: dict[str, GossipCore] = {}
         self._snapshots: dict[str, PoolSnapshot] = {}
         self._node_ids: dict[str, str] = {}
-        """Node to the id on its disk, if it runs Raft."""
+        """Stored node ID of each Raft server, by node name."""
         self._operation: Operation = 0
         self._outcomes: dict[Operation, Event] = {}
         self._waiting: dict[Operation, Callable[[Event], None] | None] = {}
@@ -148,15 +146,15 @@ class SimCluster:
 
     @collected_rarely()
     def build(self, sizes: Mapping[str, int], profile: str, scale: float = 1.0) -> list[str]:
-        """Boot nodes a moment apart and let each join the first of all.
+        """Boot nodes in quick succession and have each join the first one.
 
         Args:
-            sizes: Region to number of nodes.
-            profile: Name of a profile.
-            scale: Factor on all its durations.
+            sizes: Number of nodes per region.
+            profile: Profile name.
+            scale: Multiplier for all durations of the profile.
 
         Returns:
-            The names, in order of boot.
+            The node names, in boot order.
         """
         names = node_names(sizes)
         first = next(iter(names), "")
@@ -169,7 +167,7 @@ class SimCluster:
     def build_converged(
         self, sizes: Mapping[str, int], profile: str, scale: float = 1.0
     ) -> list[str]:
-        """Boot nodes that know each other already; arguments and result as of `build`."""
+        """Like `build`, but start with complete member lists instead of joining."""
         names = node_names(sizes)
         for name, region in names.items():
             self.start(NodeSpec(name, region, profile, scale, self._expected(sizes[region])))
@@ -180,9 +178,9 @@ class SimCluster:
         return size if self.servers is not None else 0
 
     def start(self, spec: NodeSpec, join: Sequence[str] = (), copy_of: str = "") -> None:
-        """Boot a new node; it keeps trying to join until somebody in `join` answers.
+        """Boot a new node, which retries joining until a node in `join` responds.
 
-        With `copy_of` it begins with a copy of that server's disk, its node id included.
+        With `copy_of`, it starts with a copy of that server's disk, including the node ID.
         """
         self.world.add_host(spec.name, spec.region)
         self.specs[spec.name] = spec
@@ -192,7 +190,7 @@ class SimCluster:
         self._boot(spec.name, tuple(join))
 
     def kill(self, name: str) -> None:
-        """End a node's process at once."""
+        """Kill a node's process immediately."""
         host = self.host(name)
         self._remember(name)
         if self.servers is not None:
@@ -201,10 +199,10 @@ class SimCluster:
         del self._cores[name]
 
     def leave(self, name: str, done: Callable[[], None]) -> None:
-        """Let a node leave the pool, and Raft if it takes part; it runs on until `stop`.
+        """Make a node leave the gossip pool and Raft; it keeps running until `stop`.
 
-        `done` is called when the process may end, and not at all if it ends before. It must only
-        schedule things.
+        `done` is called once the process may exit, unless it has already died. The callback must
+        only schedule actions.
         """
         command = partial(self.command, name)
         if server := self.server(name):
@@ -213,7 +211,7 @@ class SimCluster:
             command(Leave, lambda _: done())
 
     def stop(self, name: str) -> None:
-        """Shut a node down in good order, as an agent does after it has left."""
+        """Shut a node down gracefully, as an agent does after leaving."""
         self._remember(name)
         if self.servers is not None:
             self.servers.end(name, in_good_order=True)
@@ -226,14 +224,14 @@ class SimCluster:
         """Boot a dead node again with a new core.
 
         Args:
-            name: The node.
-            same_data: It has its Raft log, if there is one, and its snapshot of the pool, with
-                which it rejoins the members that it knew.
-            new_address: It comes back at another address.
-            join: Names of nodes it is configured to join.
+            name: Node name.
+            same_data: Keep the Raft log and the Serf snapshot, from which the node rejoins the
+                members it knew.
+            new_address: Restart at a different address.
+            join: Names of the nodes to join.
 
         Raises:
-            UsageError: Its disk holds what a server must not start with.
+            UsageError: If the data on the node's disk is unusable.
         """
         host = self.host(name)
         if new_address:
@@ -251,9 +249,9 @@ class SimCluster:
         make: Callable[[Operation], Value],
         then: Callable[[Event], None] | None = None,
     ) -> Operation:
-        """Give a running node a command under a new operation number, and return that.
+        """Send a command to a running node and return its new operation number.
 
-        `then` is called with the outcome, maybe at once; so it must only schedule things.
+        `then` receives the outcome. It may be called synchronously, so it must only schedule work.
         """
         self._operation = operation = self._operation + 1
         self._waiting[operation] = then
@@ -261,49 +259,46 @@ class SimCluster:
         return operation
 
     def outcome(self, operation: Operation) -> Event | None:
-        """The event that finished an operation; None as long as it is under way."""
+        """Return the event that completed an operation, or None if it is still pending."""
         return self._outcomes.get(operation)
 
     def join_targets(self, names: Sequence[str]) -> tuple[JoinTarget, ...]:
-        """Where the named nodes are, for a `Join`."""
+        """Return the `Join` targets for the named nodes."""
         return tuple(
             JoinTarget(self.host(name).address, self.specs[name].member_name) for name in names
         )
 
     def host(self, name: str) -> Host:
-        """The machine of a node.
+        """Return a node's host.
 
         Raises:
             UsageError: If there is no such node.
         """
         if name not in self.world.hosts:
-            raise UsageError(f"there is no node {name!r}")
+            raise UsageError(f"unknown node {name!r}")
         return self.world.hosts[name]
 
     def core(self, name: str) -> GossipCore | None:
-        """The running core of a node."""
+        """Return a node's core, or None if the node is not running."""
         return self._cores.get(name)
 
     def server(self, name: str) -> SimServer | None:
-        """The server part of a running node: Raft, the replicated state, the leader's duties.
-
-        None if the node does not run, or the cluster runs gossip alone.
-        """
+        """Return a node's Raft server, or None if it is down or runs gossip only."""
         return None if self.servers is None else self.servers.get(name)
 
     def disk(self, name: str) -> Disk:
-        """The disk on which a node's server part keeps its log, for its faults.
+        """Return the disk that holds a node's Raft log, for fault injection.
 
         Raises:
-            UsageError: If there is no such node, or the cluster runs gossip alone.
+            UsageError: If the node is unknown or the cluster runs gossip only.
         """
         self.host(name)
         if self.servers is None:
-            raise UsageError("this cluster runs gossip alone, which needs no disk")
+            raise UsageError("this cluster runs gossip only, so its nodes have no disks")
         return self.servers.disk(name)
 
     def members(self, name: str) -> Mapping[str, Member]:
-        """What a running node knows of the others; empty for one that does not run."""
+        """Return a node's member list, which is empty if the node is not running."""
         core = self._cores.get(name)
         return core.serf.members if core else {}
 
@@ -354,7 +349,7 @@ class SimCluster:
                 then(event)
 
     def _remember(self, name: str) -> None:
-        """Bring the node's snapshot of the pool up to date."""
+        """Update the node's Serf snapshot."""
         serf = self._cores[name].serf
         snapshot = self._snapshots.setdefault(name, PoolSnapshot())
         snapshot.update(serf.members.values(), serf.ltimes)

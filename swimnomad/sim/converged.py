@@ -1,8 +1,8 @@
-"""Clusters that begin converged: everybody knows everybody, and nothing is left to tell.
+"""Clusters that start converged, with complete member lists and no pending broadcasts.
 
-Building a large cluster by joins costs far more than most questions asked of it. Here each node
-boots and receives the roster (`Converge`) at the same moment; names, addresses, metadata and the
-records of the layers above are shared by all, what a node may change is its own.
+Building a large cluster through joins costs far more than most experiments on it. Here all nodes
+boot and receive the roster (`Converge`) at the same instant. They share names, addresses, metadata
+and upper-layer records; each node has its own copy of the mutable state.
 """
 
 from __future__ import annotations
@@ -22,10 +22,10 @@ from swimnomad.sim.world import World
 
 
 def roster_of(hosts: Iterable[Host]) -> Roster:
-    """Everybody on these hosts, as each one's gossip layer describes itself.
+    """Build a roster from the local gossip entry of each host.
 
     Raises:
-        UsageError: If one of them does not run, or runs a core without a gossip layer.
+        UsageError: If a host is not running or its core has no gossip layer.
     """
     nodes: list[KnownNode] = []
     for host in hosts:
@@ -35,7 +35,7 @@ def roster_of(hosts: Iterable[Host]) -> Roster:
 
 
 def converge(hosts: Iterable[Host]) -> None:
-    """Make everybody know everybody, on hosts that were booted this very moment."""
+    """Give complete member lists to hosts that have just booted."""
     hosts = list(hosts)
     with _uncollected():
         known = Converge(roster_of(hosts))
@@ -44,7 +44,7 @@ def converge(hosts: Iterable[Host]) -> None:
 
 
 def boot_converged(world: World, cores: Mapping[str, Core]) -> None:
-    """Add a host for each core, by name, boot it, and make everybody know everybody."""
+    """Boot each core on a new host and give all of them complete member lists."""
     hosts = []
     for name, core in cores.items():
         host = world.add_host(name)
@@ -54,13 +54,13 @@ def boot_converged(world: World, cores: Mapping[str, Core]) -> None:
 
 
 def swim_nodes(world: World, size: int, profile: str = "lan", **settings: object) -> list[SwimNode]:
-    """`size` bare gossip nodes `node-1` … on a world, booted and converged.
+    """Boot a converged cluster of bare SWIM nodes named `node-1`, `node-2` and so on.
 
     Args:
-        world: Where they run.
-        size: How many.
-        profile: Name of a profile.
-        settings: Fields of `SwimConfig` that differ from it.
+        world: The world in which the nodes run.
+        size: Number of nodes.
+        profile: Profile name.
+        settings: `SwimConfig` fields that override the profile.
     """
     fields: dict[str, Any] = {**profile_settings(profile), **settings}
     nodes = {
@@ -73,7 +73,7 @@ def swim_nodes(world: World, size: int, profile: str = "lan", **settings: object
 
 @contextmanager
 def _uncollected() -> Iterator[None]:
-    """Millions of objects are made and none is garbage: looking for it would double the time."""
+    """Disable garbage collection, which would double the setup time and free nothing."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:

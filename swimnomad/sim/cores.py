@@ -1,4 +1,4 @@
-"""Where in a core the simulator finds its gossip layer; toys of tests have none."""
+"""Helpers that find a layer inside a core. Stub cores in tests have no gossip layer."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from swimnomad.protocol.swim.node import SwimNode
 
 
 def find_gossip_node(core: Core | None) -> SwimNode | None:
-    """The gossip layer of a `NomadCore`, a `SerfNode`, of what wraps one of them, or itself."""
+    """Return the `SwimNode` inside a possibly wrapped core, or None if it has none."""
     layer: Any = core
     for _ in range(3):
         if isinstance(layer, SwimNode):
@@ -21,26 +21,26 @@ def find_gossip_node(core: Core | None) -> SwimNode | None:
 
 
 def gossip_node(core: Core | None) -> SwimNode:
-    """The same for a core that must have one.
+    """Return the `SwimNode` inside a core.
 
     Raises:
-        UsageError: If it has none, or nothing runs.
+        UsageError: If `core` is None or has no gossip layer.
     """
     node = find_gossip_node(core)
     if node is None:
-        raise UsageError(f"a {type(core).__name__} has no gossip layer")
+        raise UsageError(f"{type(core).__name__} has no gossip layer")
     return node
 
 
 def nomad_core_of(core: Core) -> NomadCore:
-    """The core of a Nomad server, also if something watches it.
+    """Return the `NomadCore` inside a possibly wrapped core.
 
     Raises:
-        UsageError: If it is none.
+        UsageError: If the core is not a Nomad server.
     """
     inner: Any = core
     while inner is not None:
         if isinstance(inner, NomadCore):
             return inner
         inner = getattr(inner, "core", None)
-    raise UsageError(f"a {type(core).__name__} is no Nomad server, and only those run Raft")
+    raise UsageError(f"only Nomad servers run Raft, got {type(core).__name__}")

@@ -1,14 +1,14 @@
-"""A process that gets a small share of one processor, as a control group of Linux gives it.
+"""A process limited to a fraction of one CPU, as by a Linux cgroup.
 
-The kernel lets it run for a quota of each period and then stops it until the next one begins. As
-long as the quota lasts, the process is as quick as ever. What it does costs processor time; once it
-wants more than its share, work waits, and what it reads is older with every period.
+The kernel runs the process at full speed until it has used its quota, then throttles it until the
+next period. Every action costs CPU time. Once demand exceeds the quota, work queues up and the
+process falls further behind with each period.
 
-What waits does so in three places, which get turns, as goroutines do: timers that are due, streams,
-and the one socket for datagrams. So a process that is a minute behind with its datagrams still has
-its timers in time: it declares members dead whose answers it has not read yet.
+Work waits in three queues that are served round-robin, like goroutines: due timers, streams and
+the UDP socket. A process that is a minute behind on datagrams therefore still fires its timers on
+time, and declares members dead whose acks it has not read yet.
 
-The costs are those of a real Serf agent among 100: see `docs/explanation/starved-members.md`.
+Costs were measured on a Serf agent in a 100-node pool; see `docs/explanation/starved-members.md`.
 """
 
 from __future__ import annotations
@@ -21,29 +21,28 @@ from swimnomad.sim.starvation import Action
 from swimnomad.sim.traffic import Traffic
 
 WAKE = 0.00016
-"""Seconds of processor time to wake up when something comes and nothing was left to do."""
+"""CPU seconds to wake up from idle."""
 READ = 0.00004
-"""To read a datagram, or what a stream has brought."""
+"""CPU seconds to read a datagram or a chunk of a stream."""
 SEND = 0.00016
-"""To send a datagram, or to open a stream."""
+"""CPU seconds to send a datagram or open a stream."""
 FIRE = 0.00002
-"""For a timer, beside what it sends."""
+"""CPU seconds to fire a timer, excluding any sends."""
 COLLECTION = 0.0007
-"""For a garbage collection at least; on average twice as much."""
+"""Minimum CPU seconds for a garbage collection; the mean is twice this."""
 COLLECTION_EVERY = 16
-"""Datagrams from one collection to the next, on average: memberlist reads each into a new buffer of
-64 KiB."""
+"""Mean datagrams per garbage collection; memberlist reads each into a new 64 KiB buffer."""
 
 
 class LimitedProcess:
-    """The work of such a process, done as its share allows.
+    """The work queues of a CPU-limited process.
 
     Args:
-        schedule: The world's time.
-        rng: Source of the moment at which periods begin, and of garbage collections.
-        quota: Seconds that it may run in each period.
-        period: Seconds of a period.
-        traffic: What its host sends.
+        schedule: The simulation's schedule.
+        rng: Random generator for the period's phase and for garbage collections.
+        quota: CPU seconds available per period.
+        period: Period length in seconds.
+        traffic: The host's traffic counters.
     """
 
     def __init__(
@@ -67,30 +66,30 @@ class LimitedProcess:
         self._turns = deque((self._timers, self._others, self._datagrams))
         self._is_awake = False
         self.is_held = False
-        """Whether it does nothing, because the process is paused."""
+        """Whether work is suspended because the process is paused."""
 
     def add(self, action: Action) -> None:
-        """Something came that is no datagram and no timer of the gossip core."""
+        """Queue work other than a datagram or a gossip timer."""
         self._others.append(action)
         self._wake()
 
     def add_datagram(self, read: Action) -> None:
-        """A datagram came."""
+        """Queue the reading of a datagram."""
         self._datagrams.append(read)
         self._wake()
 
     def add_timer(self, fire: Action) -> None:
-        """A timer is due."""
+        """Queue a timer that is due."""
         self._timers.append(fire)
         self._wake()
 
-    def go_on(self) -> None:
-        """Hold no more."""
+    def resume(self) -> None:
+        """Resume processing after a pause."""
         self.is_held = False
         self._wake()
 
     def take_all(self) -> list[Action]:
-        """All that is left, which is now the caller's to do."""
+        """Remove and return all queued work."""
         left = [*self._timers, *self._others, *self._datagrams]
         for queue in self._turns:
             queue.clear()
@@ -102,12 +101,12 @@ class LimitedProcess:
             self._run(WAKE)
 
     def _run(self, cost: float) -> None:
-        """Use so much processor time, if need be in a later period, then do the next thing."""
+        """Spend `cost` CPU seconds, waiting for quota if necessary, then run the next item."""
         begin = self._schedule.now
         while self._next_period <= begin or self._left <= 0:
             begin = max(begin, self._next_period)
             self._next_period += self._period
-            # A thing once begun is finished; what it took beyond the quota is missing afterwards.
+            # Work is never interrupted; an overrun is deducted from the next quota.
             self._left = min(self._left, 0.0) + self._quota
         self._left -= cost
         self._schedule.at(begin + cost, self._do_next)

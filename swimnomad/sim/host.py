@@ -1,9 +1,9 @@
-"""A simulated machine that runs one core, carries out its effects and can be hit by faults.
+"""A simulated machine that runs one core, executes its effects and is subject to faults.
 
-The states of its process: not booted, running, paused (stopped by a signal: the system still takes
-datagrams and connections for it), dead. A paused process loses no timer; on resuming the overdue
-ones fire first, then comes what was queued: the order in which a real agent's loop wakes. Besides,
-a process may be starved, and the clock of its machine may not be the world's.
+Its process is not booted, running, paused or dead. While it is paused (SIGSTOP), the kernel still
+accepts datagrams and connections for it. On resume, overdue timers fire first and queued input
+follows, as in a real agent's event loop. A process can also be starved of CPU, and the host's
+clock can deviate from simulated time.
 """
 
 from __future__ import annotations
@@ -48,41 +48,41 @@ from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
 from swimnomad.sim.traffic import Traffic
 
 RECEIVE_BUFFER_BYTES = 425_984
-"""What Linux grants a UDP socket that asks for more than its default limit of 208 KiB."""
+"""Buffer size that Linux grants a UDP socket asking for more than the 208 KiB default limit."""
 DATAGRAM_OVERHEAD_BYTES = 768
-"""What the kernel's own book-keeping adds to each queued datagram."""
+"""Kernel bookkeeping overhead per queued datagram, in bytes."""
 DRIFT_MAX = 0.9
 DRIFT_INTERVAL_MIN = 0.001
 BACKLOG_MAX = 128
-"""Connections that wait to be accepted by a paused process."""
+"""Size of the accept backlog of a paused process."""
 
 Observer = Callable[[float, str, Event], None]
-"""Called with every event: time, name of the node, event. Must not call back into the world."""
+"""Event callback, given the time, node name and event. Must not call back into the world."""
 
 
 class Companion(Protocol):
-    """What else runs in a host's process; notified of what happens to the process."""
+    """A component that runs alongside the core and follows the process's lifecycle."""
 
     def resume(self) -> None:
-        """The process goes on; the gossip core has had what waited for it."""
+        """Continue after a pause; the gossip core has already received its queued input."""
         ...
 
-    def arm_anew(self) -> None:
-        """The machine's clock runs differently."""
+    def reschedule_timers(self) -> None:
+        """Reschedule all timers after a change to the host's clock."""
         ...
 
     def end(self) -> None:
-        """The process ends, and this with it."""
+        """Stop, because the process is exiting."""
         ...
 
 
 def core_seed(seed: int | str, name: str, boots: int) -> str:
-    """Seed of the generator for a host's next core; a restarted one does not repeat itself."""
+    """Return the random seed for a host's next core, which differs on every restart."""
     return f"{seed}/{name}/{boots}" if boots else f"{seed}/{name}"
 
 
 class Host:
-    """Drives one core after another (a restart brings a new one) at one address."""
+    """A machine that drives one core at a time; each restart creates a new core."""
 
     is_logged: ClassVar[bool] = True
     __slots__ = (
@@ -136,12 +136,12 @@ class Host:
         self.region = region
         self.faults = FaultTable()
         self.core: Core | None = None
-        """The core of the running process; after a kill None."""
+        """The core of the running process, or None if there is no process."""
         self.boots = 0
         self.is_paused = False
         self.streams: dict[Stream, StreamEnd] = {}
         self.companions: list[Companion] = []
-        """What runs beside the core, as long as the process does."""
+        """Components that run alongside the core for the lifetime of the process."""
         self.traffic = Traffic()
         self._schedule = schedule
         self._network = network
@@ -165,17 +165,17 @@ class Host:
 
     @property
     def is_starved(self) -> bool:
-        """Whether the process reads late."""
+        """Whether the process is starved or CPU-limited."""
         return self._late is not None
 
     @property
     def clock_time(self) -> float:
-        """What the machine's clock shows, in seconds since the world began."""
+        """The host's local time, in seconds since the simulation started."""
         now = self._schedule.now
         return now if self._clock is None else self._clock.own(now)
 
     def world_time(self, own: float) -> float:
-        """When the machine's clock shows `own`, in seconds of the world."""
+        """Convert the host's local time to simulated time."""
         return own if self._clock is None else self._clock.world(own)
 
     @property
@@ -184,11 +184,11 @@ class Host:
         return self.core is not None
 
     def boot(self, core: Core, incarnation: int = 1) -> None:
-        """Start a process around `core` at the host's address.
+        """Start a process that runs `core` at the host's address.
 
-        The journal can be replayed if the core drew from `World.rng_for` alone.
+        The journal is replayable only if the core takes all its randomness from `World.rng_for`.
         """
-        assert self.core is None, f"{self.name} runs already"
+        assert self.core is None, f"{self.name} is already running"
         self.core = core
         if self._journal is not None:
             recipe = recipe_of(core, core_seed(self._seed, self.name, self.boots))
@@ -199,21 +199,21 @@ class Host:
         self._let_ticks_rest(True)
 
     def kill(self) -> None:
-        """End the process at once; its connections are reset, it says nothing."""
-        assert self.core is not None, f"{self.name} does not run"
+        """Kill the process without notifying its peers, and reset its connections."""
+        assert self.core is not None, f"{self.name} is not running"
         self._note("kill")
         self._end()
 
     def stop(self) -> None:
-        """Let the core shut down, then end the process: what an agent does after leaving."""
+        """Shut the core down and end the process, as an agent does after leaving."""
         if self.core is not None:
             self.give(Shutdown())
             self._note("stop")
             self._end()
 
     def pause(self) -> None:
-        """Stop the process (SIGSTOP): its timers wait, what arrives is queued by the system."""
-        assert self.core is not None, f"{self.name} does not run"
+        """Pause the process (SIGSTOP): timers are deferred and the kernel queues input."""
+        assert self.core is not None, f"{self.name} is not running"
         if not self.is_paused:
             self._let_ticks_rest(False)
             self._note("pause")
@@ -222,7 +222,7 @@ class Host:
                 self._late.is_held = True
 
     def resume(self) -> None:
-        """Let the process go on (SIGCONT)."""
+        """Resume the process (SIGCONT)."""
         if not self.is_paused:
             return
         self._note("resume")
@@ -233,7 +233,7 @@ class Host:
         for read in left_over:
             read()
         if self._late is not None:
-            self._late.go_on()
+            self._late.resume()
         for setting, changes in overdue:
             if self._is_set(setting) and changes == self._timers.changes:
                 self._fire(setting)
@@ -244,16 +244,16 @@ class Host:
         self._let_ticks_rest(True)
 
     def starve(self, delay: Latency) -> None:
-        """Let the process read late: datagrams, streams and timers, each after a drawn delay.
+        """Delay the handling of each datagram, stream event and timer by a random time.
 
-        The order stays; what waits takes room in the same bounded buffer as for a paused process.
+        Order is preserved. Pending input fills the same bounded buffer as during a pause.
 
         Raises:
-            UsageError: If the process does not run, or the distribution is not allowed.
+            UsageError: If the process is not running or the distribution is invalid.
         """
         delay.validate("delay")
         if self.core is None:
-            raise UsageError(f"{self.name} does not run")
+            raise UsageError(f"{self.name} is not running")
         self.feed()
         self._let_ticks_rest(False)
         self._note("starve", delay=delay)
@@ -261,15 +261,15 @@ class Host:
         self._late.is_held = self.is_paused
 
     def limit_cpu(self, quota: float, period: float) -> None:
-        """Let the process run for `quota` seconds of each `period` at most.
+        """Limit the process to `quota` CPU seconds per `period`.
 
-        What waits takes room in the same bounded buffer as for a paused process.
+        Pending input fills the same bounded buffer as during a pause.
 
         Raises:
-            UsageError: If the process does not run.
+            UsageError: If the process is not running.
         """
         if self.core is None:
-            raise UsageError(f"{self.name} does not run")
+            raise UsageError(f"{self.name} is not running")
         self.feed()
         self._let_ticks_rest(False)
         self._note("limit-cpu", quota=quota, period=period)
@@ -277,7 +277,7 @@ class Host:
         self._late.is_held = self.is_paused
 
     def feed(self) -> None:
-        """Let a starved process read at once again, first of all what is waiting."""
+        """End starvation or a CPU limit and process the backlog."""
         if self._late is None:
             return
         self._note("feed")
@@ -291,80 +291,80 @@ class Host:
         self._let_ticks_rest(True)
 
     def set_clock_rate(self, rate: float) -> None:
-        """Let the machine's clock run fast (above 1) or slow from now on.
+        """Make the host's clock run fast (rate above 1) or slow.
 
         Raises:
-            UsageError: If no clock runs like that.
+            UsageError: If the rate is out of range.
         """
         self._own_clock().set_rate(rate, self._schedule.now)
         self._note("clock-rate", rate=rate)
-        self._drifts += 1  # It wanders no more.
-        self._arm_anew()
+        self._drifts += 1  # Cancels any drift in progress.
+        self._reschedule_timers()
 
     def jump_clock(self, seconds: float) -> None:
-        """Let the machine's clock jump ahead; below 0 it stands still until that much is made up.
+        """Move the host's clock forward, or stall it if `seconds` is negative.
 
         Raises:
-            UsageError: If it is more than a day.
+            UsageError: If the jump exceeds one day.
         """
         self._let_ticks_rest(False)
         self._own_clock().jump(seconds, self._schedule.now)
         self._note("clock-jump", seconds=seconds)
-        self._arm_anew()
+        self._reschedule_timers()
         self._let_ticks_rest(True)
 
     def drift_clock(self, deviation: float, interval: float) -> None:
-        """Let the clock's rate wander: a new one each `interval` seconds, within 1 ± `deviation`.
+        """Pick a random clock rate within 1 ± `deviation` every `interval` seconds.
 
         Raises:
-            UsageError: If it could come to a stand, or would wander without a pause.
+            UsageError: If the deviation is too large or the interval too short.
         """
         if not (0 <= deviation <= DRIFT_MAX and interval >= DRIFT_INTERVAL_MIN):
             raise UsageError(
-                f"a clock drifts by 0 to {DRIFT_MAX} at intervals of {DRIFT_INTERVAL_MIN} s and "
-                f"more, not by {deviation:g} at intervals of {interval:g} s"
+                f"clock drift must be 0 to {DRIFT_MAX} with an interval of at least "
+                f"{DRIFT_INTERVAL_MIN} s, got {deviation:g} every {interval:g} s"
             )
         self._note("clock-drift", deviation=deviation, interval=interval)
         self._drifts += 1
-        self._wander(deviation, interval, self._drifts)
+        self._drift(deviation, interval, self._drifts)
 
-    def _wander(self, deviation: float, interval: float, drift: int) -> None:
+    def _drift(self, deviation: float, interval: float, drift: int) -> None:
         if drift != self._drifts:
             return
         rate = 1.0 + self._own_rng().uniform(-deviation, deviation)
         self._own_clock().set_rate(rate, self._schedule.now)
-        self._arm_anew()
-        self._schedule.at(self._schedule.now + interval, self._wander, deviation, interval, drift)
+        self._reschedule_timers()
+        self._schedule.at(self._schedule.now + interval, self._drift, deviation, interval, drift)
 
     def move(self, address: Address) -> None:
-        """Take another address; only between two processes."""
-        assert self.core is None, f"{self.name} runs"
+        """Change the host's address while no process is running."""
+        assert self.core is None, f"{self.name} is still running"
         self.address = address
 
     def give(self, incoming: Value, not_before: float = 0.0) -> None:
-        """Give the core an input now and carry out what it asks for. A paused one is not asked.
+        """Pass an input to the core and execute its effects. Not called while paused.
 
-        `not_before` is what the machine's clock must show by now.
+        `not_before` is a lower bound on the local time that the core sees.
         """
         core = self.core
-        assert core is not None, f"{self.name} does not run"
+        assert core is not None, f"{self.name} is not running"
         now = own = self._schedule.now
         clock = None
         if self._clock is not None:
-            # Rounding could show less than before, or than the timer that has just fired.
+            # Rounding must not put the clock before its last reading or the timer that just fired.
             clock = own = self._own_now = max(self._clock.own(now), self._own_now, not_before)
         journal = self._journal
         if journal is not None:
             journal.input(now, self.name, incoming, clock)
         try:
-            effects: list[Any] = core.handle(incoming, own)  # told apart by class below
+            effects: list[Any] = core.handle(incoming, own)  # dispatched by type below
         except Exception as error:
-            error.add_note(f"node {self.name} at {now!r} s, given {incoming!r}"[:2000])
+            error.add_note(f"node {self.name} at {now!r} s, handling {incoming!r}"[:2000])
             raise
         if journal is not None:
             journal.effects(now, self.name, effects)
         for effect in effects:
-            # By class and not by match: this runs for every effect, and most are of these.
+            # Hot path: comparing types is faster than `match`. Common effects come first.
             kind = type(effect)
             if kind is SetTimer:
                 self._timers.set(effect, effect.at if clock is None else self.world_time(effect.at))
@@ -382,7 +382,7 @@ class Host:
                 self._carry_out_stream(effect)
 
     def receive_datagram(self, data: bytes, source: Address) -> None:
-        """Take a datagram from the network; empty ones are ignored, as memberlist does."""
+        """Receive a datagram from the network, ignoring empty ones as memberlist does."""
         if not data:
             return
         incoming = DatagramReceived(data, source)
@@ -396,42 +396,42 @@ class Host:
         traffic.datagrams_received += 1
         traffic.datagram_bytes_received += len(data)
         if must_wait:
-            self._put_off(incoming)
+            self._defer(incoming)
         else:
             self.give(incoming)
 
     def is_listening(self) -> bool:
-        """Whether connections are taken, if only by the system for a paused process."""
+        """Return whether the port is open; it stays open while the process is paused."""
         return self.core is not None
 
     def can_accept(self) -> bool:
-        """Whether the backlog has room."""
+        """Return whether the accept backlog has space."""
         return self.core is not None and self._inbox_connections < BACKLOG_MAX
 
     def next_inbound(self) -> Stream:
-        """Name for an accepted connection; never used again, not even after a restart."""
+        """Return an ID for an accepted connection, unique even across restarts."""
         self._inbound += 1
         return Stream(True, self._inbound)
 
     def receive_stream(self, incoming: StreamInput) -> None:
-        """Take what a connection has to report."""
+        """Deliver a connection event, or queue it if the process is paused or starved."""
         if self.core is None:
             return
         if self.is_paused or self._late is not None:
             self._inbox_connections += isinstance(incoming, StreamOpened)
-            self._put_off(incoming)
+            self._defer(incoming)
         else:
             self.give(incoming)
 
-    def _put_off(self, incoming: DatagramReceived | StreamInput) -> None:
-        """Let something that has arrived wait; its room in the buffer is taken."""
+    def _defer(self, incoming: DatagramReceived | StreamInput) -> None:
+        """Queue input for which buffer space has already been reserved."""
         if self.is_paused:
             self._inbox.append(incoming)
         else:
             self._read_in_time(incoming)
 
     def do_in_time(self, action: Action) -> None:
-        """Let the running process do what has come for it: at once, or late if it is starved."""
+        """Run an action in the process, immediately or, if it is starved, after a delay."""
         if self._late is None:
             action()
         else:
@@ -445,7 +445,7 @@ class Host:
             self.do_in_time(read)
 
     def _read(self, incoming: DatagramReceived | StreamInput) -> None:
-        """Let the core have what waited; its room is free again."""
+        """Pass queued input to the core and release its buffer space."""
         if isinstance(incoming, DatagramReceived):
             self._inbox_bytes -= len(incoming.data) + DATAGRAM_OVERHEAD_BYTES
         else:
@@ -453,9 +453,10 @@ class Host:
         self.give(incoming)
 
     def _let_ticks_rest(self, allowed: bool) -> None:
-        """Allow rest, or end it before something makes ticks late: a core minds late ticks.
+        """Allow or forbid skipping idle gossip ticks.
 
-        A paused or starved host may not rest, whatever else begins or ends.
+        The core reacts to late ticks, so skipping must end before a fault delays them, and it stays
+        off while the host is paused or starved.
         """
         if self.is_paused or self._late is not None:
             return
@@ -471,7 +472,7 @@ class Host:
         self.core = None
         self.is_paused = False
         if self._late is not None:
-            self._late.take_all()  # to nobody
+            self._late.take_all()  # discard the backlog
             self._late = None
         self._left_over.clear()
         self._timers.settings.clear()
@@ -510,17 +511,17 @@ class Host:
             self.give(TimerFired(setting.timer), setting.at)
 
     def _is_set(self, setting: SetTimer) -> bool:
-        """Whether a timer was neither replaced nor cancelled, and its process is not dead."""
+        """Return whether a timer is still pending: not replaced, cancelled or killed."""
         return self._timers.settings.get(setting.timer) is setting
 
-    def _arm_anew(self) -> None:
-        """The clock runs differently: every timer is due at another time of the world."""
+    def _reschedule_timers(self) -> None:
+        """Reschedule all timers after a change to the host's clock."""
         self._timers.changes += 1
         clock = self._own_clock()
         for setting in sorted(self._timers.settings.values(), key=lambda one: one.at):
             self._timers.set(setting, clock.world(setting.at))
         for companion in self.companions:
-            companion.arm_anew()
+            companion.reschedule_timers()
 
     def _own_clock(self) -> Clock:
         if self._clock is None:

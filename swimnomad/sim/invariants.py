@@ -1,50 +1,47 @@
-"""The promises of a cluster, checked after every step of every node of a simulated world.
+"""Cluster invariants, checked after every step of every simulated node.
 
-A step is one input handled by one core. After it only that node is looked at, and only what it
-holds that the step may have changed is compared with what it held before:
+A step is one input handled by one core. Only that node is checked afterwards, by comparing the
+state that the step could have changed with its previous value:
 
-    raises         no core raises, whatever it is given (commands may be refused by `UsageError`)
-    incarnation    as long as a node remembers a member, that member's incarnation never falls;
-                   its own entry is one of them
-    revival        a member that is dead or left comes back only by a higher incarnation, at
-                   whatever address
-    worsening      within an incarnation a member only worsens: alive, suspect, dead or left
-    limits         every queue and table is within its named limit
-    lamport        no Lamport clock goes back
-    side-lists     a Serf member is in the side list of its status and in no other
-    false-death    a member that was undisturbed is not declared dead
-    agreement      once nothing has disturbed anybody for long enough, all agree
+    raises         a core never raises on any input (but may reject a command with `UsageError`)
+    incarnation    a member's incarnation never decreases while the node remembers the member;
+                   this includes the node's own entry
+    revival        a dead or left member returns only with a higher incarnation, at any address
+    worsening      within an incarnation, state only moves from alive to suspect to dead or left
+    limits         every queue and table stays within its configured limit
+    lamport        Lamport clocks never go backwards
+    side-lists     a Serf member is in the side list for its status and in no other
+    false-death    an undisturbed member is never declared dead
+    agreement      membership converges once there has been no disturbance for long enough
 
-A node that forgets a member (after `gossip_to_the_dead_time`) has nothing left to
-compare a claim with: the first three rows begin anew for the pair, as they do when a node restarts.
+When a node forgets a member (after `gossip_to_the_dead_time`) or restarts, it has no earlier state
+to compare with, so `incarnation`, `revival` and `worsening` start afresh for that pair.
 
-Undisturbed. A fault is in force for a node at a moment if its process is paused, starts, ends, or
-has begun to leave; if another runs under its name; if a rule in its fault table, or one about its
-address in the table of another, touches their traffic; or if somebody says so by `disturb`. Both
-ends of a rule are disturbed: a node that cannot hear the others declares *them* dead, and is
-believed. For the same reason one starved process, or one whose clock does not run as the world's
-does, disturbs everybody, and so does a link that loses packets. A process that was merely paused
-does not: what it missed must not be held against the others.
+Disturbances. A node is disturbed while its process is paused, starting, exiting or leaving; while
+another process uses its name; while a fault rule on either end affects its traffic; or when a
+caller reports it through `disturb`. A rule disturbs both ends, because a node that cannot hear its
+peers declares *them* dead and is believed. For the same reason, a starved process, a skewed clock
+or a lossy link disturbs all nodes. A paused process does not: it must not blame its peers for the
+messages it missed.
 
-A member is undisturbed if no fault was in force for it during the last `bound` seconds: the grace
-in which suspicions and claims from before may still take effect. The hosts are looked at every
-`LOOK_INTERVAL`; a shorter fault excuses nothing.
+A member is undisturbed if no fault has affected it for `bound` seconds, the grace period in which
+earlier suspicions and messages may still take effect. Hosts are polled every `LOOK_INTERVAL`, so
+shorter faults are ignored.
 
-Agreement is due `patience` seconds after the last disturbance: the bound, and more, because Serf
-tries to reconnect to random members, and small pools have bad luck. Every running member that can
-be found sees all others that can be found as alive, and nobody as alive who does not run. Nodes can
-be found by one another if a chain of records leads from one to the other, each holding the present
-address of the next; members that left do not count, for nobody calls them back. Two halves of a
-pool whose nodes all moved while it was cut in two have no such chain, and no protocol could join
-them.
+Agreement is due `patience` seconds after the last disturbance. This is longer than `bound` because
+Serf reconnects to random members, and small pools can be unlucky. By then each running member must
+list all reachable members as alive, and no stopped member as alive. Two nodes are reachable if a
+chain of member entries connects them, each with the current address of the next node. Members that
+left do not count, since Serf does not reconnect to them. If all nodes change address during a
+partition, no such chain exists and no protocol could merge the two sides.
 
-Labels. A node with another label refuses every message, so for those that knew it, it is as good as
-gone: no chain leads over it, nobody may see it as alive, and declaring it dead is right.
+Labels. A node with a different label rejects every message, so its former peers must treat it as
+gone: it is not part of any chain, must not be listed as alive, and may be declared dead.
 
-Servers. What must hold of Raft is in `raft_invariants`, and is reported here if `Servers.report` is
-the `report` of this.
+Raft invariants are in `servers/invariants.py`. Set `Servers.report` to `Invariants.report` to
+collect their violations here.
 
-Watching draws no randomness and gives no input: a watched run has the journal of an unwatched one.
+The checks use no randomness and send no input, so they do not change a run's journal.
 """
 
 from __future__ import annotations
@@ -76,10 +73,10 @@ from swimnomad.sim.servers.invariants import RAFT_INVARIANTS
 from swimnomad.sim.world import World
 
 LOOK_INTERVAL = 0.1
-"""Seconds between two looks at the hosts. No death follows from a fault that is shorter:
-the shortest suspicion is thirty times as long."""
+"""Seconds between polls of the hosts. A shorter fault cannot cause a death, because the shortest
+suspicion timeout is thirty times as long."""
 VIOLATIONS_MAX = 100
-"""Violations kept of one run; the first is what matters, the rest mostly follows from it."""
+"""Maximum violations kept per run; later ones usually follow from the first."""
 EXAMPLES_MAX = 3
 
 INVARIANTS = (
@@ -94,7 +91,7 @@ INVARIANTS = (
     "false-death",
     "agreement",
 )
-"""The names, as violations carry them."""
+"""The invariant names used in violations."""
 
 _FROM_PEERS = (
     DatagramReceived,
@@ -108,7 +105,7 @@ _SEVERITY = {NodeState.ALIVE: 0, NodeState.SUSPECT: 1, NodeState.DEAD: 2, NodeSt
 
 
 class Violation(Value, frozen=True):
-    """A promise that was broken: which, when (seconds of the world), at which node, and how."""
+    """An invariant violation, with its simulated time, node and details."""
 
     invariant: str
     time: float
@@ -117,22 +114,21 @@ class Violation(Value, frozen=True):
     found: str
 
     def __str__(self) -> str:
-        """One line for people."""
         return (
             f"{self.invariant} at {self.node}, {self.time:.3f} s: "
-            f"expected {self.expected}; found {self.found}"
+            f"expected {self.expected}; got {self.found}"
         )
 
 
 class _Claim(NamedTuple):
-    """What a node held about a member after its last step."""
+    """A node's view of a member after the node's last step."""
 
     incarnation: int
     state: NodeState
 
 
 class _Life(NamedTuple):
-    """What a host's process is; a change of it disturbs the node."""
+    """The state of a host's process; any change counts as a disturbance."""
 
     boots: int
     is_running: bool
@@ -140,13 +136,12 @@ class _Life(NamedTuple):
 
 
 class Invariants:
-    """Watches every core of a world that was made by a factory it was given to `watch`.
+    """Invariant checker for all cores created by a factory wrapped with `watch`.
 
     Args:
-        world: The world; watch from its beginning.
-        bound: Seconds within which so many nodes get over a disturbance: the grace of
-            `false-death`.
-        patience: Seconds within which they agree, bad luck included; None: as `bound`.
+        world: The world to check, which must not have run yet.
+        bound: Maps cluster size to recovery time in seconds, the grace period of `false-death`.
+        patience: Maps cluster size to worst-case convergence time; defaults to `bound`.
     """
 
     def __init__(
@@ -156,14 +151,14 @@ class Invariants:
         patience: Callable[[int], float] | None = None,
     ) -> None:
         self.violations: list[Violation] = []
-        """In the order in which they were found; at most `VIOLATIONS_MAX`."""
+        """The first `VIOLATIONS_MAX` violations, in order of detection."""
         self._world = world
         self._bound_of = bound
         self._bound = 0.0
         self._patience_of = patience or bound
         self._patience = 0.0
         self._host_count = 0
-        """Hosts that these two were computed for."""
+        """The cluster size for which `_bound` and `_patience` were computed."""
         self._nodes: dict[str, WatchedCore] = {}
         self._hosts_by_member: dict[str, list[str]] = {}
         self._lives: dict[str, _Life] = {}
@@ -174,7 +169,7 @@ class Invariants:
         world.schedule.at(world.now, self._look)
 
     def watch(self, make_core: CoreFactory) -> CoreFactory:
-        """A factory that makes the same cores, watched."""
+        """Wrap a core factory so that its cores are checked after every step."""
 
         def make(spec: NodeSpec, rng: random.Random) -> GossipCore:
             node = WatchedCore(make_core(spec, rng), self, spec.name)
@@ -182,34 +177,34 @@ class Invariants:
             namesakes = self._hosts_by_member.setdefault(node.serf.name, [])
             if spec.name not in namesakes:
                 namesakes.append(spec.name)
-            # Now and not at the next look: what it does until then must be excused.
+            # Do not wait for the next poll: the node's first steps already count as disturbed.
             self._disturb(spec.name)
             return node
 
         return make
 
     def disturb(self, nodes: Iterable[str]) -> None:
-        """Note that a fault is in force for these nodes at this moment.
+        """Mark these nodes as currently affected by a fault.
 
-        For faults that neither network nor process shows. Call it at least every `LOOK_INTERVAL`
-        while such a fault lasts.
+        Use this for faults that are not visible in the network or the process state. Call it at
+        least every `LOOK_INTERVAL` while the fault lasts.
         """
         for node in nodes:
             self._disturb(node)
 
     def report(self, invariant: str, node: str, expected: str, found: str) -> None:
-        """Note a violation, now."""
+        """Record a violation at the current time."""
         if len(self.violations) < VIOLATIONS_MAX:
             self.violations.append(
                 Violation(invariant, self._world.now, node, expected, found[:1000])
             )
 
     def on_death(self, observer: str, member: str) -> None:
-        """A node has just declared a member dead."""
+        """Check whether `observer` was justified in declaring `member` dead."""
         label = self._nodes[observer].label
         running = [name for name in self._running(member) if self._nodes[name].label == label]
         if len(running) != 1:
-            # It does not run, or elsewhere; or two claim the name, and one of them may be meant.
+            # The member is down or in another pool, or a name conflict makes it ambiguous.
             return
         name = running[0]
         calm = self._world.now - self._disturbed[name]
@@ -217,13 +212,13 @@ class Invariants:
             self.report(
                 "false-death",
                 observer,
-                f"nobody declares {name} dead, which no fault has touched for {calm:.1f} s "
-                f"(grace {self._bound:.1f} s)",
-                f"{observer} declared it dead",
+                f"{name} not to be declared dead after {calm:.1f} s without a fault "
+                f"(grace period {self._bound:.1f} s)",
+                f"a dead message for it at {observer}",
             )
 
     def disagreements(self) -> Iterator[str]:
-        """What running nodes see otherwise than it is, for people; see the head of this file."""
+        """Yield a description of each incorrect entry in the running nodes' member lists."""
         running = {
             name: node
             for name, node in self._nodes.items()
@@ -240,7 +235,7 @@ class Invariants:
         for subject in group:
             member = members.get(running[subject].serf.name)
             if member is None or member.status is not Status.ALIVE:
-                seen = "not at all" if member is None else member.status.text
+                seen = "unknown" if member is None else member.status.text
                 yield f"{observer} sees {subject} as {seen}"
         for name, member in members.items():
             if member.status is not Status.ALIVE:
@@ -248,17 +243,17 @@ class Invariants:
             hosts = self._hosts_by_member.get(name, [name])
             labels = [running[host].label for host in hosts if host in running]
             if label not in labels:
-                why = "has another label" if labels else "does not run"
-                yield f"{observer} sees {hosts[0]} as alive, which {why}"
+                why = "has a different label" if labels else "is not running"
+                yield f"{observer} sees {hosts[0]} as alive, but it {why}"
 
-    # -- what disturbs
+    # -- disturbances
 
     def _disturb(self, name: str) -> None:
         self._disturbed[name] = self._disturbed_last = self._world.now
         self._is_agreement_due = True
 
     def _look(self) -> None:
-        """See which faults are in force, and whether agreement is due."""
+        """Poll the hosts for active faults, and check agreement if it is due."""
         world, hosts = self._world, self._world.hosts
         world.schedule.at(world.now + LOOK_INTERVAL, self._look)
         if (count := max(len(hosts), 1)) != self._host_count:
@@ -286,7 +281,7 @@ class Invariants:
             self._check_agreement()
 
     def _running(self, member: str) -> list[str]:
-        """The hosts that run under a member's name: more than one if there is a conflict."""
+        """Return the running hosts with this member name; several indicate a conflict."""
         names = self._hosts_by_member.get(member, ())
         return [name for name in names if self._world.hosts[name].is_running]
 
@@ -295,7 +290,7 @@ class Invariants:
         return _Life(host.boots, host.is_running, lifecycle)
 
     def _touched_by(self, host: Host) -> Iterator[str]:
-        """The hosts at the other end of the rules in a host's fault table."""
+        """Yield the remote hosts affected by a host's fault rules."""
         faults = host.faults.list_faults().values()
         if any(not fault.hosts for fault in faults):
             yield from self._nodes
@@ -306,13 +301,13 @@ class Invariants:
                 yield name
 
     def _has_bad_links(self) -> bool:
-        """Whether any link loses packets, or may: nobody is promised anything on such a network."""
+        """Return whether any link can lose packets, which voids the timing guarantees."""
         network = self._world.network
         links = [network.default_link, *(way.link for way in network._ways.values())]
         return any(one.loss or one.burst or one.bandwidth or one.mtu for one in links)
 
     def _has_moved_clock(self, name: str, host: Host) -> bool:
-        """Whether a host's clock has run or jumped otherwise than the world's since last time."""
+        """Return whether a host's clock offset has changed since the last poll."""
         ahead = host.clock_time - self._world.now
         if not ahead and name not in self._ahead:
             return False
@@ -326,27 +321,27 @@ class Invariants:
             self.report(
                 "agreement",
                 wrong[0].partition(" ")[0],
-                f"all agree {self._patience:.1f} s after the last disturbance",
+                f"convergence within {self._patience:.1f} s of the last disturbance",
                 "; ".join(wrong[:EXAMPLES_MAX]) + more,
             )
 
 
 class WatchedCore:
-    """A core that is looked at after each of its steps."""
+    """A core wrapper that checks the invariants after each step."""
 
     def __init__(self, core: GossipCore, invariants: Invariants, node: str) -> None:
         self.core = core
-        """The core itself."""
+        """The wrapped core."""
         self.serf: SerfNode = core.serf
         self._invariants = invariants
         self._node = node
         self._memory: dict[str, _Claim] = {}
         self._has_raised = False
-        # The promises are about the inside of a node, so here, and nowhere else outside the rooms
-        # of the core, the inside is looked at.
+        # The invariants concern a node's internals, so this is the only code outside the protocol
+        # packages that reads them.
         context = core.serf._context
         self.label = context.config.swim.label
-        """That of the pool which the node belongs to; empty if none."""
+        """The node's gossip label; empty if it has none."""
         self._serf_table = context.table
         self._table_version = -1
         self._side_counts = (0, 0)
@@ -356,12 +351,12 @@ class WatchedCore:
         self._limits = tuple(_limits_of(core.serf))
 
     def handle(self, incoming: SerfInput, now: float) -> list[Effect]:
-        """Let the core handle an input, then look at it.
+        """Pass an input to the core, then check the invariants.
 
-        A core that has raised is in no known state: it is reported, and given nothing more.
+        A core that raises is left in an unknown state, so it is reported and gets no further input.
 
         Raises:
-            UsageError: If the core refuses a command.
+            UsageError: If the core rejects a command.
         """
         if self._has_raised:
             return []
@@ -371,8 +366,8 @@ class WatchedCore:
             if isinstance(error, UsageError) and not isinstance(incoming, _FROM_PEERS):
                 raise
             self._has_raised = True
-            found = f"{type(error).__name__}: {error}, given {incoming!r}"
-            self._invariants.report("raises", self._node, "a core never raises", found)
+            found = f"{type(error).__name__}: {error}, while handling {incoming!r}"
+            self._invariants.report("raises", self._node, "no exception", found)
             return []
         self._look()
         return effects
@@ -406,23 +401,24 @@ class WatchedCore:
         incarnation, state = entry.incarnation, entry.state
         self._memory[entry.name] = _Claim(incarnation, state)
         if before is not None:
-            was = f"{entry.name} {before.state.name.lower()} at incarnation {before.incarnation}"
-            found = f"{state.name.lower()} at incarnation {incarnation} and {entry.address}"
+            was = f"{entry.name} ({before.state.name.lower()} at incarnation {before.incarnation})"
+            found = f"{state.name.lower()} at incarnation {incarnation}, address {entry.address}"
             if _SEVERITY[state] < _SEVERITY[before.state] and incarnation <= before.incarnation:
                 if _SEVERITY[before.state] == _SEVERITY[NodeState.DEAD]:
-                    expected = f"{was} comes back only by a higher incarnation"
+                    expected = f"{was} to return only with a higher incarnation"
                     self._report("revival", expected, found)
                 else:
-                    self._report("worsening", f"{was} recovers only by a higher one", found)
+                    expected = f"{was} to recover only with a higher incarnation"
+                    self._report("worsening", expected, found)
             elif incarnation < before.incarnation:
-                self._report("incarnation", f"{was} never falls", found)
+                self._report("incarnation", f"no lower incarnation for {was}", found)
         if state is NodeState.DEAD and (before is None or before.state is not NodeState.DEAD):
             self._invariants.on_death(self._node, entry.name)
 
     def _on_clocks(self, times: tuple[int, ...]) -> None:
         for name, before, after in zip(_CLOCKS, self._times, times, strict=True):
             if after < before:
-                self._report("lamport", f"the {name} clock stays at {before} or rises", f"{after}")
+                self._report("lamport", f"the {name} clock to be at least {before}", f"{after}")
         self._times = times
 
     def _check_side_lists(self) -> None:
@@ -431,14 +427,14 @@ class WatchedCore:
             for name in listed:
                 member = table.members.get(name)
                 if member is None or member.status is not status:
-                    seen = "no member" if member is None else member.status.text
-                    expected = f"a name in the list of the {status.text} is a {status.text} member"
-                    self._report("side-lists", expected, f"{name} is {seen}")
+                    seen = "unknown" if member is None else member.status.text
+                    expected = f"only {status.text} members in the {status.text} list"
+                    self._report("side-lists", expected, f"{name} ({seen})")
         listed_count = table.failed_count + table.left_count
         gone = sum(m.status in (Status.FAILED, Status.LEFT) for m in table.members.values())
         if gone > listed_count:
-            expected = f"{gone} members that failed or left are in the side lists"
-            self._report("side-lists", expected, f"{listed_count} are")
+            expected = f"{gone} failed or left members in the side lists"
+            self._report("side-lists", expected, f"{listed_count}")
 
     def _report(self, invariant: str, expected: str, found: str) -> None:
         self._invariants.report(invariant, self._node, expected, found)
@@ -448,7 +444,7 @@ _CLOCKS = ("member", "event", "query")
 
 
 def _limits_of(serf: SerfNode) -> Iterator[tuple[str, Callable[[], int], int]]:
-    """What is limited at a node: its name, how many there are, how many there may be."""
+    """Yield the name, size function and limit of each bounded structure in a node."""
     context = serf._context
     config, swim_config = context.config, context.config.swim
     swim, queues = serf.swim, context.queues
@@ -459,21 +455,21 @@ def _limits_of(serf: SerfNode) -> Iterator[tuple[str, Callable[[], int], int]]:
         yield f"{name} in the broadcast queue", queue.__len__, swim_config.broadcasts_max
     yield "Serf members", context.table.__len__, swim_config.nodes_max
     yield "buffered intents", context.membership.intents.__len__, config.intents_max
-    # The one under way does not wait.
+    # One more for the join in progress.
     yield "joins", serf._joins._joins.__len__, config.waits_max + 1
-    # As many force-leaves, and one leave of the node's own.
-    yield "broadcasts waited for", serf._departures._waits.__len__, config.waits_max + 1
+    # One more for the node's own leave.
+    yield "awaited broadcasts", serf._departures._waits.__len__, config.waits_max + 1
     events = serf._events.buffer
-    yield "bytes of remembered events", lambda: events._bytes, config.event_buffer_bytes_max
-    yield "pruned members that are there", context.membership.ghosts.__len__, swim_config.nodes_max
+    yield "bytes of buffered events", lambda: events._bytes, config.event_buffer_bytes_max
+    yield "tracked pruned members", context.membership.ghosts.__len__, swim_config.nodes_max
     yield "relayed pings", swim._relays._relays.__len__, swim_config.relays_max
     streams = swim._streams
-    yield "streams of others", lambda: streams._inbound, swim_config.streams_max
+    yield "inbound streams", lambda: streams._inbound, swim_config.streams_max
     yield "half-read requests", lambda: streams._partial, swim_config.inflight_push_pulls_max
 
 
 def _groups(nodes: dict[str, WatchedCore], addresses: dict[str, Address]) -> Iterator[list[str]]:
-    """Nodes that can find one another, in groups, each in the order of `nodes`."""
+    """Yield the groups of mutually reachable nodes, preserving the order of `nodes`."""
     by_address = {address: name for name, address in addresses.items()}
     links: dict[str, dict[str, None]] = {name: {} for name in nodes}
     for name, node in nodes.items():

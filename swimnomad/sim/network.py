@@ -1,8 +1,7 @@
-"""The simulated network: links with latency and loss between regions, and the host at each address.
+"""The simulated network: links with latency and loss, and the host at each address.
 
-A datagram passes three places, as in the world: the sender's fault table, the link, the receiver's
-fault table on arrival. TCP connections are in `streams.py`; both ask this module how long a way
-takes.
+A datagram passes through the sender's fault table, the link and, on arrival, the receiver's fault
+table. TCP connections are in `streams.py`, which gets its segment delays from this module.
 """
 
 from __future__ import annotations
@@ -28,33 +27,33 @@ from swimnomad.sim.packet_log import PacketLog
 from swimnomad.sim.schedule import Schedule
 
 HELD_MAX = 65_536
-"""Datagrams that the faults of one node hold back; more are lost."""
+"""Maximum datagrams held back by one node's faults; any more are dropped."""
 
 
 class Link(Value, frozen=True):
-    """What a way between two nodes is like without faults; the way back is another link.
+    """The properties of a one-way network path in the absence of faults.
 
-    The default is a quiet local network. Losses cost a TCP segment time, not the segment. The
-    line, with its bursts, its queue and its place in a trace of delays, is shared by everybody
-    whose traffic takes the link: all of two regions, or just two nodes.
+    The default is an idle local network. Loss delays a TCP segment instead of dropping it. The
+    link's state (loss bursts, queue and position in a delay trace) is shared by all traffic on it,
+    whether it connects two regions or two nodes.
     """
 
     latency: Latency = Latency("uniform", 0.0002, 0.0008)
     loss: float = 0.0
-    """Share of lost packets, each on its own."""
+    """Fraction of packets lost, each independently."""
     burst: Burst | None = None
     bandwidth: Bandwidth | None = None
     mtu: int = 0
-    """Bytes of an IP packet; datagrams that need a longer one are lost. 0: any length passes."""
+    """Maximum IP packet size in bytes; larger datagrams are dropped. 0 means no limit."""
 
     def validate(self) -> None:
         """Check every field.
 
         Raises:
-            UsageError: Naming the field, what was found and what is allowed.
+            UsageError: If a field is out of range.
         """
         if not 0.0 <= self.loss <= 1.0:
-            raise UsageError(f"loss must be 0 to 1, not {self.loss:g}")
+            raise UsageError(f"loss must be 0 to 1, got {self.loss:g}")
         check_mtu(self.mtu)
         for part in (self.latency, self.burst, self.bandwidth):
             if part is not None:
@@ -62,7 +61,7 @@ class Link(Value, frozen=True):
 
 
 class _Way:
-    """A link in one direction, and the line that remembers."""
+    """A one-way link together with its mutable state."""
 
     __slots__ = ("is_plain", "is_usual", "line", "link", "spread", "start")
 
@@ -70,16 +69,16 @@ class _Way:
         self.link = link
         self.line = Line()
         self.is_plain = link.burst is None and link.bandwidth is None and not link.mtu
-        """Whether latency and independent losses are all there is."""
+        """Whether the link has only latency and independent loss."""
         latency = link.latency
         self.is_usual = self.is_plain and not link.loss and latency.kind == "uniform"
-        """Whether each datagram arrives, `start` and up to `spread` seconds later."""
+        """Whether the link is lossless, with a uniform delay of `start` to `start + spread`."""
         self.start = latency.a
         self.spread = latency.b - latency.a
 
 
 class Endpoint(Protocol):
-    """What the network sees of a host."""
+    """The interface that a host presents to the network."""
 
     name: str
     region: str
@@ -87,12 +86,12 @@ class Endpoint(Protocol):
     faults: FaultTable
 
     def receive_datagram(self, data: bytes, source: Address) -> None:
-        """Take a datagram that has arrived."""
+        """Handle an incoming datagram."""
         ...
 
 
 class Network:
-    """Carries datagrams between endpoints; every draw comes from its own generator."""
+    """Delivers datagrams between endpoints, using its own random generator."""
 
     __slots__ = (
         "_default",
@@ -112,33 +111,33 @@ class Network:
         self.rng = rng
         self._default = _Way(Link())
         self.datagrams_lost = 0
-        """Datagrams dropped by a link or a fault, or sent to nobody."""
+        """Datagrams dropped by a link or a fault, or sent to an unused address."""
         self.log: PacketLog | None = None
-        """Takes every packet of the gossip layer; None if they are not recorded."""
+        """Log of all gossip packets, or None if they are not recorded."""
         self._journal = journal
         self._endpoints: dict[Address, Endpoint] = {}
         self._ways: dict[tuple[str, str, Transport], _Way] = {}
         self.places: dict[str, str] = {}
-        """Node to the place that stands for its region in `set_link`, if it has one."""
+        """Per-node location names, which replace the node's region when looking up links."""
         self._held: dict[str, list[tuple[Callable[..., None], tuple[object, ...]]]] = {}
-        """Node to the datagrams that its faults hold, as what is to be done with them."""
+        """Deferred deliveries of the datagrams held by each node's faults."""
 
     def attach(self, endpoint: Endpoint) -> None:
-        """Let the endpoint receive at its address."""
+        """Register an endpoint to receive at its address."""
         holder = self._endpoints.setdefault(endpoint.address, endpoint)
         assert holder is endpoint, f"{endpoint.address} is taken by {holder.name}"
 
     def detach(self, endpoint: Endpoint) -> None:
-        """From now on nobody is at the endpoint's address."""
+        """Unregister an endpoint, leaving its address unused."""
         self._endpoints.pop(endpoint.address, None)
 
     def endpoint_at(self, address: Address) -> Endpoint | None:
-        """Who receives at an address."""
+        """Return the endpoint at an address, if any."""
         return self._endpoints.get(address)
 
     @property
     def default_link(self) -> Link:
-        """What ways are like that were not set; setting it is not for the middle of a run."""
+        """The link used where none was set. Do not change it during a run."""
         return self._default.link
 
     @default_link.setter
@@ -149,15 +148,15 @@ class Network:
     def set_link(
         self, source: str, target: str, link: Link, transport: Transport | None = None
     ) -> None:
-        """Set what the way from one region or node to another is like; the way back is set apart.
+        """Set the link from one region or node to another, in that direction only.
 
-        The nearest counts: of two nodes, else of node and region, region and node, two regions.
+        The most specific link wins: node to node, node to region, region to node, region to region.
 
         Args:
             source: Name of a region or a node.
             target: Name of a region or a node.
-            link: What it is like.
-            transport: `udp` or `tcp` for one of them alone; None for both, on one line.
+            link: The link's properties.
+            transport: `udp` or `tcp`, or None for one link shared by both.
 
         Raises:
             UsageError: If a field of the link is out of range.
@@ -168,7 +167,7 @@ class Network:
             self._ways[source, target, one] = way
 
     def link(self, source: str, target: str, transport: Transport = "udp") -> Link:
-        """The way from one region to another."""
+        """Return the link from one region to another."""
         return self._ways.get((source, target, transport), self._default).link
 
     def _way(self, sender: Endpoint, target: Endpoint | None, transport: Transport) -> _Way:
@@ -184,7 +183,7 @@ class Network:
         return self._default
 
     def send_datagram(self, sender: Endpoint, to: Address, data: bytes) -> None:
-        """Send a datagram; whatever happens to it, the sender does not hear of it."""
+        """Send a datagram; the sender is not notified if it is lost."""
         if sender.faults.has_effect and sender.faults.applies("udp", False):
             self._send_through_faults(sender, to, data)
             return
@@ -192,7 +191,7 @@ class Network:
         if not way.is_usual:
             self._transmit(sender, way, to, data, 0.0)
             return
-        # Nearly always: what `_transmit` does, in less time.
+        # Fast path for the common case, equivalent to `_transmit`.
         schedule = self.schedule
         arrival = schedule.now + (way.start + way.spread * self.rng.random())
         source, number = sender.address, 0
@@ -232,7 +231,7 @@ class Network:
         schedule.at(arrival, self._arrive, to, data, source, number)
 
     def _pass(self, way: _Way, data: bytes, to: Address) -> float | None:
-        """Seconds that a datagram waits for its turn on a link, or None if the link loses it."""
+        """Return a datagram's queueing delay on a link in seconds, or None if it is dropped."""
         link = way.link
         if exceeds_mtu(link.mtu, len(data), to.host):
             return None
@@ -243,8 +242,8 @@ class Network:
         return way.line.wait(link.bandwidth, len(data), self.schedule.now, lossless=False)
 
     def _arrive(self, to: Address, data: bytes, source: Address, number: int) -> None:
-        """A datagram is at its address; `number` is the one that the log gave it."""
-        # Looked up now and not at sending: a process that has started in the meantime gets it.
+        """Deliver a datagram at its destination; `number` identifies it in the packet log."""
+        # Look up the target on arrival, so that a process started in the meantime receives it.
         target = self._endpoints.get(to)
         if target is None:
             self.datagrams_lost += 1
@@ -270,7 +269,7 @@ class Network:
                 target.receive_datagram(one.data, source)
 
     def _hold(self, holder: Endpoint, action: Callable[..., None], *arguments: object) -> None:
-        """Keep a datagram until the faults of a node have changed, or lose it if there are many."""
+        """Hold a datagram until the node's faults change, or drop it if too many are held."""
         held = self._held.setdefault(holder.name, [])
         if len(held) < HELD_MAX:
             held.append((action, arguments))
@@ -278,12 +277,12 @@ class Network:
             self._lose(holder.name, "held", holder.address)
 
     def release(self, name: str) -> None:
-        """The faults of a node have changed: what they held goes on, if they let it."""
+        """Retry the datagrams held by a node, after its faults have changed."""
         for action, arguments in self._held.pop(name, ()):
             self.schedule.at(self.schedule.now, action, *arguments)
 
     def _hand_over(self, to: Address, data: bytes, source: Address) -> None:
-        """A datagram that the receiver's fault table held back."""
+        """Deliver a datagram that the receiver's fault table delayed."""
         target = self._endpoints.get(to)
         if target is not None:
             target.receive_datagram(data, source)
@@ -291,19 +290,19 @@ class Network:
     def stream_delay(
         self, sender: Endpoint, receiver: Endpoint | None, to: Address, data: bytes = b""
     ) -> float:
-        """Seconds that one TCP segment takes, retransmissions after losses included."""
+        """Return the delay of one TCP segment in seconds, including retransmissions."""
         way = self._way(sender, receiver, "tcp")
         delay = way.line.delay(way.link.latency, self.rng)
         if way.link.loss or not way.is_plain:
-            delay = self._add_trouble(delay, way, data)
+            delay = self._add_congestion(delay, way, data)
         if sender.faults.has_effect:
             delay += self._fault_delay(sender, False, to.host, data)
         if receiver is not None and receiver.faults.has_effect:
             delay += self._fault_delay(receiver, True, sender.address.host, data)
         return delay
 
-    def _add_trouble(self, delay: float, way: _Way, data: bytes) -> float:
-        """What a segment's delay becomes by losses and a full line."""
+    def _add_congestion(self, delay: float, way: _Way, data: bytes) -> float:
+        """Add retransmission and queueing time to a segment's delay."""
         link = way.link
         for timeout in way.line.retransmissions(link.loss, link.burst, self.rng):
             delay += timeout
@@ -313,15 +312,15 @@ class Network:
         return delay
 
     def _fault_delay(self, endpoint: Endpoint, inbound: bool, remote: str, data: bytes) -> float:
-        """Seconds by which the faults of one end delay a segment."""
+        """Return the seconds by which one endpoint's faults delay a segment."""
         faults = endpoint.faults
         if not faults.applies("tcp", inbound):
             return 0.0
-        verdict = faults.verdict("tcp", inbound, remote, data, self.rng, self.schedule.now)
-        return sum(one.delay for one in verdict)
+        deliveries = faults.verdict("tcp", inbound, remote, data, self.rng, self.schedule.now)
+        return sum(one.delay for one in deliveries)
 
     def blocks_stream(self, sender: Endpoint, receiver: Endpoint | None, to: Address) -> bool:
-        """Whether segments from `sender` to `receiver` are silently dropped at this moment."""
+        """Return whether segments from `sender` to `receiver` are currently dropped."""
         return sender.faults.blocks("tcp", False, to.host) or (
             receiver is not None and receiver.faults.blocks("tcp", True, sender.address.host)
         )

@@ -1,6 +1,6 @@
-"""Virtual time: a heap of actions, each at its moment, ties in the order they were asked for.
+"""Virtual time: a heap of actions ordered by time, with ties in insertion order.
 
-`_schedule.c` has both classes of this file in C.
+`_schedule.c` is an optional C implementation of both classes.
 """
 
 from __future__ import annotations
@@ -14,11 +14,11 @@ from swimnomad.protocol.swim.effects import SetTimer
 
 
 class Timers:
-    """The timers of one process. One that was cancelled or set anew takes no turn.
+    """The timers of one process. Cancelled and replaced timers are skipped.
 
     Attributes:
-        settings: By their keys. A timer is cancelled by taking it out; so must one that fires.
-        changes: Whoever raises this number takes all timers off the schedule; `settings` stays.
+        settings: Pending timers by key. Remove an entry to cancel it, and when it fires.
+        changes: Incrementing this unschedules all timers but leaves `settings` intact.
     """
 
     __slots__ = ("_schedule", "changes", "fire", "settings")
@@ -30,46 +30,46 @@ class Timers:
         self.changes = 0
 
     def set(self, setting: SetTimer, time: float) -> None:
-        """Fire at `time`, which is the setting's own time unless the process has another clock."""
+        """Schedule a timer at simulated `time`, which may differ from its local time."""
         self.settings[setting.timer] = setting
         self._schedule.at(time, _TIMER, self, setting, self.changes)
 
 
 _TIMER: Final[Any] = object()
-"""Stands for the action of a timer."""
+"""Sentinel that marks a heap entry as a timer."""
 
 
 class Schedule:
-    """The clock of a simulated world and everything that is yet to happen in it.
+    """The simulation's clock and its pending actions.
 
-    Entries are `(time, sequence, action, arguments)`: the sequence number settles ties, so the
-    order never depends on what an action compares like. Nothing is ever taken out of the heap; an
-    action that has become pointless finds that out by itself when its time comes.
+    Entries are `(time, sequence, action, arguments)`. The sequence number breaks ties, so actions
+    are never compared. Entries cannot be cancelled; an obsolete action must detect that it is
+    obsolete when it runs.
     """
 
     __slots__ = ("_heap", "_sequence", "executed", "now")
 
     def __init__(self) -> None:
         self.now = 0.0
-        """Seconds since the world began."""
+        """Seconds since the simulation started."""
         self.executed = 0
-        """Actions carried out so far."""
+        """Number of actions executed so far."""
         self._heap: list[tuple[float, int, Callable[..., None], tuple[Any, ...]]] = []
         self._sequence = 0
 
     def at(self, time: float, action: Callable[..., None], *arguments: object) -> None:
-        """Call `action(*arguments)` at `time`; a time that has passed means now, after the rest."""
+        """Schedule `action(*arguments)` at `time`; a past time is treated as now."""
         self._sequence = sequence = self._sequence + 1
         if time < self.now:
             time = self.now
         heappush(self._heap, (time, sequence, action, arguments))
 
     def timers(self, fire: Callable[[SetTimer], None]) -> Timers:
-        """Timers that call `fire` with their setting."""
+        """Create a set of timers that call `fire` when they expire."""
         return Timers(self, fire)
 
     def next_time(self) -> float | None:
-        """When the next action is due; None if nothing is left to happen."""
+        """Return the time of the next action, or None if there is none."""
         heap = self._heap
         while heap:
             time, _, action, arguments = heap[0]
@@ -82,14 +82,14 @@ class Schedule:
         return None
 
     def step(self) -> bool:
-        """Carry out the earliest action; False if there is none."""
+        """Execute the earliest action; return False if there is none."""
         if self.next_time() is None:
             return False
         self._run_first()
         return True
 
     def run_until(self, time: float) -> None:
-        """Carry out everything due up to and including `time`, then let it be `time`."""
+        """Execute all actions due up to and including `time`, and advance the clock to it."""
         while (due := self.next_time()) is not None and due <= time:
             self._run_first()
         self.now = max(self.now, time)
@@ -107,5 +107,5 @@ NativeSchedule: Final[type[Schedule] | None] = find_native("sim._schedule", "Sch
 
 
 def new_schedule() -> Schedule:
-    """A schedule at the time 0, with nothing in it."""
+    """Create an empty schedule, using the C implementation if it is available."""
     return (NativeSchedule or Schedule)()

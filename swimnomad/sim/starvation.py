@@ -1,7 +1,7 @@
-"""A starved process: it reads everything, but late and one after the other.
+"""A starved process, which handles all its input in order, but late.
 
-What starves a real one is a processor that others use, a garbage collector, a slow disk. Unlike a
-paused process it goes on answering, with delays that look to others like a bad network.
+Real causes are CPU contention, garbage collection and slow disks. Unlike a paused process it keeps
+responding, with delays that its peers cannot distinguish from a bad network.
 """
 
 from __future__ import annotations
@@ -17,12 +17,12 @@ Action = Callable[[], None]
 
 
 class LateReader:
-    """A queue whose items are read in order, each no sooner than a drawn delay after it came.
+    """A FIFO queue that delays each item by at least a randomly sampled time.
 
     Args:
-        schedule: The world's time.
-        rng: Source of the delays.
-        delay: Their distribution, in seconds.
+        schedule: The simulation's schedule.
+        rng: Random generator for the delays.
+        delay: Delay distribution, in seconds.
     """
 
     def __init__(self, schedule: Schedule, rng: random.Random, delay: Latency) -> None:
@@ -34,10 +34,10 @@ class LateReader:
         self._items: deque[Action] = deque()
         self._due = 0
         self.is_held = False
-        """Whether what falls due waits, because the process is paused."""
+        """Whether due items are held back because the process is paused."""
 
     def add(self, read: Action) -> None:
-        """Something came; `read` it when its time comes."""
+        """Queue `read` to run after a random delay."""
         delay = self._delay.sample(self._rng, self._turn)
         self._turn += 1
         self._last = max(self._last, self._schedule.now + delay)
@@ -46,15 +46,15 @@ class LateReader:
 
     add_datagram = add_timer = add
 
-    def go_on(self) -> None:
-        """Hold no more, and read at once what fell due meanwhile."""
+    def resume(self) -> None:
+        """Resume after a pause and run the items that became due meanwhile."""
         self.is_held = False
         due, self._due = self._due, 0
         for _ in range(due):
             self._read_next()
 
     def take_all(self) -> list[Action]:
-        """All that is left, which is now the caller's to read."""
+        """Remove and return all queued items."""
         items = list(self._items)
         self._items.clear()
         return items

@@ -1,13 +1,12 @@
-"""Simulated TCP: connections between hosts as a stream of segments in order.
+"""Simulated TCP: connections between hosts as ordered sequences of segments.
 
-    dial ── SYN ──▶ nobody listens: refused, one round trip later
-                    a listener: established one round trip later, data half a round trip on
+    dial ── SYN ──▶ no listener: refused after one round trip
+                    listener: established after one round trip; data arrives half a trip later
 
-Each end has a queue of segments (open, data, end, reset). A segment leaves when the link lets it;
-on a blocked link it stays and is tried again after a time that doubles, and the rest of the queue
-waits behind it. So a blocked link is silent and only the core's own deadline, or a kernel's
-patience of minutes, ends a stream. A killed process is not silent: its system resets what it had
-open.
+Each end has a queue of segments (open, data, end, reset). On a blocked link, the first segment is
+retried with exponential backoff and the rest wait behind it. A blocked link is therefore silent:
+only the core's own deadline, or the kernel's timeout of several minutes, ends the stream. A killed
+process is not silent, because its kernel resets all open connections.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from swimnomad.sim.network import Endpoint, Network
 from swimnomad.sim.packet_log import Way
 
 DIAL_TIMEOUT = 1.0
-"""Seconds until an unanswered SYN is sent again, doubled each time (Linux)."""
+"""Seconds before an unanswered SYN is retransmitted; doubles each time, as on Linux."""
 DIAL_ATTEMPTS_MAX = 7
 SEGMENT_ATTEMPTS_MAX = 15
 SEGMENT_WAIT_MAX = 120.0
@@ -32,7 +31,7 @@ EPHEMERAL_PORTS = 28_232
 
 
 class Segment(Enum):
-    """What travels on an established connection."""
+    """The kinds of segment on an established connection."""
 
     OPEN = 1
     DATA = 2
@@ -44,32 +43,32 @@ StreamInput = StreamOpened | StreamReceived | StreamEnded | StreamFailed
 
 
 class StreamHost(Endpoint, Protocol):
-    """What a connection sees of the host at its end."""
+    """The interface that a host presents to its TCP connections."""
 
     is_logged: ClassVar[bool]
-    """Whether what it sends belongs into the log of packets."""
+    """Whether the host's outgoing data is recorded in the packet log."""
     boots: int
     streams: dict[Stream, StreamEnd]
 
     def can_accept(self) -> bool:
-        """Whether a process listens and its backlog has room."""
+        """Return whether a process is listening and its backlog has space."""
         ...
 
     def is_listening(self) -> bool:
-        """Whether a process listens at all."""
+        """Return whether a process is listening."""
         ...
 
     def next_inbound(self) -> Stream:
-        """Name for an accepted connection."""
+        """Return a new ID for an accepted connection."""
         ...
 
     def receive_stream(self, incoming: StreamInput) -> None:
-        """Take what a connection has to report."""
+        """Handle a connection event."""
         ...
 
 
 class StreamEnd:
-    """One end of a connection: its host, its name there, and the queue of what it sends."""
+    """One end of a connection, with its host, local stream ID and send queue."""
 
     __slots__ = (
         "attempts",
@@ -92,15 +91,15 @@ class StreamEnd:
         self.peer: StreamEnd | None = None
         self.queue: deque[tuple[Segment, bytes]] = deque()
         self.waits = False
-        """A segment was stopped by a blocked link and will be tried again."""
+        """Whether a segment is waiting for retransmission on a blocked link."""
         self.attempts = 0
         self.last_arrival = 0.0
         self.is_closed = False
-        """The process here has closed it, is dead, or knows that it broke."""
+        """Whether the local process has closed the connection, died or seen it fail."""
 
 
 class StreamNetwork:
-    """Carries connections; the network tells how long segments take and what is blocked."""
+    """Simulates TCP connections, using the delays and blocked links of a `Network`."""
 
     def __init__(self, network: Network) -> None:
         self._network = network
@@ -108,7 +107,7 @@ class StreamNetwork:
         self._dialled = 0
 
     def dial(self, host: StreamHost, stream: Stream, to: Address, data: bytes) -> None:
-        """Begin to connect; `data` is written as soon as the connection stands."""
+        """Start connecting, and send `data` once the connection is established."""
         end = StreamEnd(host, stream, to)
         host.streams[stream] = end
         end.queue.append((Segment.OPEN, b""))
@@ -117,20 +116,20 @@ class StreamNetwork:
         self._send_syn(end, 1)
 
     def write(self, end: StreamEnd, data: bytes) -> None:
-        """Queue data; on a connection not yet standing it waits for that."""
+        """Queue data, to be sent once the connection is established."""
         if data and not end.is_closed:
             end.queue.append((Segment.DATA, data))
             self._pump(end)
 
     def close(self, end: StreamEnd) -> None:
-        """The process closes its end: what is queued still goes out, then the end of stream."""
+        """Close one end; queued data is still sent, followed by end-of-stream."""
         end.host.streams.pop(end.stream, None)
         end.is_closed = True
         end.queue.append((Segment.END, b""))
         self._pump(end)
 
     def abandon(self, host: StreamHost) -> None:
-        """The process is dead: its system resets every connection it had."""
+        """Reset all connections of a process that has died."""
         for end in list(host.streams.values()):
             end.is_closed = True
             end.queue.clear()
@@ -146,7 +145,7 @@ class StreamNetwork:
             return
         listener = self._listener(end)
         network = self._network
-        # The answer to the SYN must come back, too.
+        # The SYN-ACK has to get back, too.
         is_blocked = network.blocks_stream(end.host, listener, end.remote) or (
             listener is not None and network.blocks_stream(listener, end.host, end.host.address)
         )
@@ -170,7 +169,7 @@ class StreamNetwork:
     def _syn_arrived(self, end: StreamEnd, attempt: int) -> None:
         listener = self._listener(end)
         if listener is not None and listener.is_listening() and not listener.can_accept():
-            self._send_syn_again(end, attempt)  # a full backlog drops the SYN in silence
+            self._send_syn_again(end, attempt)  # a full backlog silently drops the SYN
             return
         back = end.host.address
         delay = self._network.stream_delay(listener or end.host, end.host, back)
@@ -191,7 +190,7 @@ class StreamNetwork:
         self._pump(end)
 
     def _pump(self, end: StreamEnd) -> None:
-        """Send what is queued, up to the first segment that the link does not let through."""
+        """Send queued segments until the queue is empty or the link is blocked."""
         peer = end.peer
         if peer is None or end.waits:
             return
@@ -202,7 +201,7 @@ class StreamNetwork:
                 end.attempts += 1
                 if end.attempts > SEGMENT_ATTEMPTS_MAX:
                     end.queue.clear()
-                    # Not at once: the core may be in the middle of what made it write.
+                    # Deferred, because the core may still be in the step that wrote the data.
                     schedule.at(schedule.now, self._fail, end, "connection timed out")
                     return
                 wait = RETRANSMISSION_TIMEOUT * 2.0 ** (end.attempts - 1)
@@ -211,7 +210,7 @@ class StreamNetwork:
                 return
             end.attempts = 0
             segment, data = end.queue.popleft()
-            # Never before what was sent earlier: TCP keeps the order whatever the delays are.
+            # TCP preserves order, so a segment never overtakes an earlier one.
             delay = network.stream_delay(end.host, peer.host, to, data)
             at = max(end.last_arrival, schedule.now + delay)
             end.last_arrival = at
@@ -250,7 +249,7 @@ class StreamNetwork:
                 self._fail(end, "connection reset by peer")
 
     def _reset(self, end: StreamEnd, other: StreamEnd) -> None:
-        """Tell the other end that this one is gone; lost for good if the link is blocked."""
+        """Send a reset to the other end; it is not retransmitted if the link is blocked."""
         to = other.host.address
         if not self._network.blocks_stream(end.host, other.host, to):
             delay = self._network.stream_delay(end.host, other.host, to)

@@ -1,10 +1,10 @@
-"""Counts of what a simulated host sends and receives."""
+"""Traffic counters for a simulated host."""
 
 from __future__ import annotations
 
 
 class Traffic:
-    """What a host has sent and received, in numbers."""
+    """Counts of the datagrams, streams and bytes that a host has sent and received."""
 
     __slots__ = (
         "datagram_bytes_received",
@@ -22,7 +22,7 @@ class Traffic:
         self.datagrams_received = 0
         self.datagram_bytes_received = 0
         self.datagrams_dropped = 0
-        """Arrived while the receive buffer of a paused or starved process was full."""
+        """Datagrams dropped because a paused or starved process's receive buffer was full."""
         self.streams_opened = 0
         self.stream_bytes_sent = 0
 

@@ -20,14 +20,14 @@ HOSTS_MAX = 65_536
 
 
 class World:
-    """Everything there is in one simulation.
+    """The complete state of one simulation.
 
     Args:
-        seed: Determines every draw: each node's generator is seeded `seed/name`, the network's
-            `seed/network`, so that a new draw in one place does not disturb the others.
-        journal: Where to record the run; None records nothing and is faster.
-        rests: Whether nodes with nothing to gossip sleep through their gossip ticks; it changes
-            nothing but the speed, and that the journal lacks these ticks.
+        seed: Random seed. Each node's generator is seeded with `seed/name` and the network's with
+            `seed/network`, so extra sampling in one place does not affect the others.
+        journal: Journal to record the run in, or None, which is faster.
+        rests: Whether nodes with nothing to gossip skip their gossip ticks. This only makes the run
+            faster and omits those ticks from the journal.
     """
 
     def __init__(
@@ -45,17 +45,17 @@ class World:
 
     @property
     def now(self) -> float:
-        """Seconds since the world began."""
+        """Seconds since the simulation started."""
         return self.schedule.now
 
     def add_host(self, name: str, region: str = "global") -> Host:
-        """Add a machine with an address of its own; nothing runs on it yet.
+        """Add a host with a new address and no running process.
 
         Raises:
-            UsageError: If the name is taken or the world is full.
+            UsageError: If the name is taken or no addresses are left.
         """
         if name in self.hosts:
-            raise UsageError(f"there is a host named {name!r} already")
+            raise UsageError(f"a host named {name!r} already exists")
         host = Host(
             name,
             self.new_address(),
@@ -72,38 +72,38 @@ class World:
         return host
 
     def new_address(self) -> Address:
-        """An address that nobody has had in this world.
+        """Return an address that has not been used in this world.
 
         Raises:
-            UsageError: If all are used up.
+            UsageError: If no addresses are left.
         """
         self._addresses += 1
         number = self._addresses
         if number > HOSTS_MAX:
-            raise UsageError(f"a world has at most {HOSTS_MAX} addresses")
+            raise UsageError(f"a simulation can use at most {HOSTS_MAX} addresses")
         return Address(f"10.{number >> 16}.{number >> 8 & 255}.{number & 255}", GOSSIP_PORT)
 
     def rng_for(self, name: str) -> random.Random:
-        """The generator for the next core of a host: a restarted one does not repeat itself."""
+        """Return the random generator for a host's next core, different on every restart."""
         host = self.hosts.get(name)
         return random.Random(core_seed(self.seed, name, host.boots if host else 0))
 
     def set_link(
         self, source: str, target: str, link: Link, transport: Transport | None = None
     ) -> None:
-        """Set what the way from one region or node to another is like; see `Network.set_link`."""
+        """Set the link from one region or node to another; see `Network.set_link`."""
         self.network.set_link(source, target, link, transport)
         if self.journal is not None:
             self._note(source, "set-link", target=target, link=link, transport=transport)
 
     def set_fault(self, node: str, name: str, fault: LinkFault) -> None:
-        """Put a fault into the table of a node, or replace the one of that name."""
+        """Add a fault to a node, replacing any fault with the same name."""
         self.hosts[node].faults.set_fault(name, fault)
         self.network.release(node)
         self._note(node, "set-fault", name=name, rule=fault)
 
     def clear_faults(self, node: str, name: str | None = None) -> int:
-        """Remove one fault of a node, or all; return how many there were."""
+        """Remove one or all of a node's faults and return the number removed."""
         self._note(node, "clear-faults", name=name)
         count = self.hosts[node].faults.clear_faults(name)
         self.network.release(node)
@@ -112,10 +112,10 @@ class World:
     def partition(
         self, first: Sequence[str], second: Sequence[str], *, one_way: bool = False
     ) -> None:
-        """Cut the links between two groups of nodes until `heal`.
+        """Partition two groups of nodes from each other until `heal` is called.
 
-        One-way, nothing gets from the first to the second any more. Nodes in neither group keep
-        their links to both: a partial partition.
+        With `one_way`, only traffic from the first group to the second is blocked. Nodes in neither
+        group can still reach both, which makes a partial partition.
         """
         hosts = self.hosts
         for node, fault in partition_faults(
@@ -132,19 +132,19 @@ class World:
                 self.clear_faults(node)
 
     def run_until(self, time: float) -> None:
-        """Let everything happen that is due up to `time` (seconds since the beginning)."""
+        """Run the simulation until `time`, in seconds since the start."""
         with collected_rarely():
             self.schedule.run_until(time)
 
     def run_for(self, duration: float) -> None:
-        """Let `duration` seconds pass."""
+        """Run the simulation for `duration` seconds."""
         self.run_until(self.now + duration)
 
     def run_while(self, condition: Callable[[], bool], until: float) -> bool:
-        """Run as long as `condition()` holds, asked after every action.
+        """Run until `condition()` is false, checking it after every action.
 
         Returns:
-            True if it no longer holds, False if it still does at `until`.
+            True if the condition became false, False if it is still true at `until`.
         """
         schedule = self.schedule
         with collected_rarely():

@@ -1,1 +1,5 @@
-"""A model of the gossip layer in arrays, for clusters of up to a million members."""
+"""A vectorised model of the gossip layer, for clusters of up to a million members.
+
+It applies the rules of `protocol/swim` to numpy arrays instead of running the protocol core. Read
+`cluster.py` first, then `views.py`.
+"""

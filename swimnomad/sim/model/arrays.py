@@ -1,4 +1,4 @@
-"""The array types of the model, and a queue of events in columns."""
+"""The model's array types and a columnar event queue."""
 
 from __future__ import annotations
 
@@ -10,53 +10,53 @@ from numpy.typing import NDArray
 Ints = NDArray[np.signedinteger[Any]]
 Mask = NDArray[np.bool_]
 Times = NDArray[np.floating[Any]]
-"""Seconds since the run began; infinity for what never happens."""
+"""Seconds since the start of the run; infinity means never."""
 Columns = tuple[NDArray[Any], ...]
-"""Arrays of one length, with an event at each index."""
+"""Parallel arrays with one event per index."""
 BATCH = 16_384
-"""Events that are handled at once, so that their arrays stay in the processor's cache."""
+"""Events per batch, chosen so that the arrays fit in the CPU cache."""
 
 
 def where(mask: Mask) -> Ints:
-    """The indices at which a mask of one dimension is true."""
+    """Return the indices at which a one-dimensional mask is true."""
     return mask.nonzero()[0]
 
 
 def select(mask: Mask, *columns: NDArray[Any]) -> Columns:
-    """The events for which `mask` is true."""
+    """Return the events for which `mask` is true."""
     if np.count_nonzero(mask) == len(mask):
         return columns
-    # Indices are several times faster than a mask whose pattern the processor cannot predict.
+    # Indexing is several times faster than a mask that defeats branch prediction.
     chosen = where(mask)
     return tuple([one.take(chosen) for one in columns])
 
 
 def remainder(values: Ints, divisor: int) -> Ints:
-    """`values % divisor`, which numpy computes several times slower than the quotient."""
+    """Return `values % divisor`, several times faster than numpy's own operator."""
     return values - values // divisor * divisor
 
 
 def sums_within(groups: Ints, values: Ints) -> Ints:
-    """Running sums of `values` that start again with each group; `groups` is sorted."""
+    """Return the cumulative sums of `values` within each group; `groups` must be sorted."""
     sums = np.cumsum(values)
     within: Ints = sums - (sums - values)[np.searchsorted(groups, groups)]
     return within
 
 
 class EventQueue:
-    """Events that are added and taken in batches. The first column is their time."""
+    """A queue of events that are added and removed in batches; the first column is the time."""
 
     def __init__(self) -> None:
         self._batches: list[Columns] = []
 
     def add(self, times: Times, *columns: NDArray[Any]) -> None:
-        """Add events; those that never happen are dropped. The arrays are not copied."""
+        """Add events without copying the arrays, dropping those whose time is infinite."""
         batch = select(times < np.inf, times, *columns)
         if len(batch[0]):
             self._batches.append(batch)
 
     def take(self, end: float = np.inf) -> Columns:
-        """Remove the events before `end` and return them unsorted; no columns if there are none."""
+        """Remove and return the events before `end`, unsorted, or `()` if there are none."""
         if not self._batches:
             return ()
         columns = tuple(map(np.concatenate, zip(*self._batches, strict=True)))

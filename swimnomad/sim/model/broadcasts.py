@@ -1,8 +1,8 @@
 """The broadcast queues of all members, with the rules of `protocol/swim/broadcasts.py`.
 
-A member queues at most one claim about each subject, so a queue is a column of the table of views.
-A claim is sent up to the retransmit limit. If a datagram cannot hold all, the least transmitted go
-first, then the longer, then the newer.
+A member queues at most one claim per subject, so its queue is a column of the view table. A claim
+is sent until it reaches the retransmit limit. If a datagram cannot hold all claims, they are
+prioritised by fewest transmissions, then greatest length, then most recent.
 """
 
 from __future__ import annotations
@@ -17,42 +17,42 @@ from swimnomad.sim.model.members import Population
 from swimnomad.sim.model.views import ACCUSER_BITS, ALIVE, STATE, Views
 
 COMPOUND_BYTES = 2
-"""What a compound message costs for itself, and again for each part."""
+"""Overhead in bytes of a compound message, and of each of its parts."""
 
 
 class Transmissions(NamedTuple):
-    """Claims that are sent, each with the cell that it was queued in."""
+    """Outgoing claims and the cells in which they were queued."""
 
     cells: Ints
     claims: Ints
     is_sent: Mask
-    """For each datagram of a sender, which of the claims it holds."""
+    """Which claims each of a sender's datagrams contains."""
 
 
 class Broadcasts:
-    """What each member still has to pass on."""
+    """The pending broadcasts of every member."""
 
     def __init__(self, members: Population, views: Views) -> None:
         self._members = members
         self._views = views
         self._limit = retransmit_limit(members.config.retransmit_mult, members.count)
         self.claim: Ints = np.zeros(len(views.rank), np.int32)
-        """The last claim that was news in each cell."""
+        """The claim most recently accepted in each cell."""
         self._left: Ints = np.zeros(len(views.rank), np.int16)
-        """Transmissions that it has left."""
+        """Remaining transmissions of each cell's claim."""
         self.is_active: Mask = np.zeros(len(views.subject_of), np.bool_)
         """Rows in which a running member may have something queued."""
         self._new: list[tuple[Ints, Times]] = []
 
     def queue(self, cells: Ints, claims: Ints, times: Times) -> None:
-        """Queue claims in distinct cells, in place of what is there."""
+        """Queue claims in distinct cells, replacing any existing ones."""
         self.claim[cells] = claims
         self._left[cells] = self._limit
         self.is_active[cells // self._members.count] = True
         self._new.append((cells, times))
 
     def take_new(self) -> tuple[Ints, Times] | None:
-        """The cells in which something was queued since the last call, and when last."""
+        """Return the cells queued since the last call, each with its latest queue time."""
         new, self._new = self._new, []
         if len(new) < 2:
             return new[0] if new else None
@@ -61,18 +61,18 @@ class Broadcasts:
         return cells, times[last]
 
     def update_active(self) -> None:
-        """Find the rows that have fallen silent."""
+        """Deactivate the rows in which no running member has anything queued."""
         if len(rows := where(self.is_active)):
             is_queued = self._left.reshape(self._views.shape)[rows] > 0
             self.is_active[rows] = (is_queued & self._members.is_running).any(1)
 
     def clear(self, row: int) -> None:
-        """Empty a row for its next subject."""
+        """Clear a row so that it can be reused for another subject."""
         span = self._views.span(row)
         self.claim[span] = self._left[span] = 0
 
     def queued(self, senders: Ints) -> tuple[Ints, Ints]:
-        """For everything that these members have queued, the sender's index and the cell."""
+        """Return the sender index and cell of every claim that these members have queued."""
         rows = where(self.is_active)
         if len(rows) == 1:
             span = self._views.span(int(rows[0]))
@@ -87,9 +87,9 @@ class Broadcasts:
 
         Args:
             places: For each candidate, the index of its sender.
-            cells: The candidates. One may stand here several times if it has one datagram each.
-            datagrams: For each candidate, how many datagrams its sender sends.
-            taken: Bytes of each datagram that another message takes.
+            cells: Candidate cells. A cell may repeat if each occurrence has one datagram.
+            datagrams: For each candidate, the number of datagrams its sender sends.
+            taken: Bytes of each datagram already used by another message.
         """
         members, claims, left = self._members, self.claim.take(cells), self._left.take(cells)
         is_alive = claims & (STATE << ACCUSER_BITS) == ALIVE
@@ -115,7 +115,7 @@ class Broadcasts:
         return Transmissions(cells, claims, is_sent)
 
     def _ration(self, is_sent: Mask, places: Ints, cells: Ints, sizes: Ints, budget: int) -> None:
-        """Strike from `is_sent` what does not fit, one datagram after the other."""
+        """Remove the claims that do not fit from `is_sent`, one datagram at a time."""
         left = self._left[cells]
         ranked = np.lexsort((-self._views.since[cells], -sizes, places))
         for datagram in is_sent:
@@ -123,7 +123,7 @@ class Broadcasts:
             order = order[(places[order] * (self._limit + 1) - left[order]).argsort(kind="stable")]
             datagram[:] = False
             room = np.full(places.max() + 1, budget)
-            while len(order):  # Short claims fill the room that a long one could not use.
+            while len(order):  # Short claims fill the space that a long one could not use.
                 fits = sums_within(places[order], sizes[order]) <= room[places[order]]
                 chosen = order[fits]
                 datagram[chosen] = True

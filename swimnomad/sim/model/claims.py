@@ -1,8 +1,8 @@
-"""Applies claims to the views, with the rules of `protocol/swim/members.py` and `protocol/swim/membership.py`.
+"""Applies claims to views, following `members.py` and `membership.py` in `protocol/swim`.
 
-Claims arrive in batches. Those for one cell are applied in the order of their times; different
-cells do not affect each other. A suspicion that runs out is a claim too, which the observer sends
-to itself. So it races with a refutation as it does in a real node.
+Claims arrive in batches. Claims for the same cell are applied in time order; different cells are
+independent. An expired suspicion is also a claim, which the observer sends to itself, so it races
+with a refutation as it does in a real node.
 """
 
 from __future__ import annotations
@@ -30,11 +30,11 @@ from swimnomad.sim.model.views import (
 )
 
 _BITS = np.array([0, *(1 << number for number in range(ACCUSERS_MAX))])
-"""The bit of each accuser. Number 0 has none: a push/pull does not say who accuses."""
+"""Bit mask for each accuser number. Number 0 has no bit: a push/pull names no accuser."""
 
 
 class ViewChanges(NamedTuple):
-    """Views whose state has changed; each pair of observer and subject at most once."""
+    """State changes in views, with at most one per observer and subject."""
 
     times: Times
     observers: Ints
@@ -42,13 +42,13 @@ class ViewChanges(NamedTuple):
     before: Ints
     after: Ints
     lasted: Times
-    """How long the state before had lasted."""
+    """Seconds spent in the previous state."""
     confirmations: Ints
-    """Of the suspicion, if the state before was one."""
+    """Number of confirmations, if the previous state was suspect."""
 
 
 class Claims:
-    """Claims on their way, and the suspicions that they start."""
+    """Claims in flight and the suspicions they start."""
 
     def __init__(self, members: Population, views: Views, broadcasts: Broadcasts) -> None:
         self._members = members
@@ -59,30 +59,30 @@ class Claims:
         suspicion = Suspicion(members.config, members.count, None, 0.0)
         self._timeouts: Times = np.array([*map(suspicion.deadline_with, range(self._needed + 1))])
         self._accusers: Ints = np.zeros(len(views.rank), np.int64)
-        """A bit for each accuser that a suspicion has counted."""
+        """Bit set of the accusers counted by each suspicion."""
         self._counted: Ints = np.zeros(len(views.rank), np.int8)
-        """How many those are."""
+        """Number of accusers counted by each suspicion."""
         self._first_accusers: Ints = np.zeros(len(views.rank), np.int8)
-        """The lowest byte of the bits, while the suspicion lasts: a row fits into the cache."""
+        """Low byte of `_accusers` for active suspicions, so that a row fits in the CPU cache."""
         self._numbers: dict[int, dict[int, int]] = {}
-        """Subject to accuser to its number."""
+        """Accuser numbers, keyed by subject and then by accuser."""
         self._deadline: Times = np.zeros(len(views.rank))
         self._earliest: Times = np.full(len(views.subject_of), np.inf)
-        """No suspicion of a running member in this row runs out sooner."""
+        """Lower bound on the suspicion deadlines of the running members in each row."""
         self._in_flight = EventQueue()
         self._unread = EventQueue()
-        """What waits in the sockets of paused members."""
+        """Claims waiting in the sockets of paused members."""
 
     def timeouts(self, confirmations: Ints) -> Times:
-        """How long suspicions last with so many confirmations."""
+        """Return the suspicion timeout for each confirmation count."""
         return self._timeouts.take(confirmations, mode="clip")
 
     def send(self, arrival: Times, receivers: Ints, subjects: Ints, claims: Ints) -> None:
-        """Let claims arrive at these times."""
+        """Schedule claims to arrive at the given times."""
         self._in_flight.add(arrival, receivers, subjects, claims)
 
     def accusations(self, accusers: Ints, subjects: Ints, ranks: Ints) -> Ints:
-        """The claims with which members accuse others, as of the incarnations in `ranks`."""
+        """Build suspect claims against `subjects` at the incarnations in `ranks`."""
         self._views.track(subjects)
         numbers = []
         for accuser, subject in zip(accusers.tolist(), subjects.tolist(), strict=True):
@@ -92,13 +92,13 @@ class Claims:
         return claims
 
     def is_repeated(self, cells: Ints, claims: Ints) -> Mask:
-        """Whether claims are accusations that were counted already; quick, but misses some."""
+        """Flag accusations that were already counted. This check is fast but misses some."""
         bits = _BITS.astype(np.int8).take(claims & ACCUSERS_MAX)
         is_repeated: Mask = self._first_accusers.take(cells) & bits != 0
         return is_repeated
 
     def is_news(self, cells: Ints, claims: Ints) -> Mask:
-        """Whether claims would change these cells."""
+        """Return a mask of the claims that would change their cells."""
         held, ranks = self._views.rank.take(cells), claims >> ACCUSER_BITS
         state, claimed = held & STATE, ranks & STATE
         is_news: Mask = (ranks > held) & ((claimed == ALIVE) | (state < claimed))
@@ -110,7 +110,7 @@ class Claims:
         return is_news
 
     def may_learn(self, row: int) -> Mask:
-        """The members to whom something that is queued in a row may be news."""
+        """Return a mask of the members that a claim queued in this row might update."""
         span = self._views.span(row)
         best = self._broadcasts.claim[span].max() >> ACCUSER_BITS
         is_behind: Mask = self._views.rank[span] < best
@@ -121,11 +121,11 @@ class Claims:
 
     @property
     def next_timeout(self) -> float:
-        """No suspicion runs out before this time."""
+        """A lower bound on the time at which the next suspicion expires."""
         return float(self._earliest.min())
 
     def deliver(self, start: float, end: float) -> None:
-        """Apply what arrives or runs out before `end`; what is overdue, at `start`."""
+        """Apply the claims and timeouts due before `end`; overdue ones apply at `start`."""
         members, views = self._members, self._views
         self._expire(end)
         if not (due := self._in_flight.take(end)):
@@ -134,7 +134,7 @@ class Claims:
         rows = views.row_of[subjects]
         if not (is_running := members.is_running.take(receivers)).all():
             self._unread.add(*select(members.is_paused.take(receivers), *due))
-        # Without a row, everybody has had the last word about the subject.
+        # A subject without a row has settled, so claims about it are stale.
         is_read = is_running & (rows >= 0)
         times, cells, claims = select(is_read, times, views.cells(rows, receivers), claims)
         order = _in_order(cells, times, start, end)
@@ -148,7 +148,7 @@ class Claims:
             times, cells, claims = select(~is_first, times, cells, claims)
 
     def resume(self, now: float) -> None:
-        """Some members run again: first their overdue timers fire, then they read."""
+        """Fire the overdue timers of resumed members, then deliver their queued claims."""
         rows = self._views.rows
         self._earliest[rows] = -np.inf
         self._broadcasts.is_active[rows] = True
@@ -157,13 +157,13 @@ class Claims:
             self._in_flight.add(*unread)
 
     def forget(self, observers: Ints, now: float) -> None:
-        """These members drop the long dead from their tables."""
+        """Remove long-dead members from these observers' tables."""
         views = self._views
         cells = views.cells(views.rows[:, None], observers).ravel()
         views.rank[cells[views.is_long_dead(cells, now)]] = FORGOTTEN
 
     def release_settled(self) -> None:
-        """Free the rows of subjects that there is no more news of."""
+        """Free the rows of subjects that are no longer being gossiped about."""
         views = self._views
         for row in where((views.subject_of >= 0) & ~self._broadcasts.is_active).tolist():
             subject = int(views.subject_of[row])
@@ -182,12 +182,12 @@ class Claims:
             is_over = deadlines < end
             self._earliest[row] = deadlines[~is_over].min(initial=np.inf)
             deadlines, observers = select(is_over, deadlines, observers)
-            verdicts = (ranks[observers] & ~STATE | DEAD) << ACCUSER_BITS
+            deaths = (ranks[observers] & ~STATE | DEAD) << ACCUSER_BITS
             subjects = np.full(len(observers), views.subject_of[row])
-            self.send(deadlines, observers, subjects, verdicts)
+            self.send(deadlines, observers, subjects, deaths)
 
     def _accept(self, times: Times, cells: Ints, claims: Ints) -> None:
-        """Apply claims that are news, to distinct cells."""
+        """Apply claims that carry new information to distinct cells."""
         members, views = self._members, self._views
         rows = cells // members.count
         observers, subjects = cells - rows * members.count, views.subject_of[rows]
@@ -232,9 +232,9 @@ def _confirmations(accusers: Ints) -> Ints:
 
 
 def _in_order(cells: Ints, times: Times, start: float, end: float) -> Ints:
-    """Indices in the order of cells, then of times; overdue ones first, as they came."""
-    # Sorting one packed key is many times faster than `lexsort`. The time gets the bits that are
-    # left, which resolve a thousandth of a tick or less.
+    """Return indices sorted by cell and time, with overdue claims first in input order."""
+    # Sorting one packed key is many times faster than `lexsort`. The time gets the remaining bits,
+    # which gives a resolution of a thousandth of a tick or better.
     index_bits = len(cells).bit_length()
     time_bits = 63 - CELLS_MAX.bit_length() - index_bits
     moments = np.maximum(times - start, 0.0) * ((2**time_bits - 1) / (end - start))

@@ -1,9 +1,9 @@
-"""A modelled cluster: it begins converged and advances tick by tick.
+"""A modelled cluster, which starts converged and advances in ticks.
 
 The exact simulator runs one event at a time through the real protocol core. The model applies the
-same rules to all events of a tick at once, in arrays. Events keep their own times within the tick,
-so ticks can be long: a quarter of the shortest interval, or all of it while nothing happens.
-Timeouts and limits come from the formulas of `swim`. Nothing is fitted to measurements.
+same rules to all events of a tick at once, using arrays. Events keep their exact times, so ticks
+can be long: a quarter of the shortest interval, or the whole interval while the cluster is idle.
+Timeouts and limits come from the formulas in `swim`; nothing is fitted to measurements.
 
 `docs/explanation/scale.md` lists what is not modelled and compares it with the exact simulator.
 """
@@ -31,19 +31,19 @@ from swimnomad.sim.model.views import Views
 ROUNDING = 1e-9
 TICKS_PER_INTERVAL = 4
 TICKS_PER_RELEASE = 16
-"""How often rows are looked at that may be free again."""
+"""Ticks between scans for rows that can be freed."""
 
 
 class ModelCluster:
-    """One run of the model; the same arguments and calls give the same run.
+    """One deterministic run of the model.
 
     Args:
-        count: Members.
-        config: The settings of all of them.
-        seed: Determines every draw.
-        paths: One link between all members, or regions; None for a quiet local network.
-        sizes: Of messages; None for the defaults.
-        reconnect_interval: That of Serf; 0 for the gossip layer alone.
+        count: Number of members.
+        config: Gossip settings for all members.
+        seed: Random seed.
+        paths: A single link or a regional topology; defaults to an idle LAN.
+        sizes: Message sizes, or None for the defaults.
+        reconnect_interval: Serf's reconnect interval in seconds; 0 disables reconnecting.
 
     Raises:
         UsageError: If the size or a setting is out of range.
@@ -60,10 +60,10 @@ class ModelCluster:
         reconnect_interval: float = 0.0,
     ) -> None:
         if not MEMBERS_MIN <= count <= MEMBERS_MAX:
-            raise UsageError(f"found {count} members; allowed are {MEMBERS_MIN} to {MEMBERS_MAX}")
+            raise UsageError(f"expected {MEMBERS_MIN} to {MEMBERS_MAX} members, got {count}")
         check_settings(config, count)
         self.now = 0.0
-        rng = np.random.Generator(np.random.SFC64(seed))  # the fastest that numpy has
+        rng = np.random.Generator(np.random.SFC64(seed))  # numpy's fastest generator
         self.network = ModelNetwork(paths or LOCAL_LINK, rng)
         members = Population(count, config, sizes or MessageSizes(), self.network, rng)
         self.members = members
@@ -79,16 +79,16 @@ class ModelCluster:
 
     @property
     def tick(self) -> float:
-        """The length of the next tick in seconds: short while there is news, or may soon be."""
+        """The length of the next tick in seconds, shorter while gossip is active or imminent."""
         if self._probes.is_calm(self.now + self._interval):
             return self._interval
         return self._interval / TICKS_PER_INTERVAL
 
     def run_until(self, time: float) -> None:
-        """Let time pass.
+        """Advance the model to `time`.
 
         Raises:
-            TooManySubjects: If there is news of too many members; the run cannot go on.
+            TooManySubjects: If too many members are suspect or dead for the run to continue.
         """
         while (rest := time - self.now) > 0:
             ticks = math.ceil(rest / self.tick - ROUNDING)
@@ -103,16 +103,16 @@ class ModelCluster:
             self.now = end
 
     def kill(self, members: Ints | Sequence[int]) -> None:
-        """End the processes of members for good."""
+        """Kill members permanently."""
         self.members.is_running[members] = self.members.is_paused[members] = False
 
     def pause(self, members: Ints | Sequence[int]) -> None:
-        """Stop running members; their timers wait, and what arrives is queued."""
+        """Pause running members, deferring their timers and queueing their input."""
         self.members.is_paused[members] |= self.members.is_running[members]
         self.members.is_running[members] = False
 
     def resume(self, members: Ints | Sequence[int]) -> None:
-        """Let paused members go on."""
+        """Resume paused members."""
         resumed = np.asarray(members)[self.members.is_paused[members]]
         self.members.is_running[resumed], self.members.is_paused[resumed] = True, False
         self.claims.resume(self.now)

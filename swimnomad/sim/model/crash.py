@@ -1,4 +1,4 @@
-"""The basic experiment: one member crashes, and the run ends when the last one knows."""
+"""The basic experiment: crash one member and run until all others have marked it failed."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from swimnomad.sim.model.views import DEAD
 
 
 class CrashTimes(NamedTuple):
-    """Seconds from a crash to each survivor's verdict: the first, the median and the last."""
+    """First, median and last detection time among the survivors, in seconds after the crash."""
 
     first: float
     median: float
@@ -21,21 +21,21 @@ class CrashTimes(NamedTuple):
 
 
 def crash_one(cluster: ModelCluster, within: float = 3600.0) -> CrashTimes:
-    """Kill member 0 of a healthy cluster; verdicts that take longer than `within` are infinite."""
-    start, verdicts = cluster.now, np.full(cluster.members.count, np.inf)
-    missing = len(verdicts) - 1
+    """Kill member 0 and return the detection times; those beyond `within` are infinite."""
+    start, detections = cluster.now, np.full(cluster.members.count, np.inf)
+    missing = len(detections) - 1
 
     def listen(changes: ViewChanges) -> None:
         nonlocal missing
-        is_verdict = (changes.subjects == 0) & (changes.after == DEAD)
-        times, observers = select(is_verdict, changes.times, changes.observers)
-        missing -= int(np.isinf(verdicts[observers]).sum())
-        verdicts[observers] = times - start
+        is_detected = (changes.subjects == 0) & (changes.after == DEAD)
+        times, observers = select(is_detected, changes.times, changes.observers)
+        missing -= int(np.isinf(detections[observers]).sum())
+        detections[observers] = times - start
 
     cluster.claims.listeners.append(listen)
     cluster.kill([0])
     while missing and cluster.now < start + within:
         cluster.run_until(cluster.now + cluster.tick)
     cluster.claims.listeners.remove(listen)
-    times: Times = verdicts[1:]
+    times: Times = detections[1:]
     return CrashTimes(float(times.min()), float(np.median(times)), float(times.max()))

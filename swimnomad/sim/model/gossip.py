@@ -1,13 +1,13 @@
-"""Dissemination: broadcasts travel in gossip datagrams, and behind pings and acks.
+"""Dissemination of broadcasts, in gossip datagrams and piggybacked on pings and acks.
 
-Every member gossips at a phase of its own, so news often makes several hops within one tick. If it
-had to wait for the next tick, each hop would take half a tick too long. So a tick has passes. The
-first sends what was queued when the tick began. Each further one sends what the pass before has
-brought, if its receiver sends a datagram later in this tick.
+Each member gossips at its own phase, so an update often travels several hops within one tick.
+Deferring it to the next tick would add half a tick per hop, so a tick runs in passes. The first
+pass sends what was queued at the start of the tick. Each later pass forwards what the previous one
+delivered, if the receiver sends a datagram later in the same tick.
 
-Most datagrams bring no news. They are counted, but no latency or loss is drawn for them. Once
-most members have the news, not even their receivers are drawn: the number of claims that reach one
-of the remaining members is binomial.
+Most datagrams carry nothing new. They are counted, but their latency and loss are not sampled. Once
+most members have an update, receivers are not sampled either: the number of claims that reach the
+remaining members follows a binomial distribution.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ from swimnomad.sim.model.views import SHUFFLED_MAX, Views
 
 CHECKSUM_BYTES = 5
 FEW = 0.5
-"""If a smaller share of the members may learn something, only datagrams to them are drawn."""
+"""Fraction of out-of-date members below which only the datagrams to them are sampled."""
 
 
 class Dissemination:
@@ -53,15 +53,15 @@ class Dissemination:
         self._tickers = Tickers(members.count, interval, members.rng)
         self._carriers = EventQueue()
         self._sent: Ints = np.zeros(members.count, np.int8)
-        """Gossip datagrams of each member in this tick: later passes add to the same ones."""
+        """Gossip datagrams sent by each member in this tick, shared by all passes."""
 
     @property
     def has_news(self) -> bool:
-        """Whether any member has something to pass on."""
+        """Whether any member has a broadcast queued."""
         return bool(self._broadcasts.is_active.any())
 
     def piggyback(self, sent: Times, senders: Ints, receivers: Ints, arrival: Times) -> None:
-        """Offer the room in datagrams of probes."""
+        """Register probe datagrams whose spare space can carry broadcasts."""
         self._carriers.add(sent, senders, receivers, arrival)
 
     def tick(self, start: float, end: float) -> None:
@@ -84,7 +84,7 @@ class Dissemination:
             broadcasts.update_active()
 
     def _send_queued(self, carriers: Columns, start: float, end: float) -> None:
-        """The first pass."""
+        """Send the broadcasts that were queued at the start of the tick."""
         members, broadcasts = self._members, self._broadcasts
         rows = where(broadcasts.is_active).tolist()
         due, _ = self._tickers.due(start, end, members.is_running)
@@ -104,7 +104,7 @@ class Dissemination:
     def _pass_on(
         self, cells: Ints, times: Times, carriers: Columns, start: float, end: float
     ) -> None:
-        """Put news into the datagrams that its receivers send in the rest of the tick."""
+        """Forward newly received claims in the datagrams sent during the rest of the tick."""
         holders = remainder(cells, self._members.count)
         sent = self._tickers.next_ticks(holders, start)
         if len(late := where((times <= sent) & (sent < end))):
@@ -117,7 +117,7 @@ class Dissemination:
     def _gossip(
         self, senders: Ints, places: Ints, cells: Ints, start: float, learners: Ints | None = None
     ) -> None:
-        """Send gossip; if `learners` are given, it can be news to nobody else."""
+        """Send gossip; if `learners` is given, all other members are known to be up to date."""
         if not len(cells):
             return
         members, views = self._members, self._views
@@ -126,7 +126,7 @@ class Dissemination:
         if learners is None:
             peers = views.draw_for_gossip(senders, fanout, start)
             if peers.min() < 0:
-                peers = -np.sort(-peers)  # The gaps go last.
+                peers = -np.sort(-peers)  # Move missing peers (-1) to the end.
                 datagrams[:] = (peers >= 0).sum(1)[places]
             fetched = self._fetch(sources, places, cells, datagrams)
             peers = peers.T[: len(fetched.is_sent)].take(places, axis=1)
@@ -166,14 +166,14 @@ class Dissemination:
         self._claims.send(arrival[places[which]], *news)
 
     def _news(self, fetched: Transmissions, which: Ints, receivers: Ints) -> Columns:
-        """Those of the claims `which` that are news: index, receiver, subject and claim."""
+        """Return the index, receiver, subject and claim of each new claim among `which`."""
         rows, claims = fetched.cells[which] // self._members.count, fetched.claims[which]
         is_news = self._claims.is_news(self._views.cells(rows, receivers), claims)
         return select(is_news, which, receivers, self._views.subject_of[rows], claims)
 
 
 def _equal_pairs(left: Ints, right: Ints, bound: int) -> tuple[Ints, Ints]:
-    """All pairs of indices at which two arrays are equal; their values are below `bound`."""
+    """Return all index pairs at which two arrays match; values must be below `bound`."""
     # Few values are in both, and only those are sorted.
     is_shared = np.zeros(bound, np.bool_)
     is_shared[right] = True

@@ -1,4 +1,4 @@
-"""What the model can hold. Scenario files are checked against this without loading numpy."""
+"""Limits of the model, kept separate so that scenarios can be validated without numpy."""
 
 from __future__ import annotations
 
@@ -8,19 +8,19 @@ from swimnomad.protocol.swim.suspicion import confirmations_needed
 
 MEMBERS_MIN, MEMBERS_MAX = 2, 1_000_000
 CELLS_MAX = 32_000_000
-"""Views that are stored, at about 40 bytes each. Memory is taken only for those in use."""
+"""Maximum number of stored views. Each takes about 40 bytes, allocated only when used."""
 CONFIRMATIONS_MAX = 40
-"""Well below the number of accusers that a suspicion can tell apart."""
+"""Maximum suspicion confirmations, well below the number of distinguishable accusers."""
 PEERS_MAX = 100
 MULTIPLIER_MAX = 1000
 
 
 class TooManySubjects(SwimnomadError):
-    """More members are suspected or dead at one time than the model can follow."""
+    """More members are suspect or dead at once than the model can track."""
 
 
 def subjects_max(members: int) -> int:
-    """How many members may be suspected or dead at one time in a cluster of this size."""
+    """Return how many members can be suspect or dead at once in a cluster of this size."""
     return min(CELLS_MAX // members, members)
 
 
@@ -28,7 +28,7 @@ def check_settings(config: SwimConfig, members: int) -> None:
     """Check that the model can run with these settings.
 
     Raises:
-        UsageError: Naming the setting, what was found and what is allowed.
+        UsageError: If a setting is out of range.
     """
     config.validate()
     confirmations = "suspicion_confirmations (by default suspicion_mult - 2)"
@@ -40,4 +40,4 @@ def check_settings(config: SwimConfig, members: int) -> None:
         ("awareness_max_multiplier", config.awareness_max_multiplier, MULTIPLIER_MAX),
     ):
         if found > most:
-            raise UsageError(f"{name} is {found}; the model allows at most {most}")
+            raise UsageError(f"{name} must be at most {most} in the model, got {found}")

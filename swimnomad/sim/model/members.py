@@ -1,4 +1,4 @@
-"""What all parts of the model share: settings, the members' own state, and what they have sent."""
+"""State shared by all parts of the model: settings, per-member state and traffic totals."""
 
 from __future__ import annotations
 
@@ -12,9 +12,9 @@ from swimnomad.sim.model.network import ModelNetwork
 
 
 class MessageSizes(NamedTuple):
-    """Bytes of each kind of message. The model encodes nothing; it only adds these up.
+    """Size in bytes of each message type. The model only sums these and encodes nothing.
 
-    The defaults are those of names of ten characters and 64 bytes of metadata, uncompressed.
+    The defaults assume ten-character names, 64 bytes of metadata and no compression.
     """
 
     ping: int = 78
@@ -22,9 +22,9 @@ class MessageSizes(NamedTuple):
     indirect_ping: int = 104
     alive: int = 131
     accusation: int = 47
-    """A suspect or dead message."""
+    """Size of a suspect or dead message."""
     record: float = 137.0
-    """One member in a push/pull."""
+    """Size of one member's entry in a push/pull."""
 
 
 class Population:
@@ -53,6 +53,6 @@ class Population:
         self.bytes = 0.0
 
     def change_health(self, members: Ints, delta: Ints | int) -> None:
-        """Add to the scores of distinct members, within the allowed range."""
+        """Add `delta` to the health scores of distinct members, clamped to the valid range."""
         worst = self.config.awareness_max_multiplier - 1
         self.health[members] = np.minimum(np.maximum(self.health[members] + delta, 0), worst)

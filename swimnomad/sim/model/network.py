@@ -1,8 +1,8 @@
-"""The network of the model: when packets arrive, if they do.
+"""The model's network, which decides whether and when packets arrive.
 
-Every member is in a region, and every pair of regions has a link with a latency and a loss. Faults
-lie on top of that. Each packet is lost or delayed independently of all others. TCP turns a loss
-into a delay, with Linux's timeouts, as in `sim/network.py` and `sim/streams.py`.
+Every member is in a region, and every pair of regions has a link with a latency and a loss rate.
+Faults apply on top of that. Each packet is lost or delayed independently. TCP turns loss into
+delay using Linux's timeouts, as in `sim/network.py` and `sim/streams.py`.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from swimnomad.base.faults import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
 from swimnomad.sim.model.arrays import Ints, Mask, Times, where
 
 Delay = Callable[[np.random.Generator, int], Times]
-"""Draws a number of one-way delays."""
+"""A function that samples the given number of one-way delays."""
 Transport = Literal["udp", "tcp"]
 
 DIAL_WAITS = (1.0, 2.0, 4.0, 8.0, 16.0, 32.0, np.inf)
-"""Seconds after each unanswered SYN."""
+"""Seconds to wait after each unanswered SYN."""
 
 
 class ModelLink(NamedTuple):
@@ -30,15 +30,15 @@ class ModelLink(NamedTuple):
     delay: Delay
     loss: float = 0.0
     longest: float = np.inf
-    """No delay is longer."""
+    """Upper bound on the delay, in seconds."""
 
 
 LOCAL_LINK = ModelLink(lambda rng, count: 0.0002 + 0.0006 * rng.random(count), longest=0.0008)
-"""A quiet local network."""
+"""An idle local network."""
 
 
 class Topology(NamedTuple):
-    """The region of each member, and the number of the link from each region to each."""
+    """The region of each member and the link index for each pair of regions."""
 
     links: Sequence[ModelLink]
     regions: Ints
@@ -48,12 +48,12 @@ class Topology(NamedTuple):
 
 @dataclass(frozen=True, eq=False)
 class ModelFault:
-    """What happens to packets from `senders` to `receivers` that are sent before `until`."""
+    """A fault on packets sent from `senders` to `receivers` before `until`."""
 
     senders: Mask
     receivers: Mask
     is_mutual: bool = True
-    """Whether it also applies in the other direction."""
+    """Whether the fault also applies in the reverse direction."""
     until: float = np.inf
     transport: Literal["udp", "tcp", "both"] = "both"
     loss: float = 0.0
@@ -61,11 +61,11 @@ class ModelFault:
     delay: Delay | None = None
     is_blocked: bool = False
     is_held: bool = False
-    """Whether datagrams wait for its end; TCP is blocked."""
+    """Whether datagrams are held until the fault ends; TCP is blocked meanwhile."""
 
 
 class ModelNetwork:
-    """Draws the fate of packets. It does not know whether their receivers run."""
+    """Samples packet delay and loss, regardless of whether the receiver is running."""
 
     def __init__(self, paths: Topology | ModelLink, rng: np.random.Generator) -> None:
         self.faults: list[ModelFault] = []
@@ -75,11 +75,11 @@ class ModelNetwork:
         self._longest = max(np.inf if link.loss else link.longest for link in links)
 
     def is_reliable(self, timeout: float) -> bool:
-        """Whether every round trip succeeds within a timeout at present."""
+        """Return whether every round trip is currently certain to finish within `timeout`."""
         return not self.faults and 2 * self._longest < timeout
 
     def datagrams(self, sent: Times, senders: Ints, receivers: Ints) -> Times:
-        """When datagrams arrive."""
+        """Return the arrival time of each datagram, or infinity if it is lost."""
         arrival = self._travel("udp", sent, senders, receivers)
         for fault, hit in self._hits("udp", sent, senders, receivers):
             if fault.is_blocked:
@@ -91,7 +91,7 @@ class ModelNetwork:
         return arrival
 
     def exchanges(self, dialled: Times, callers: Ints, callees: Ints) -> tuple[Times, Times]:
-        """When requests over new TCP connections arrive, and when their answers do."""
+        """Return the arrival times of requests and responses over new TCP connections."""
         time = dialled.copy()
         there, back = (callers, callees), (callees, callers)
         for wait in DIAL_WAITS:
@@ -149,7 +149,7 @@ class ModelNetwork:
     def _hits(
         self, transport: Transport, sent: Times, senders: Ints, receivers: Ints
     ) -> Iterator[tuple[ModelFault, Ints]]:
-        """Each fault with the indices of the packets that it applies to."""
+        """Yield each fault with the indices of the packets it affects."""
         for fault in self.faults:
             if fault.transport in (transport, "both"):
                 is_hit = fault.senders[senders] & fault.receivers[receivers]

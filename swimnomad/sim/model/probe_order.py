@@ -1,8 +1,8 @@
-"""Whom each member probes next.
+"""The order in which each member probes its peers.
 
-A real member walks through a shuffled list of all others. A million such lists do not fit into
-memory. Here a member starts anywhere and moves on by a random stride that is coprime to the size of
-the cluster. That too visits everybody once in each pass, at a uniformly random place in it.
+A real member iterates over a shuffled list of all its peers, but a million such lists do not fit in
+memory. Here a member starts at a random position and advances by a random stride coprime to the
+cluster size. This also visits every peer once per pass, at a uniformly random position.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from swimnomad.sim.model.views import DEAD, Views
 
 
 class ProbeOrder:
-    """The place of every member in its pass."""
+    """Each member's position in its current pass over its peers."""
 
     def __init__(self, members: Population, views: Views, claims: Claims) -> None:
         self._members = members
@@ -27,7 +27,7 @@ class ProbeOrder:
         self._shuffle(np.arange(members.count))
 
     def next_targets(self, probers: Ints, now: float) -> tuple[Ints, Ints]:
-        """The next target of each, and the state in which it sees it; dead if it found none."""
+        """Return each prober's next target and its state, which is DEAD if there is none."""
         targets, states = self._step(probers, now)
         for _ in range(self._members.count - 1):
             if not len(again := where(states >= DEAD)):
@@ -48,7 +48,7 @@ class ProbeOrder:
             self._claims.forget(finished, now)
             self._shuffle(finished)
         states = self._views.states(probers, targets)
-        states[targets == probers] = DEAD  # A member skips itself as it skips the dead.
+        states[targets == probers] = DEAD  # Makes a member skip itself.
         return targets, states
 
     def _shuffle(self, probers: Ints) -> None:

@@ -1,8 +1,9 @@
-"""The probe rounds of all members, with the rules of `protocol/swim/probe.py` and `protocol/swim/relays.py`.
+"""The probe rounds of all members, following `probe.py` and `relays.py` in `protocol/swim`.
 
-A round is looked at up to three times. When it begins, the ping and its ack are drawn, which ends
-nearly all rounds. For the rest, the indirect probes and the TCP ping are drawn at the timeout, and
-the round is judged at its first ack or at its deadline. Each draw sees the faults of its moment.
+A round is processed in up to three stages. At its start, the ping and ack are sampled, which
+completes nearly all rounds. For the rest, the indirect probes and the TCP ping are sampled at the
+timeout, and the outcome is decided at the first ack or the deadline. Each stage uses the faults
+that are active at that time.
 """
 
 from __future__ import annotations
@@ -21,8 +22,8 @@ _ROUND = np.dtype(
     [
         ("prober", np.intp),
         ("target", np.intp),
-        ("rank", np.int32),  # the prober's view of the target when the round began
-        ("timeout", np.float64),  # infinity once the helpers are asked
+        ("rank", np.int32),  # the prober's view of the target at the start of the round
+        ("timeout", np.float64),  # infinity once the indirect probes are sent
         ("deadline", np.float64),
         ("ack", np.float64),
         ("has_contact", np.bool_),  # whether the TCP ping is answered in time
@@ -32,7 +33,7 @@ _ROUND = np.dtype(
 
 
 class Probes:
-    """Starts and judges rounds."""
+    """Starts probe rounds and decides their outcomes."""
 
     def __init__(
         self, members: Population, views: Views, claims: Claims, gossip: Dissemination
@@ -46,30 +47,30 @@ class Probes:
         self._is_free: Mask = np.ones(members.count, np.bool_)
         """Whether a member has no open round."""
         self._open = np.zeros(0, _ROUND)
-        """Rounds without a direct ack in time."""
+        """Rounds that did not get a direct ack in time."""
         self._unread = EventQueue()
-        """Pings in the sockets of paused members."""
+        """Pings waiting in the sockets of paused members."""
         self._carries_news = False
-        """Whether datagrams of this tick may carry broadcasts. Even the ping that follows a failed
-        round counts: it is the first hop of the suspicion."""
+        """Whether this tick's datagrams may carry broadcasts. This includes the ping after a failed
+        round, which is the first hop of the suspicion."""
 
     def is_calm(self, until: float) -> bool:
-        """Whether there is no news, and no open round or suspicion can make any before `until`."""
+        """Return whether no broadcast is queued and none can arise before `until`."""
         if self._gossip.has_news or self._claims.next_timeout <= until:
             return False
         is_running = self._members.is_running[self._open["prober"]]
         return not (self._open["deadline"][is_running] <= until).any()
 
     def tick(self, start: float, end: float) -> None:
-        """Do what is due before `end`; what is overdue after a pause, at `start`."""
+        """Process the rounds due before `end`; those overdue after a pause run at `start`."""
         self._carries_news = not self.is_calm(end)
         due, times = self._tickers.due(start, end, self._members.is_running & self._is_free)
         for first in range(0, len(due), BATCH):
             self._begin(due[first : first + BATCH], times[first : first + BATCH])
-        self._go_on(start, end)
+        self._advance(start, end)
 
     def resume(self, resumed: Ints, now: float) -> None:
-        """These members run again: they probe, and answer the pings that have waited for them."""
+        """Make resumed members probe again and answer their queued pings."""
         members = self._members
         self._carries_news = True
         self._begin(*self._tickers.catch_up(resumed[self._is_free[resumed]], now))
@@ -121,7 +122,7 @@ class Probes:
         self._is_free[probers] = False
         self._open = np.concatenate((self._open, rounds))
 
-    def _go_on(self, start: float, end: float) -> None:
+    def _advance(self, start: float, end: float) -> None:
         rounds = self._open
         if not len(rounds):
             return
@@ -135,7 +136,7 @@ class Probes:
             self._judge(is_over, np.maximum(over[is_over], start))
 
     def _ask_others(self, late: Ints, times: Times) -> None:
-        """Draw the indirect probes and the TCP pings of some open rounds."""
+        """Sample the indirect probes and TCP pings of the given open rounds."""
         members, rounds = self._members, self._open
         config, sizes = members.config, members.sizes
         probers, targets = rounds["prober"][late], rounds["target"][late]
@@ -156,7 +157,7 @@ class Probes:
         np.minimum.at(rounds["ack"], late, self._send(acks, helpers, probers, sizes.ack))
         nacks = asked + config.probe_timeout * config.nack_fraction
         nacks = self._send(np.where(acks < nacks, np.inf, nacks), helpers, probers, sizes.ack)
-        # With helpers, only their missing nacks speak against the prober itself.
+        # With indirect probes, only missing nacks count against the prober's health.
         rounds["penalty"][late] = 0
         np.add.at(rounds["penalty"], late, nacks >= rounds["deadline"][late])
 
@@ -188,7 +189,7 @@ class Probes:
     def _send(
         self, sent: Times, senders: Ints, receivers: Ints, size: int, is_buddy: Mask | None = None
     ) -> Times:
-        """Send the datagrams that have a time; return when they arrive."""
+        """Send the datagrams whose send time is finite and return their arrival times."""
         members = self._members
         count = int(np.count_nonzero(sent < np.inf))
         members.datagrams += count

@@ -1,8 +1,8 @@
-"""Push/pull, with the rules of `protocol/swim/pushpull.py`, and Serf's attempts to reach failed members.
+"""Push/pull, following `protocol/swim/pushpull.py`, and Serf's reconnects to failed members.
 
-Only views of subjects can differ, so only those are exchanged; the bytes of the whole table are
-counted. Reconnecting belongs to Serf, but without it the two sides of a long partition would never
-talk to each other again.
+Only views of subjects can differ, so only those are exchanged, although the bytes of the whole
+table are counted. Reconnecting is a Serf feature, but without it the two sides of a long partition
+would never merge.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from swimnomad.sim.model.views import ACCUSER_BITS, DEAD, FORGOTTEN, STATE, SUSP
 
 
 class PushPulls:
-    """The exchanges of all members; a `reconnect_interval` of 0 turns reconnecting off."""
+    """The push/pull exchanges of all members; `reconnect_interval=0` disables reconnects."""
 
     def __init__(
         self, members: Population, views: Views, claims: Claims, reconnect_interval: float
@@ -33,14 +33,14 @@ class PushPulls:
         self._next_reconnect = reconnect_interval or np.inf
 
     def tick(self, start: float, end: float) -> None:
-        """Do what is due before `end`."""
+        """Run the exchanges and reconnects due before `end`."""
         self._call(*self._tickers.due(start, end, self._members.is_running))
         while self._next_reconnect < end:
             self._reconnect(self._next_reconnect)
             self._next_reconnect += self._reconnect_interval
 
     def resume(self, resumed: Ints, now: float) -> None:
-        """These members run again, and make up for an exchange that they missed."""
+        """Run one missed exchange for each resumed member."""
         self._call(*self._tickers.catch_up(resumed, now))
 
     def _call(self, callers: Ints, times: Times) -> None:
@@ -49,7 +49,7 @@ class PushPulls:
             self._exchange(*select(peers >= 0, times, callers, peers))
 
     def _reconnect(self, now: float) -> None:
-        """Each member calls a failed one with the probability failed / alive (`protocol/serf/joins.py`)."""
+        """Have each member contact a failed one with probability failed / alive, as Serf does."""
         members, rows = self._members, self._views.rows
         is_dead = self._views.holds_dead(rows)
         failed = is_dead.sum(0)
@@ -76,7 +76,7 @@ class PushPulls:
         differs = ranks != views.rank[views.cells(rows[:, None], receivers)]
         which, places = (differs & (ranks != FORGOTTEN)).nonzero()
         ranks = ranks[which, places]
-        # A remote death becomes a suspicion: it may be wrong, and the member must get to refute.
+        # Treat a remote death as a suspicion, so that the member has a chance to refute it.
         ranks[ranks & STATE == DEAD] += SUSPECT - DEAD
         subjects = views.subject_of[rows[which]]
         self._claims.send(arrival[places], receivers[places], subjects, ranks << ACCUSER_BITS)

@@ -1,4 +1,4 @@
-"""Something that every member does at one interval, each at a random phase of its own."""
+"""Periodic timers with a common interval and a random phase per member."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ BLOCKS = 1024
 class Tickers:
     """The tickers of `count` members; an interval of 0 turns them off.
 
-    As in `protocol/swim/ticker.py`, a member that misses ticks makes up for one of them.
+    As in `protocol/swim/ticker.py`, a member that misses several ticks catches up on only one.
     """
 
     def __init__(self, count: int, interval: float, rng: np.random.Generator) -> None:
         self._interval = interval
         self._sorted = np.sort(rng.random(count)) * interval
         # Blocks of neighbours get successive phases, so that a tick reads contiguous memory. Peers
-        # are drawn at random, so being neighbours means nothing else.
+        # are picked at random, so adjacency has no other effect.
         blocks = np.array_split(np.arange(count), min(count, BLOCKS))
         self._order = np.concatenate([blocks[one] for one in rng.permutation(len(blocks))])
         self._phases = np.empty(count)
@@ -28,7 +28,7 @@ class Tickers:
         """The last tick that each member has missed; 0 for none."""
 
     def due(self, start: float, end: float, is_ready: Mask) -> tuple[Ints, Times]:
-        """The ready members that tick in a span of at most one interval, and when."""
+        """Return the ready members that tick in a span of up to one interval, and their times."""
         if not self._interval:
             return self._order[:0], self._sorted[:0]
         (turn, low), (last_turn, high) = divmod(start, self._interval), divmod(end, self._interval)
@@ -48,14 +48,14 @@ class Tickers:
         return members, times
 
     def next_ticks(self, members: Ints, now: float) -> Times:
-        """When these members tick next."""
+        """Return the time of each member's next tick."""
         if not self._interval:
             return np.full(len(members), np.inf)
         wait = self._phases.take(members) - now % self._interval
         return now + wait + (wait < 0) * self._interval
 
     def catch_up(self, members: Ints, ready_at: Times | float) -> tuple[Ints, Times]:
-        """Those of some members that have missed a tick, and when they make up for it."""
+        """Return the members that missed a tick and the time at which each catches up."""
         missed, self._missed[members] = self._missed[members], 0.0
         members, times = select(missed > 0, members, np.maximum(missed, ready_at))
         return members, times

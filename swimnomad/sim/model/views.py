@@ -1,12 +1,12 @@
-"""What every member believes about the few members that there is news of: the subjects.
+"""Every member's view of the *subjects*, the few members currently being gossiped about.
 
-A cluster of n members holds n² views, and nearly all of them say "alive, at its own incarnation".
-Only the others are stored. A member becomes a subject when it is first accused and gets a row of n
-cells, one for each observer. The row is free again when all hold it alive and have stopped saying
-so.
+A cluster of n members has n² views, and nearly all of them are "alive, at the current incarnation".
+Only the exceptions are stored. A member becomes a subject when it is first accused, and gets a row
+of n cells, one per observer. The row is freed once all members see the subject as alive and have
+stopped broadcasting about it.
 
-A view is one number, its rank: the incarnation, then the state in the two lowest bits. A claim is a
-rank and, in the bits below that, the number of its accuser.
+A view is a single integer, its *rank*: the incarnation, followed by the state in the two low bits.
+A *claim* is a rank followed by the accuser's number in the low bits.
 """
 
 from __future__ import annotations
@@ -20,17 +20,17 @@ from swimnomad.sim.model.limits import TooManySubjects, subjects_max
 from swimnomad.sim.model.members import Population
 
 ALIVE, SUSPECT, DEAD, FORGOTTEN = range(4)
-"""States. A forgotten member has incarnation 0, so that any alive message brings it back."""
+"""Member states. A forgotten member has incarnation 0, so any alive message revives it."""
 STATE_BITS = 2
 STATE = 2**STATE_BITS - 1
 ACCUSER_BITS = 6
 ACCUSERS_MAX = 2**ACCUSER_BITS - 1
-"""Accusers of one subject that are told apart, numbered from 1. Further ones reuse the numbers."""
+"""Distinguishable accusers per subject, numbered from 1. Further accusers reuse the numbers."""
 SHUFFLED_MAX = 128
-"""Up to this size peers are drawn without replacement; above it, a repetition is rare."""
+"""Largest cluster in which peers are sampled without replacement; above it, repeats are rare."""
 REDRAWS_MAX = 32
 COMPARED_MAX = 4
-"""Comparing with so few subjects is faster than looking up rows at random places in memory."""
+"""Number of subjects up to which comparing is faster than random-access row lookups."""
 
 
 class Views:
@@ -44,9 +44,9 @@ class Views:
         self.subject_of: Ints = np.full(rows, -1)
         self.rank: Ints = np.zeros(rows * members.count, np.int32)
         self.since: Times = np.zeros(len(self.rank))
-        """When the state last changed."""
+        """Time of each cell's last state change."""
         self.first_death = np.inf
-        """When anybody was first held dead."""
+        """Time at which any member was first declared dead."""
 
     @property
     def rows(self) -> Ints:
@@ -54,15 +54,15 @@ class Views:
         return where(self.subject_of >= 0)
 
     def cells(self, rows: Ints, observers: Ints) -> Ints:
-        """The cells of these observers in these rows, broadcast against each other."""
+        """Return the cell indices for these rows and observers, with numpy broadcasting."""
         return rows.astype(np.intp, copy=False) * self._members.count + observers
 
     def span(self, row: int) -> slice:
-        """All cells of a row."""
+        """Return the slice that covers all cells of a row."""
         return slice(row * self._members.count, (row + 1) * self._members.count)
 
     def track(self, subjects: Ints) -> None:
-        """Give a row to those that have none.
+        """Allocate a row for each subject that does not have one yet.
 
         Raises:
             TooManySubjects: If there are too few rows.
@@ -72,14 +72,14 @@ class Views:
         if len(free) < len(new):
             rows, count = self.shape
             raise TooManySubjects(
-                f"more than {rows:,} members are suspected or dead at one time, which is the"
+                f"more than {rows:,} members are suspect or dead at once, which is the"
                 f" model's limit for {count:,} members; use fewer members or milder faults"
             )
         self.row_of[new], self.subject_of[free] = free, new
         self.rank.reshape(self.shape)[free] = self._members.incarnation[new, None] << STATE_BITS
 
     def release(self, row: int) -> bool:
-        """Free a row if all living members hold its subject alive; return whether they do."""
+        """Free a row if all live members see its subject as alive; return whether it was freed."""
         members, subject = self._members, self.subject_of[row]
         differs = self.rank[self.span(row)] != members.incarnation[subject] << STATE_BITS
         if (differs & (members.is_running | members.is_paused)).any():
@@ -88,32 +88,32 @@ class Views:
         return True
 
     def ranks(self, observers: Ints, others: Ints) -> Ints:
-        """Each observer's view of the other member at the same index."""
+        """Return each observer's view of the member at the same index in `others`."""
         ranks = self._members.incarnation[others] << STATE_BITS
         pairs, cells = self._stored(observers, others)
         ranks[pairs] = self.rank[cells]
         return ranks
 
     def states(self, observers: Ints, others: Ints) -> Ints:
-        """As `ranks`, without the incarnations."""
+        """Like `ranks`, but return only the states."""
         states = np.zeros(len(others), np.int8)
         pairs, cells = self._stored(observers, others)
         states[pairs] = self.rank[cells] & STATE
         return states
 
     def holds_dead(self, rows: Ints) -> Mask:
-        """For each of these rows, the observers that hold its subject dead."""
+        """Return, for each row, a mask of the observers that see its subject as dead."""
         is_dead: Mask = self.rank.reshape(self.shape)[rows] & STATE >= DEAD
         return is_dead
 
     def is_long_dead(self, cells: Ints, now: float) -> Mask:
-        """Whether the subject has been dead for so long that it gets no more gossip."""
+        """Return a mask of the cells whose subject has been dead too long to receive gossip."""
         keep = self._members.config.gossip_to_the_dead_time
         is_dead: Mask = self.rank[cells] & STATE >= DEAD
         return is_dead & (self.since[cells] < now - keep)
 
     def draw_alive(self, observers: Ints, count: int, besides: Ints | None = None) -> Ints:
-        """For each observer, `count` members that it holds alive; -1 where it lacks one."""
+        """Sample `count` alive peers for each observer, padding with -1 if there are too few."""
 
         def is_unfit(places: Ints, peers: Ints) -> Mask:
             unfit: Mask = self.states(observers[places], peers) != ALIVE
@@ -122,7 +122,7 @@ class Views:
         return self._draw(observers, count, is_unfit)
 
     def draw_for_gossip(self, observers: Ints, count: int, now: float) -> Ints:
-        """As `draw_alive`, but suspects and the recently dead are drawn too: they may refute."""
+        """Like `draw_alive`, but include suspect and recently dead peers so they can refute."""
 
         def is_unfit(places: Ints, peers: Ints) -> Mask:
             unfit = np.zeros(len(peers), np.bool_)
@@ -133,7 +133,7 @@ class Views:
         return self._draw(observers, count, None if self.all_get_gossip(now) else is_unfit)
 
     def all_get_gossip(self, now: float) -> bool:
-        """Whether nobody can be long dead yet."""
+        """Return whether it is too early for any member to be excluded from gossip."""
         return now <= self.first_death + self._members.config.gossip_to_the_dead_time
 
     def _draw(
@@ -164,7 +164,7 @@ class Views:
         return peers.T
 
     def _stored(self, observers: Ints, others: Ints) -> tuple[Ints, Ints]:
-        """The indices of the pairs that have a cell, and these cells."""
+        """Return the indices of the pairs that have a stored cell, and those cells."""
         subjects = self.subject_of[self.subject_of >= 0]
         if len(subjects) <= COMPARED_MAX:
             pairs = where((others == subjects[:, None]).any(0))

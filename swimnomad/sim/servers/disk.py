@@ -1,18 +1,16 @@
-"""The disk of a simulated server: what outlives its process, how long it takes, how it fails.
+"""The disk of a simulated server: durable state, write latency and faults.
 
-It behaves as what live servers keep their log in (`live.raft_database`). A write is a transaction:
-after a crash all of it is there or nothing, and it counts once it is synchronised. A number that
-goes up with every write tells a log that lacks an acknowledged one; a server does not start on
-such a log.
+It behaves like the log store of a live server (`live/storage/sqlite_log.py`). A write is atomic and
+becomes durable when it is synced. A sequence number that increases with every write reveals a lost
+acknowledged write, and a server refuses to start from such a log.
 
-A process that dies leaves the write under way to its system, which may or may not finish it. Faults
-make that worse:
+If a process dies during a write, the kernel may or may not complete it. Faults make this worse:
 
-    lose_unsynced   the power fails too: nothing is left of the write under way
-    tear            half of the newest write is there. If it was under way, it is dropped as a
-                    whole; if it was acknowledged, the disk has lied, and the log is damaged
-    fill            nothing more can be written: the server that tries stops
-    slow            every write takes so much longer
+    lose_unsynced   power fails too, so the write in progress is lost
+    tear            only half of the latest write survives. A write in progress is discarded;
+                    if it was already acknowledged, the log is corrupt
+    fill            the disk is full, and a server that tries to write stops
+    slow            every write takes longer
 """
 
 from __future__ import annotations
@@ -35,16 +33,16 @@ from swimnomad.protocol.raft.snapshot import Snapshot
 from swimnomad.protocol.raft.stored import Stored, check_sequence
 
 SYNC_TIME: Final = 0.001
-"""Seconds that a write takes on a healthy disk: a solid-state one with a few neighbours."""
+"""Seconds per write on a healthy disk, typical of a shared SSD."""
 SNAPSHOTS_KEPT: Final = 2
 NO_SPACE: Final = "no space left on device"
 
 Note = Callable[..., None]
-"""Called with the name of a fault and its details, for the journal."""
+"""Callback that records a fault's name and details in the journal."""
 
 
 class DiskCopy(NamedTuple):
-    """What was on a disk at some time."""
+    """A point-in-time copy of a disk's contents."""
 
     term: int
     voted_for: str | None
@@ -55,13 +53,13 @@ class DiskCopy(NamedTuple):
 
 
 class Disk:
-    """One disk; it belongs to a machine, not to a process.
+    """A machine's disk, which outlives its processes.
 
     Attributes:
-        number: Goes up when it is emptied or an older copy is put back: then what its server
-            promised is forgotten.
-        marks: What its server knows of the others.
-        observer: Shown each change just before it is durable.
+        number: Incremented when the disk is wiped or restored, which loses the server's votes and
+            acknowledged entries.
+        marks: The server's stored information about its peers.
+        observer: Called with each change just before it becomes durable.
     """
 
     def __init__(self, rng: random.Random, note: Note) -> None:
@@ -90,36 +88,35 @@ class Disk:
     # --- faults -----------------------------------------------------------------------------------
 
     def lose_unsynced(self, on: bool = True) -> None:
-        """Let crashes be power cuts: what was not synchronised is gone."""
+        """Treat crashes as power failures, which lose unsynced writes."""
         self._loses_unsynced = on
         self._note("disk-lose-unsynced", on=on)
 
     def tear(self, on: bool = True) -> None:
-        """Let crashes leave half of the newest write."""
+        """Make crashes leave only half of the latest write."""
         self._tears = on
         self._note("disk-tear", on=on)
 
     def fill(self, on: bool = True) -> None:
-        """Let there be no space left, or again enough."""
+        """Make the disk full, or free up space if `on` is false."""
         self._is_full = on
         self._note("disk-fill", on=on)
 
     def slow(self, seconds: float) -> None:
-        """Let every write take so much longer; 0 for a healthy disk.
+        """Add `seconds` to every write; 0 restores normal speed.
 
         Raises:
-            UsageError: If it is below 0.
+            UsageError: If `seconds` is negative.
         """
         if not seconds >= 0:
-            raise UsageError(f"a disk is slower by 0 seconds or more, not by {seconds:g}")
+            raise UsageError(f"disk delay must be at least 0 s, got {seconds:g}")
         self._delay = seconds
         self._note("disk-slow", seconds=seconds)
 
-    # --- a process that uses it -------------------------------------------------------------------
+    # --- process interface ------------------------------------------------------------------------
 
     @property
     def is_full(self) -> bool:
-        """Whether nothing can be written."""
         return self._is_full
 
     @property
@@ -129,7 +126,7 @@ class Disk:
 
     @property
     def last_term(self) -> int | None:
-        """Term of the last entry; None if nobody knows it any more."""
+        """The term of the last entry, or None if it is no longer known."""
         if self.entries:
             return self.entries[-1].term
         if self.base == 0:
@@ -138,10 +135,10 @@ class Disk:
         return newest.last_term if newest and newest.last_index == self.base else None
 
     def load(self) -> Stored:
-        """What is there, for a process that begins.
+        """Return the stored state for a starting process.
 
         Raises:
-            UsageError: It cannot be used, as a live server would find; one sentence.
+            UsageError: If the log is corrupt, by the same checks that a live server runs.
         """
         try:
             check_sequence(self._written, self._acknowledged)
@@ -155,23 +152,23 @@ class Disk:
             stored.check()
         except UsageError as error:
             raise UsageError(
-                f"the Raft log is damaged: {error}; start this server again with an empty disk,"
-                " and the others send it everything"
+                f"the Raft log is damaged: {error}; restart this server with an empty disk"
+                " and it will catch up from its peers"
             ) from None
         self._is_settled = False
         return stored
 
     def write_time(self) -> float:
-        """Seconds that the next write takes."""
+        """Return the duration of the next write in seconds."""
         return SYNC_TIME + self._delay
 
     def begin(self, changes: Sequence[Change]) -> None:
-        """Begin to write changes; they count once `finish` was called."""
+        """Start writing changes, which become durable when `finish` is called."""
         assert not self._under_way, "one write at a time"
         self._under_way = changes
 
     def finish(self) -> None:
-        """The write under way is durable."""
+        """Make the write in progress durable."""
         changes, self._under_way = self._under_way, ()
         for change in changes:
             self._write(change)
@@ -179,7 +176,7 @@ class Disk:
         self._acknowledged = self._written
 
     def keep(self, snapshot: Snapshot, contents: bytes) -> None:
-        """A snapshot is durable; an older one than the newest is not kept."""
+        """Store a snapshot, unless it is no newer than the latest one."""
         newest = self.snapshot
         if newest is not None and newest.last_index >= snapshot.last_index:
             return
@@ -188,13 +185,13 @@ class Disk:
             del self.snapshots[next(iter(self.snapshots))]
 
     def settle(self) -> None:
-        """The process is about to end in good order: what it has begun to write is finished."""
+        """Complete the write in progress before a graceful shutdown."""
         if self._under_way:
             self.finish()
         self._is_settled = True
 
     def crash(self) -> None:
-        """The process has ended, and unless the disk was settled, in the middle of things."""
+        """Apply the effects of a crash, unless `settle` was called first."""
         if self._is_settled:
             return
         changes = self._under_way
@@ -207,18 +204,18 @@ class Disk:
         self._under_way = ()
 
     def wipe(self) -> None:
-        """Empty it."""
+        """Erase the disk."""
         self.number += 1
         self._empty()
 
     def copy(self) -> DiskCopy:
-        """What is durable now, to be put back later."""
+        """Return a copy of the durable state, to be restored with `put_back`."""
         snapshots = dict(self.snapshots)
         entries = tuple(self.entries)
         return DiskCopy(self.term, self.voted_for, self.base, entries, snapshots, self.marks)
 
     def put_back(self, copy: DiskCopy) -> None:
-        """Hold what was durable when the copy was made: its server breaks promises made since."""
+        """Restore an earlier copy, losing all votes and entries stored since."""
         self.wipe()
         self.term, self.voted_for, self.base = copy.term, copy.voted_for, copy.base
         self.entries, self.snapshots = list(copy.entries), dict(copy.snapshots)

@@ -1,23 +1,22 @@
-"""What must hold at every moment of a region's Raft, whatever happens to its servers.
+"""Raft invariants that must hold in a region at all times, under any faults.
 
-Named as in the Raft paper, figure 3, with what callers rely on besides; checked where something
-becomes visible to others: sent, written, applied, answered, announced.
+The names follow figure 3 of the Raft paper, plus the guarantees that clients rely on. They are
+checked whenever something becomes visible: when it is sent, written, applied or reported.
 
-    election-safety        nobody else leads a term that somebody leads
-    one-vote               a server votes for one candidate a term
-    terms                  the term on a disk never falls
-    log-matching           two logs with an entry of one index and term are the same up to it
+    election-safety        a term has at most one leader
+    one-vote               a server votes for at most one candidate per term
+    terms                  the stored term never decreases
+    log-matching           logs that share an entry's index and term are identical up to it
     leader-completeness    a leader has every entry that was committed in an earlier term
-    state-machine-safety   all servers apply the same entries in the same order, and have the same
-                           state after them
-    commit-index           it never falls as long as a process lives
-    acknowledged-write     an acknowledged write is there, at the index of the acknowledgement
-    certainly-not          a write that was said not to have happened never happens
-    fresh-reads            a read shows what was acknowledged before it began
+    state-machine-safety   all servers apply the same entries in the same order and reach the
+                           same state
+    commit-index           the commit index never decreases while a process runs
+    acknowledged-write     an acknowledged write is present at the acknowledged index
+    certainly-not          a write reported as definitely failed is never applied
+    fresh-reads            a read reflects all writes acknowledged before it started
 
-A server whose disk was emptied while it counted has forgotten its votes and what it acknowledged.
-Raft promises nothing after that: a majority may now know less than it said. So from then on nothing
-is held against the region.
+Wiping the disk of a server in the configuration loses its votes and acknowledged entries. Raft
+guarantees nothing after that, so no further violations are reported for the region.
 """
 
 from __future__ import annotations
@@ -53,24 +52,24 @@ RAFT_INVARIANTS: Final = (
     "certainly-not",
     "fresh-reads",
 )
-"""The names, as violations carry them."""
+"""The invariant names used in violations."""
 
 Report = Callable[[str, str, str, str], None]
-"""Called with an invariant, the server at which it broke, what was expected and what was found."""
+"""Violation callback, given the invariant, the server, and the expected and actual values."""
 
 Key = tuple[str, Operation]
-"""A command: the server and process that took it, and its number there."""
+"""Identifies a command by the process that received it and its operation number."""
 
 
 class RaftInvariants:
-    """All that was ever visible in one region, and the rules it has to follow.
+    """The observed Raft history of one region, checked against the invariants.
 
-    Servers may have any unique names; one that lost its disk needs a new name.
+    Server names only need to be unique; a server that lost its disk needs a new name.
 
     Attributes:
-        leaders: Term to the server that led it.
-        committed: Index to the entry that was applied there first.
-        acknowledged: Index to the data of a write that was said to be done.
+        leaders: The leader of each term.
+        committed: The first entry applied at each index.
+        acknowledged: The data of each acknowledged write, by index.
     """
 
     def __init__(self, report: Report) -> None:
@@ -89,12 +88,12 @@ class RaftInvariants:
         self._proposed: dict[Key, bytes] = {}
         self._reads: dict[Key, int] = {}
         self._newest_acknowledged = 0
-        # How often the same bytes were proposed, certainly not kept, and applied.
+        # Per payload: proposals that may have succeeded, and how often it was applied.
         self._possible: Counter[bytes] = Counter()
         self._applied: Counter[bytes] = Counter()
 
     def note_emptied(self, address: str) -> None:
-        """A server begins at an address with an empty disk, after one that was not."""
+        """Record that a server restarted at this address with a wiped disk."""
         if self._configuration is None or self._configuration.by_address(address) is not None:
             self._is_forgiven = True
 
@@ -105,29 +104,29 @@ class RaftInvariants:
     # --- elections --------------------------------------------------------------------------------
 
     def begin(self, server: str) -> None:
-        """A process begins."""
+        """Record that a server's process has started."""
         self._commits.pop(server, None)
 
     def look_at(self, server: str, node: RaftNode) -> None:
-        """After every input."""
+        """Check the commit index and leadership after a node has handled an input."""
         commit = self._commits.get(server, 0)
         if node.commit_index != commit:
             if node.commit_index < commit:
-                expected = f"entries up to {commit} stay committed"
-                self._break("commit-index", server, expected, f"up to {node.commit_index}")
+                expected = f"a commit index of at least {commit}"
+                self._break("commit-index", server, expected, f"{node.commit_index}")
             self._commits[server] = node.commit_index
         if node.state is State.LEADER and self.leaders.get(node.term) != server:
             other = self.leaders.setdefault(node.term, server)
             if other != server:
-                expected = f"{other} alone leads term {node.term}"
-                self._break("election-safety", server, expected, f"{server} leads it, too")
+                expected = f"{other} to be the only leader of term {node.term}"
+                self._break("election-safety", server, expected, f"a second leader, {server}")
             self._check_completeness(server, node)
 
     def note_disk_term(self, server: str, term: int) -> None:
-        """A term is durable."""
+        """Record a term written to disk and check that it has not decreased."""
         known = self._disk_terms.get(server, 0)
         if term < known:
-            self._break("terms", server, f"the term stays {known} or rises", f"{term}")
+            self._break("terms", server, f"a term of at least {known}", f"{term}")
         self._disk_terms[server] = term
 
     def _check_completeness(self, server: str, node: RaftNode) -> None:
@@ -137,19 +136,19 @@ class RaftInvariants:
                 continue
             found = node.log.term_at(index)
             if found != entry.term:
-                expected = f"the leader of term {node.term} has entry {index} of term {entry.term}"
-                what = "it has none" if found is None else f"its entry is of term {found}"
+                expected = f"entry {index} of term {entry.term} at the leader of term {node.term}"
+                what = "no such entry" if found is None else f"an entry of term {found}"
                 self._break("leader-completeness", server, expected, what)
                 return
 
     def _note_vote(self, server: str, term: int, candidate: str) -> None:
         other = self._votes.setdefault((server, term), candidate)
         if other != candidate:
-            expected = f"it votes for {other} alone in term {term}"
-            self._break("one-vote", server, expected, f"it votes for {candidate}, too")
+            expected = f"a single vote in term {term}, for {other}"
+            self._break("one-vote", server, expected, f"a second vote, for {candidate}")
 
     def note_answered(self, server: str, reply: Reply, request: object) -> None:
-        """An answer leaves."""
+        """Record the vote in an outgoing reply, if there is one."""
         if isinstance(reply, RequestVoteReply) and (reply.granted or reply.if_unanimous):
             assert isinstance(request, RequestVote)
             self._note_vote(server, request.term, request.candidate)
@@ -157,14 +156,14 @@ class RaftInvariants:
     # --- logs -------------------------------------------------------------------------------------
 
     def note_sent(self, server: str, request: Request) -> None:
-        """A request leaves."""
+        """Record the vote or the log entries in an outgoing request."""
         if isinstance(request, RequestVote):
             self._note_vote(server, request.term, request.candidate)
         elif isinstance(request, AppendEntries) and request.entries:
             self.note_entries(server, request.entries, request.previous_term)
 
     def note_entries(self, server: str, entries: tuple[LogEntry, ...], previous_term: int) -> None:
-        """Entries follow one of `previous_term` in somebody's log, or are sent as if."""
+        """Check log matching for entries that follow an entry of `previous_term`."""
         known_entries, previous = self._entries, previous_term
         for entry in entries:
             key = (entry.index, entry.term)
@@ -172,20 +171,20 @@ class RaftInvariants:
             if known is None:
                 known_entries[key] = (entry, previous)
             elif known[0] is not entry and known[0] != entry:
-                expected = f"entry {entry.index} of term {entry.term} is {known[0]}"
+                expected = f"entry {entry.index} of term {entry.term} to be {known[0]}"
                 self._break("log-matching", server, expected, str(entry))
             elif known[1] != previous:
-                expected = f"before entry {entry.index} of term {entry.term} is term {known[1]}"
+                expected = f"term {known[1]} before entry {entry.index} of term {entry.term}"
                 self._break("log-matching", server, expected, f"term {previous}")
             previous = entry.term
 
     # --- the state machine ------------------------------------------------------------------------
 
     def note_applied(self, server: str, applied: int, entry: LogEntry, term: int) -> None:
-        """An entry is applied after `applied`, of which the node learned in `term`."""
+        """Check an entry applied after index `applied` and known to be committed in `term`."""
         index = entry.index
         if index != applied + 1:
-            expected = f"entry {applied + 1} is applied after {applied}"
+            expected = f"entry {applied + 1} to be applied after {applied}"
             self._break("state-machine-safety", server, expected, f"entry {index}")
         known = self.committed.get(index)
         if known is None:
@@ -197,29 +196,29 @@ class RaftInvariants:
                 self._applied[entry.data] += 1
                 self._check_certainty(server, entry.data)
         elif known is not entry and known != entry:
-            expected = f"entry {index} is everywhere {known}"
+            expected = f"entry {index} to be {known} on all servers"
             self._break("state-machine-safety", server, expected, str(entry))
 
     def note_state(self, server: str, index: int, state: int) -> None:
-        """A checksum of the state after the entry at `index`."""
+        """Check that all servers have the same state checksum after entry `index`."""
         known = self._states.setdefault(index, state)
         if known != state:
-            expected = f"the state after entry {index} has the checksum {known:08x} everywhere"
+            expected = f"state checksum {known:08x} on all servers after entry {index}"
             self._break("state-machine-safety", server, expected, f"{state:08x}")
 
-    # --- what callers were told -------------------------------------------------------------------
+    # --- results reported to clients --------------------------------------------------------------
 
     def note_proposed(self, key: Key, data: bytes) -> None:
-        """A write is about to be proposed."""
+        """Record a write that is about to be proposed."""
         self._proposed[key] = data
         self._possible[data] += 1
 
     def note_read(self, key: Key) -> None:
-        """A read is about to begin."""
+        """Record the latest acknowledged index at the start of a read."""
         self._reads[key] = self._newest_acknowledged
 
     def note_outcome(self, key: Key, event: Event, applied: int) -> None:
-        """A server that has applied entries up to `applied` reports the outcome of a command."""
+        """Check the outcome of a command on a server that has applied up to `applied`."""
         server = key[0]
         match event:
             case ProposalDone(_, index):
@@ -229,18 +228,18 @@ class RaftInvariants:
                     self.acknowledged[index] = data
                     entry = self.committed.get(index)
                     if entry is None or entry.data != data:
-                        found = "nothing is applied there" if entry is None else str(entry)
-                        expected = f"the write that is done is entry {index}"
+                        found = "no applied entry" if entry is None else str(entry)
+                        expected = f"the acknowledged write at index {index}"
                         self._break("acknowledged-write", server, expected, found)
             case ReadReady(_, index):
                 before = self._reads.pop(key, 0)
                 if min(index, applied) < before:
-                    expected = f"what is read has entry {before}, acknowledged before the read"
-                    found = f"entries up to {min(index, applied)} are there"
+                    expected = f"the read to include entry {before}, acknowledged before it started"
+                    found = f"entries up to {min(index, applied)}"
                     self._break("fresh-reads", server, expected, found)
                 elif applied < index:
-                    expected = f"a read that is ready at {index} finds entry {index} applied"
-                    self._break("fresh-reads", server, expected, f"entry {applied} is the last")
+                    expected = f"entry {index} to be applied before a read at that index"
+                    self._break("fresh-reads", server, expected, f"entries up to {applied}")
             case OperationFailed(_, _, may_have_happened):
                 self._reads.pop(key, None)
                 data = self._proposed.pop(key, None)
@@ -251,15 +250,15 @@ class RaftInvariants:
                 pass
 
     def _check_certainty(self, server: str, data: bytes) -> None:
-        """As many writes of these bytes may have happened as were not certainly refused."""
+        """Check that `data` was not applied more often than it could have succeeded."""
         possible, applied = self._possible[data], self._applied[data]
         if applied > possible:
-            expected = f"{data[:60]!r} happens {possible} times at most"
-            self._break("certainly-not", server, expected, f"it happened {applied} times")
+            expected = f"at most {possible} writes of {data[:60]!r}"
+            self._break("certainly-not", server, expected, f"{applied}")
 
     def check_end(self, server: str, applied: int) -> None:
-        """Once all is well again, with everybody at `applied`: nothing acknowledged is missing."""
+        """Check that a fully recovered server has applied every acknowledged write."""
         for index in self.acknowledged:
             if index > applied:
-                expected = f"entry {index}, an acknowledged write, is applied in the end"
-                self._break("acknowledged-write", server, expected, f"{applied} is the last")
+                expected = f"acknowledged entry {index} to be applied eventually"
+                self._break("acknowledged-write", server, expected, f"entries up to {applied}")

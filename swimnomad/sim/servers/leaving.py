@@ -1,7 +1,7 @@
-"""A simulated server that leaves on purpose, by the rules of `nomad.leaving`.
+"""Graceful leave of a simulated server, using the same coroutine as a live server.
 
-Those are written as a coroutine that asks for one thing after the other. Here whatever it awaits is
-a `Wait`: it begins something in the simulated world, which later calls back and lets it go on.
+In the simulator, everything that the coroutine awaits is a `Wait`. A `Wait` starts an action in the
+simulated world, whose completion callback resumes the coroutine.
 """
 
 from __future__ import annotations
@@ -19,34 +19,34 @@ from swimnomad.sim.servers.server import SimServer
 
 Wake = Callable[[Any], None]
 Command = Callable[[Callable[[Operation], Value], Callable[[Event], None]], object]
-"""Gives the node's gossip core a command, and passes on its outcome."""
+"""Sends a command to the node's gossip core and passes the outcome to a callback."""
 
 
 class Wait:
-    """Something that takes simulated time; `begin` is given what to call at its end."""
+    """An awaitable that takes simulated time; `begin` receives the completion callback."""
 
     def __init__(self, begin: Callable[[Wake], None]) -> None:
         self.begin = begin
 
     def __await__(self) -> Generator[Wait, Any, Any]:
-        """What it ends with; an `OperationError` is raised."""
+        """Return the outcome, or raise it if it is an `OperationError`."""
         outcome = yield self
         if isinstance(outcome, OperationError):
             raise outcome
         return outcome
 
 
-def _go_on(work: Coroutine[Wait, Any, Any], done: Callable[[], None], outcome: object) -> None:
+def _advance(work: Coroutine[Wait, Any, Any], done: Callable[[], None], outcome: object) -> None:
     try:
         waiting = work.send(outcome)
     except StopIteration:
         done()
         return
-    waiting.begin(partial(_go_on, work, done))
+    waiting.begin(partial(_advance, work, done))
 
 
 class _Leaver:
-    """What the rules need of a server besides Raft: its gossip, its time."""
+    """The gossip commands and the clock that the leave procedure needs."""
 
     def __init__(self, server: SimServer, command: Command) -> None:
         self._server = server
@@ -60,7 +60,7 @@ class _Leaver:
         await Wait(lambda wake: loop.set_timer("leaving", loop.now + seconds, partial(wake, None)))
 
     async def begin_leave_step(self, step: LeaveStep) -> None:
-        """Nothing to record: simulated servers always rejoin the members that they knew."""
+        """Do nothing: simulated servers always rejoin the members that they knew."""
 
     async def execute(self, make: Callable[[Operation], Value]) -> Event:
         def begin(wake: Wake) -> None:
@@ -76,10 +76,10 @@ class _SimConsensus(Consensus):
 
 
 def leave_raft_and_gossip(server: SimServer, command: Command, done: Callable[[], None]) -> None:
-    """Let a server leave; `done` is called when its process may end.
+    """Start a graceful leave and call `done` once the process may exit.
 
-    It never is if the process ends before.
+    `done` is never called if the process dies first.
     """
     leaver = _Leaver(server, command)
     own: Address = server.address
-    _go_on(leave(own, leaver, _SimConsensus(server.core)), done, None)
+    _advance(leave(own, leaver, _SimConsensus(server.core)), done, None)

@@ -1,9 +1,9 @@
-"""Time and readings for what runs in a host's process beside its gossip core.
+"""Timers and input handling for code that runs alongside a host's gossip core.
 
-Timers are due by the machine's own clock. A paused process takes nothing; when it goes on, it
-first reads what came meanwhile, and then come the timers that are overdue: so live servers do it
-for Raft, or a follower would stand for election although its leader was never silent. A starved
-process does each thing late, in order.
+Timers follow the host's local clock. When a paused process resumes, it reads queued input first and
+then fires overdue timers. Live servers do the same for Raft; otherwise a follower would start an
+election even though its leader never went silent. A starved process handles everything in order,
+but late.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ Action = Callable[[], None]
 
 
 class _Setting:
-    """One setting of a timer; equal to itself alone, so a replaced one is known by it."""
+    """A pending timer, compared by identity so that a replaced one can be detected."""
 
     __slots__ = ("at", "fire")
 
@@ -28,10 +28,10 @@ class _Setting:
 
 
 class ProcessLoop:
-    """A `Companion` that keeps timers and lets things be read when the process can."""
+    """A `Companion` that manages timers and defers input while the process cannot run."""
 
     def __init__(self, host: Host, schedule: Schedule, on_end: Action) -> None:
-        """Begin with the process that runs on the host now; `on_end` is called when it has died."""
+        """Attach to the host's current process; `on_end` is called when it dies."""
         self._host = host
         self._schedule = schedule
         self._on_end = on_end
@@ -46,12 +46,12 @@ class ProcessLoop:
 
     @property
     def now(self) -> float:
-        """What the machine's clock shows: never less than before, nor than a timer that fired."""
+        """The host's local time, never earlier than a previous reading or a fired timer."""
         self._shown = shown = max(self._host.clock_time, self._shown)
         return shown
 
     def read(self, action: Action) -> None:
-        """Something has come for the process: let it be done when the process gets to it."""
+        """Run an input handler as soon as the process is able to."""
         if self.has_ended:
             return
         if self._host.is_paused:
@@ -60,23 +60,22 @@ class ProcessLoop:
             self._host.do_in_time(partial(self._do, action))
 
     def set_timer(self, key: Hashable, at: float, fire: Action) -> None:
-        """Call `fire` once the machine's clock shows `at`; replaces the timer of the same key."""
+        """Call `fire` at local time `at`, replacing any timer with the same key."""
         self._timers[key] = setting = _Setting(at, fire)
         self._arm(key, setting)
 
     def cancel_timer(self, key: Hashable) -> None:
-        """Forget a timer; an unknown one is fine."""
+        """Cancel a timer if it exists."""
         self._timers.pop(key, None)
 
     def set_patience(self, _: object, seconds: float, fire: Action) -> None:
-        """Call `fire` after so many seconds of the world; a late call does no harm.
+        """Call `fire` after `seconds` of simulated time; a late call is harmless.
 
-        The caller has a clock of its own, which goes on while this process stands still.
+        This models the client's timeout, which keeps running while this process is paused.
         """
         self._schedule.at(self._schedule.now + seconds, fire)
 
     def resume(self) -> None:
-        """See `Companion`."""
         unread, self._unread = self._unread, []
         for action in unread:
             self.read(action)
@@ -84,14 +83,12 @@ class ProcessLoop:
         for key, setting in overdue:
             self._host.do_in_time(partial(self._fire, key, setting))
 
-    def arm_anew(self) -> None:
-        """See `Companion`."""
+    def reschedule_timers(self) -> None:
         self._clock_changes += 1
         for key, setting in sorted(self._timers.items(), key=lambda item: item[1].at):
             self._arm(key, setting)
 
     def end(self) -> None:
-        """See `Companion`."""
         self.has_ended = True
         self._timers.clear()
         self._unread.clear()
@@ -104,7 +101,7 @@ class ProcessLoop:
 
     def _due(self, key: Hashable, setting: _Setting, clock_changes: int) -> None:
         if self._timers.get(key) is not setting or clock_changes != self._clock_changes:
-            return  # replaced, cancelled, of a process that is dead, or armed anew
+            return  # replaced, cancelled, rescheduled, or the process is dead
         if self._host.is_paused:
             self._overdue.append((key, setting))
         else:

@@ -1,4 +1,4 @@
-"""The servers of a simulated cluster that run Raft, their disks, and who watches them."""
+"""The Raft servers of a simulated cluster, with their disks and observers."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ from swimnomad.sim.world import World
 
 
 class Servers:
-    """Starts the server part of each node beside its gossip core.
+    """Starts a Raft server alongside the gossip core of each node.
 
     Args:
-        world: Where they run.
-        settings: What they have in common.
-        force_leave: Lets a node (first) turn a failed member (second) into a left one.
-        stop: Ends the process of a node whose disk failed.
+        world: The world in which the servers run.
+        settings: Raft settings for all servers.
+        force_leave: Makes a node (first argument) force-leave a failed member (second argument).
+        stop: Stops the process of a node whose disk has failed.
 
     Attributes:
-        observers: Called with Raft's events; to be filled before a server boots.
-        make_node: Makes their Raft cores.
-        report: Called with broken invariants; None: they are not checked, which is faster.
+        observers: Callbacks for Raft events; add them before any server boots.
+        make_node: Factory for Raft cores.
+        report: Callback for invariant violations, or None to skip the checks, which is faster.
     """
 
     def __init__(
@@ -53,11 +53,11 @@ class Servers:
         self._regions: dict[str, RaftInvariants] = {}
 
     def get(self, name: str) -> SimServer | None:
-        """The server part of a running node."""
+        """Return a node's Raft server, or None if the node is not running."""
         return self._running.get(name)
 
     def disk(self, name: str) -> Disk:
-        """The disk of a node's machine."""
+        """Return a node's disk, creating it on first use."""
         disk = self._disks.get(name)
         if disk is None:
             rng = random.Random(f"{self._world.seed}/{name}/disk")
@@ -65,7 +65,7 @@ class Servers:
         return disk
 
     def copy_disk(self, origin: Disk, target: str) -> None:
-        """Give a new machine a copy of what another disk holds at this moment."""
+        """Copy the current contents of `origin` to the disk of a new node."""
         copy = self.disk(target)
         copy.begin(
             (
@@ -78,7 +78,7 @@ class Servers:
         copy.snapshots.update(origin.snapshots)
 
     def invariants(self, region: str) -> RaftInvariants | None:
-        """What watches a region; None if nobody looks."""
+        """Return a region's invariant checker, or None if checking is disabled."""
         if self.report is None:
             return None
         found = self._regions.get(region)
@@ -87,7 +87,7 @@ class Servers:
         return found
 
     def boot(self, host: Host, region: str, expect: int, stored: Stored) -> None:
-        """Begin beside the gossip core that was just booted; `stored` is what the disk holds."""
+        """Start a server from its `stored` state, next to a newly booted gossip core."""
         assert host.core is not None
         name, disk, watch = host.name, self.disk(host.name), self.invariants(region)
         place = Place(
@@ -108,18 +108,18 @@ class Servers:
         server.start()
 
     def end(self, name: str, *, in_good_order: bool) -> None:
-        """The process of a node is about to end."""
+        """Remove the server of an exiting process, shutting it down first if graceful."""
         server = self._running.pop(name, None)
         if server is not None and in_good_order:
             server.shut_down()
 
     def on_gossip(self, node: str, event: Event) -> None:
-        """Gossip announced something at a node."""
+        """Forward a gossip event to the node's server."""
         if server := self._running.get(node):
             server.duties.on_gossip(event)
 
     def _soon(self, host: Host, action: Callable[..., None], *arguments: str) -> None:
-        """Do something to a node that is in the middle of a step."""
+        """Schedule an action to run after the node's current step."""
         schedule = self._world.schedule
         schedule.at(schedule.now, self._do, host, host.boots, action, arguments)
 

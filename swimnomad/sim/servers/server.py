@@ -1,7 +1,7 @@
 """Raft, the replicated state and the leader's duties of one simulated server process.
 
-The same cores as a live server's, driven by virtual time. `SimServer` lives as long as its process
-does; what outlives that is on its `Disk`.
+It runs the same cores as a live server, in virtual time. A `SimServer` lasts as long as its
+process; durable state is on its `Disk`.
 """
 
 from __future__ import annotations
@@ -74,54 +74,54 @@ from swimnomad.sim.servers.transport import Failed, RequestPort, Visitor
 from swimnomad.sim.world import World
 
 EPOCH: Final = 1_600_000_000.0
-"""What wall clocks show when a world begins, in seconds since 1970."""
+"""Wall-clock time at the start of a simulation, in seconds since the Unix epoch."""
 
 MakeNode = Callable[[RaftConfig, random.Random, Stored], RaftNode]
 RaftObserver = Callable[[float, str, Event], None]
-"""Called with Raft's events: time, name of the node, event. Must not call back into the world."""
+"""Raft event callback, given the time, node name and event. Must not call into the world."""
 
 
 class Place(NamedTuple):
-    """Where a server process runs, and who looks at it."""
+    """The environment and observers of a server process."""
 
     world: World
     host: Host
     disk: Disk
     settings: RaftSettings
     force_leave: Callable[[str], None]
-    """Turns a failed member into a left one, soon."""
+    """Schedules a force-leave of a failed member."""
     on_failure: Callable[[], None]
-    """Called when the disk failed: the process is to end, soon."""
+    """Schedules the process to stop after a disk failure."""
     make_node: MakeNode = RaftNode
-    """Makes the Raft core."""
+    """Factory for the Raft core."""
     watch: RaftInvariants | None = None
-    """The invariants of the region."""
+    """The region's invariant checker."""
     observers: Iterable[RaftObserver] = ()
-    """Called with Raft's events."""
+    """Callbacks for Raft events."""
 
 
 class SimServer(ConsensusView):
-    """The server part of one process, from its boot to its end.
+    """The Raft server of one process, from boot to exit.
 
     Attributes:
-        name: Of its node.
-        core: Raft, and what it is for.
-        state: The replicated state as it is here.
-        duties: What it does on its own.
-        loop: The time of its process.
+        name: The node's name.
+        core: The consensus core, which drives Raft and the state machine.
+        state: The local copy of the replicated state.
+        duties: The server's background tasks.
+        loop: The process's clock and timers.
     """
 
     def __init__(self, place: Place, core: NomadCore, stored: Stored, expect: int) -> None:
-        """Begin beside the gossip core that was just booted; what it does comes with `start`.
+        """Set up a server next to a newly booted gossip core; call `start` to run it.
 
         Args:
-            place: Where it runs.
+            place: The server's environment.
             core: The gossip core.
-            stored: What the disk held.
-            expect: `bootstrap_expect`.
+            stored: The state loaded from disk.
+            expect: The `bootstrap_expect` value.
 
         Raises:
-            UsageError: What the disk held cannot be used.
+            UsageError: If the stored state is unusable.
         """
         world, host = place.world, place.host
         self.name = host.name
@@ -164,78 +164,77 @@ class SimServer(ConsensusView):
         self.duties = ServerDuties(node_of_duties, self.core, core, self)
 
     def start(self) -> None:
-        """Run from now on."""
+        """Start Raft and the background tasks."""
         self.core.start()
         self.duties.introduce()
-        # Not at once: a cluster that begins converged receives its roster at this very moment.
+        # Deferred, because a cluster that starts converged receives its roster at this instant.
         self._world.schedule.at(self._world.now, self.loop.read, self.duties.start)
 
-    # --- what anybody may look at -----------------------------------------------------------------
+    # --- status -----------------------------------------------------------------------------------
 
     @property
     def address(self) -> Address:
-        """Where this server speaks Raft."""
+        """The server's Raft address."""
         return self._port.address
 
     @property
     def term(self) -> int:
-        """Raft's term here."""
+        """The server's current Raft term."""
         return self.node.term
 
     @property
     def applied_index(self) -> int:
-        """The last entry that the state here knows."""
+        """The index of the last entry applied to the local state."""
         return self.applier.applied_index
 
-    # --- what anybody may ask ---------------------------------------------------------------------
+    # --- client operations ------------------------------------------------------------------------
 
     def propose(self, command: Command, seconds: float, then: Then) -> None:
-        """Have a command kept and applied.
+        """Replicate and apply a command.
 
         Args:
-            command: What to do.
-            seconds: After this time it is given up, and `then` is called within a second more,
-                whatever this server does meanwhile.
-            then: Called with the outcome.
+            command: The command to apply.
+            seconds: Timeout. `then` is called at most one second after it expires, even if the
+                server is paused or dead.
+            then: Callback for the outcome.
 
         Raises:
-            UsageError: The command cannot be written down.
+            UsageError: If the command cannot be encoded.
         """
         self.core.propose(encode_command(command), seconds, then)
 
     def read(self, seconds: float, then: Then) -> None:
-        """Have it confirmed that the state here is at least as new as all acknowledged writes."""
+        """Confirm that the local state includes all acknowledged writes."""
         self.core.read(seconds, then)
 
     # --- the process ------------------------------------------------------------------------------
 
     def shut_down(self) -> None:
-        """The process is about to end in good order."""
+        """Shut down gracefully before the process exits."""
         self.core.shut_down()
         self._disk.settle()
 
     def _end(self) -> None:
-        """The process is dead."""
+        """Clean up after the process has died."""
         self._port.close()
         self._disk.crash()
         self.core.end()
 
     def stop(self, reason: str) -> None:
-        """See `ServerProcess`."""
         self._place.on_failure()
 
-    # --- what the duties need: see `ServerSurroundings` -------------------------------------------
+    # --- `ServerSurroundings` implementation ------------------------------------------------------
 
     def wall_time(self) -> float:
-        """Seconds since the epoch."""
+        """Return the seconds since the Unix epoch."""
         return EPOCH + self.loop.now
 
     def ask(
         self, server: Address, region: str, request: api.Request[Any], seconds: float, then: Then
     ) -> Callable[[], None]:
-        """Ask another server of this region; others are never asked, since there is no ACL."""
+        """Send a request to a server in this region; only ACLs would need other regions."""
         waiting = [then]
-        key = object()  # a timer of its own
+        key = object()  # a unique timer key
 
         def report(answer: object) -> None:
             self.loop.cancel_timer(key)
@@ -250,19 +249,18 @@ class SimServer(ConsensusView):
         return waiting.clear
 
     def force_leave(self, name: str) -> None:
-        """Turn a failed member into a left one, soon."""
+        """Schedule a force-leave of a failed member."""
         self._place.force_leave(name)
 
     def gossip_as(self, region: str) -> None:
-        """No real Nomad server is simulated."""
+        """Do nothing: this is only needed next to real Nomad servers."""
 
     def write_log(self, level: str, text: str) -> None:
-        """Nobody reads it."""
+        """Discard the line: simulated servers have no log."""
 
     # --- the core ---------------------------------------------------------------------------------
 
     def post(self, command: RaftInput) -> None:
-        """See `ServerProcess`."""
         if self._watch is not None:
             if isinstance(command, Propose) and command.kind is EntryKind.COMMAND:
                 self._watch.note_proposed((self._process_name, command.operation), command.data)
@@ -271,7 +269,7 @@ class SimServer(ConsensusView):
         self.loop.read(partial(self.core.give, command))
 
     def _handle(self, inputs: Sequence[RaftInput], now: float) -> list[Effect]:
-        """Give the node an input, so that the journal and the invariants see it."""
+        """Pass an input to the Raft node, journal it and check the invariants."""
         (incoming,) = inputs
         node, journal = self.node, self._journal
         if journal is not None:
@@ -280,7 +278,7 @@ class SimServer(ConsensusView):
         try:
             effects = node.handle(incoming, now)
         except Exception as error:
-            error.add_note(f"Raft at {self.name}, {self._world.now!r} s, given {incoming!r}"[:2000])
+            error.add_note(f"Raft on {self.name} at {self._world.now!r} s: {incoming!r}"[:2000])
             raise
         if journal is not None:
             journal.raft_effects(self._world.now, self.name, effects)
@@ -290,7 +288,7 @@ class SimServer(ConsensusView):
 
     # --- other servers ----------------------------------------------------------------------------
 
-    def _serve(self, request: Any, visitor: Visitor) -> None:  # noqa: ANN401 - Raft's or not
+    def _serve(self, request: Any, visitor: Visitor) -> None:  # noqa: ANN401 - any RPC request
         if isinstance(request, Request):
             ticket = Ticket(next(self._tickets))
             self._visitors[ticket] = visitor, request
@@ -306,13 +304,11 @@ class SimServer(ConsensusView):
             self._port.answer(visitor, raft_stats_of(self.status))
 
     def receive(self, effect: ReceiveSnapshot) -> None:
-        """See `ServerProcess`."""
         found = self._visitors.get(effect.ticket)
         contents = None if found is None else found[0].contents
         self.core.give(self._storage.put_aside(effect.ticket, contents))
 
     def answer(self, effect: Answer) -> None:
-        """See `ServerProcess`."""
         found = self._visitors.pop(effect.ticket, None)
         if found is not None:
             visitor, request = found
@@ -321,7 +317,6 @@ class SimServer(ConsensusView):
             self._port.answer(visitor, effect.reply)
 
     def send(self, effect: Send) -> None:
-        """See `ServerProcess`."""
         request, number = effect.request, effect.number
         if self._watch is not None:
             self._watch.note_sent(self._watched_name, request)
@@ -346,7 +341,6 @@ class SimServer(ConsensusView):
     # --- events -----------------------------------------------------------------------------------
 
     def announce(self, event: Value) -> None:
-        """See `ServerProcess`."""
         match event:
             case ProposalDone(number) | ReadReady(number) | TransferDone(number):
                 self._note_outcome(number, event)
@@ -360,7 +354,7 @@ class SimServer(ConsensusView):
                 observer(self._world.now, self.name, event)
 
     def _note_written(self, change: Change) -> None:
-        """The disk is about to hold a change."""
+        """Check the invariants for a change that is about to become durable."""
         watch, name = self._watch, self._watched_name
         assert watch is not None
         if isinstance(change, PersistTerm):

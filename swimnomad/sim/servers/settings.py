@@ -1,4 +1,4 @@
-"""What the simulated servers of a cluster have in common, and what Raft calls each of them."""
+"""Raft settings and server IDs for simulated servers."""
 
 from __future__ import annotations
 
@@ -14,11 +14,11 @@ from swimnomad.protocol.raft.config import RaftConfig, timings
 
 
 class RaftSettings(Value, frozen=True):
-    """What all servers of a cluster have in common.
+    """Raft settings shared by all servers in a cluster.
 
-    `multiplier` stretches Raft's timings as Nomad's `raft_multiplier`, `cleanup_dead_servers` is
-    autopilot's, `protocol` Nomad's `raft_protocol`: 3 calls servers by their ids, 2 by their
-    addresses. `limits` are fields of `RaftConfig` that differ from the default.
+    `multiplier` is Nomad's `raft_multiplier` and `cleanup_dead_servers` is the autopilot setting.
+    `protocol` is Nomad's `raft_protocol`: version 3 identifies servers by ID, version 2 by address.
+    `limits` overrides fields of `RaftConfig`.
     """
 
     multiplier: float = 1.0
@@ -27,10 +27,10 @@ class RaftSettings(Value, frozen=True):
     limits: Mapping[str, Any] = msgspec.field(default_factory=dict)
 
     def config(self, address: Address, server_id: str = "") -> RaftConfig:
-        """Settings of the node at an address, which others call by its id if it is given one.
+        """Return the Raft configuration for a server; its ID defaults to its address.
 
         Raises:
-            UsageError: Something is not allowed.
+            UsageError: If a setting is invalid.
         """
         config = RaftConfig(server_id or str(address), str(address))
         fields = {**timings(self.multiplier), **self.limits}
@@ -40,6 +40,6 @@ class RaftSettings(Value, frozen=True):
 
 
 def server_id_of(core: NomadCore) -> str:
-    """What Raft calls the server with this gossip core; empty if it goes by its address."""
+    """Return a server's Raft ID, or an empty string if it is identified by address."""
     tags = core.serf.local_member.tags
     return tags["id"] if tags["raft_vsn"] == str(UUID_PROTOCOL) else ""

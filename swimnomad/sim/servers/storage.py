@@ -1,4 +1,4 @@
-"""The disk of a simulated Raft node as its process sees it, and who watches what it applies."""
+"""Raft storage on a simulated disk, and an applier that checks the invariants."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ T = TypeVar("T")
 
 
 class DiskAccess:
-    """A `Storage` in virtual time.
+    """A `Storage` implementation in virtual time.
 
     Args:
-        disk: What makes things durable.
-        loop: Of the process.
-        schedule: The world's time, in which disks work.
+        disk: The underlying disk.
+        loop: The process's event loop.
+        schedule: The simulation's schedule; disks ignore the host's local clock.
     """
 
     def __init__(self, disk: Disk, loop: ProcessLoop, schedule: Schedule) -> None:
@@ -40,7 +40,6 @@ class DiskAccess:
         self._aside: dict[Ticket, bytes] = {}
 
     def write(self, changes: Sequence[Change], then: OnWritten) -> None:
-        """See `Storage`."""
         if self._disk.is_full:
             then(NO_SPACE)
         else:
@@ -48,7 +47,6 @@ class DiskAccess:
             self._finish_later(self._disk.finish, then)
 
     def keep(self, ticket: Ticket, snapshot: Snapshot, then: OnWritten) -> None:
-        """See `Storage`."""
         if self._disk.is_full:
             then(NO_SPACE)
         else:
@@ -56,7 +54,7 @@ class DiskAccess:
             self._finish_later(partial(self._disk.keep, snapshot, contents), then)
 
     def save(self, snapshot: Snapshot, contents: bytes, then: OnWritten) -> None:
-        """See `Storage`; the disk may be full by the end."""
+        """Save a snapshot, failing if the disk is full when the write completes."""
 
         def finish() -> str | None:
             if self._disk.is_full:
@@ -71,11 +69,11 @@ class DiskAccess:
         self._schedule.at(at, self._finish, finish, then)
 
     def _finish(self, finish: Callable[[], str | None], then: OnWritten) -> None:
-        if not self._loop.has_ended:  # else the disk knows what became of it
+        if not self._loop.has_ended:  # otherwise `Disk.crash` has decided the write's fate
             self._loop.read(partial(then, finish()))
 
     def put_aside(self, ticket: Ticket, contents: bytes | None) -> RaftInput:
-        """Take the contents that came with a request; None if the connection is closed."""
+        """Stage a received snapshot; `contents` is None if the connection was closed."""
         if contents is None:
             return SnapshotNotReceived(ticket, "the connection is closed")
         if self._disk.is_full:
@@ -84,34 +82,30 @@ class DiskAccess:
         return SnapshotReceived(ticket)
 
     def discard(self, ticket: Ticket) -> None:
-        """See `Storage`."""
         self._aside.pop(ticket, None)
 
     def contents(self, snapshot: Snapshot) -> bytes:
-        """See `Storage`."""
         return self._disk.snapshots[snapshot]
 
     def remember(self, marks: tuple[Mark, ...]) -> None:
-        """See `Storage`."""
         if not self._disk.is_full:
             self._disk.marks = marks
 
     def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
-        """See `Storage`: the time of computations is not simulated."""
+        """Run the task immediately; computation takes no simulated time."""
         then(task())
 
     def rest(self, then: Callable[[], None]) -> None:
-        """See `Storage`."""
         then()
 
 
 class WatchedApplier(Applier):
-    """Shows the region's invariants what becomes visible at one server.
+    """An applier that reports one server's progress to the invariant checker.
 
     Args:
-        machine: The state.
-        watch: The invariants.
-        name: What they call this server.
+        machine: The state machine.
+        watch: The region's invariant checker.
+        name: This server's name in the checker.
     """
 
     def __init__(self, machine: StateStore, watch: RaftInvariants, name: str) -> None:
@@ -121,7 +115,7 @@ class WatchedApplier(Applier):
         self._terms: dict[int, int] = {}
 
     def look_at(self, node: RaftNode, effects: Iterable[Effect]) -> None:
-        """The node has handled an input, and perhaps learned that entries are committed."""
+        """Check the node after an input, and record the term of newly committed entries."""
         self._watch.look_at(self._name, node)
         for effect in effects:
             if type(effect) is Apply:
@@ -134,12 +128,12 @@ class WatchedApplier(Applier):
         return super().apply(entry)
 
     def capture(self) -> Callable[[], bytes]:
-        """Encode the state at once, and report its checksum."""
+        """Encode the state immediately and report its checksum."""
         contents = super().capture()()
         self._watch.note_state(self._name, self.applied_index, crc32(contents))
         return lambda: contents
 
     def adopt(self, found: tuple[int, object], snapshot: Snapshot) -> None:
-        """Become what a snapshot says, and look whether that is what it was taken of."""
+        """Restore a snapshot and verify the checksum of the resulting state."""
         super().adopt(found, snapshot)
         self.capture()

@@ -1,9 +1,9 @@
-"""Requests between simulated servers: what the transport on port 4647 is to live ones.
+"""RPC between simulated servers, the counterpart of the live transport on port 4647.
 
-They travel on simulated TCP (`streams`), so latency, blocked ways, bandwidth and the fault tables'
-`tcp` rules hold for them: a dead process refuses or resets, a silent one is given up after as long
-as a live server waits (`raft.lanes`). Messages are not encoded; a `Frame` is as long as one and
-carries it as it is.
+Requests travel over simulated TCP (`streams`), so latency, partitions, bandwidth and `tcp` fault
+rules apply. A dead process refuses or resets connections, and an unresponsive one times out as it
+would on a live server (`raft.lanes`). Messages are not encoded: a `Frame` has the approximate
+encoded length and carries the message object itself.
 """
 
 from __future__ import annotations
@@ -37,20 +37,19 @@ from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
 
 RPC_PORT: Final = 4647
 MESSAGE_BYTES: Final = 128
-"""About as long as a request or an answer is without entries."""
+"""Approximate size of a request or reply without log entries."""
 _STATUS: Final = "status"
-"""The lane of requests that are not Raft's."""
+"""The lane for non-Raft requests."""
 
 
 class Frame(bytes):
-    """A message on its way: as many bytes as it would have, and the message itself."""
+    """A message in transit: placeholder bytes of the encoded size, plus the message object."""
 
     message: object
     contents: bytes
-    """Of the snapshot, behind `InstallSnapshot`."""
+    """The snapshot data that follows an `InstallSnapshot` request."""
 
     def __new__(cls, message: object, contents: bytes = b"") -> Frame:
-        """Wrap a message."""
         size = MESSAGE_BYTES + len(contents)
         if isinstance(message, AppendEntries) and message.entries:
             size += sum(len(entry.data) + ENTRY_OVERHEAD_BYTES for entry in message.entries)
@@ -61,14 +60,14 @@ class Frame(bytes):
 
 
 class Failed(Value, frozen=True):
-    """Why a request has no answer."""
+    """The reason why a request got no reply."""
 
     failure: Failure
     reason: str
 
 
 Report = Callable[[object], None]
-"""Called once with the answer to a request, or with `Failed`."""
+"""Callback that receives a request's reply, or `Failed`, exactly once."""
 
 
 class _Call:
@@ -85,7 +84,7 @@ class _Call:
 
 
 class _Line:
-    """An outgoing connection and the requests on it, whose answers come in their order."""
+    """An outgoing connection and its pending requests, which are answered in order."""
 
     __slots__ = ("calls", "is_alone", "is_fresh", "is_over", "silent_since", "stream", "to")
 
@@ -100,14 +99,14 @@ class _Line:
 
     @property
     def deadline(self) -> float:
-        """When it is given up if nothing comes."""
+        """The time at which the connection times out if nothing arrives."""
         if self.calls:
             return self.calls[0].sent_at + self.calls[0].time
         return self.silent_since + IDLE_TIMEOUT
 
 
 class Visitor:
-    """A request that arrived and is to be answered; answers leave in the order of requests."""
+    """An incoming request awaiting its reply; replies are sent in request order."""
 
     __slots__ = ("contents", "remote", "reply")
 
@@ -118,15 +117,11 @@ class Visitor:
 
 
 Serve = Callable[[object, Visitor], None]
-"""Given a request; answered by `RequestPort.answer`, at once or later."""
+"""Request handler, which replies through `RequestPort.answer`, immediately or later."""
 
 
 class RequestPort:
-    """Port 4647 of one server process: a `StreamHost` beside that of its gossip.
-
-    Attributes:
-        address: Where it listens.
-    """
+    """The RPC port of one server process, a `StreamHost` separate from the gossip port."""
 
     is_logged: ClassVar[bool] = False
 
@@ -138,7 +133,7 @@ class RequestPort:
         streams: StreamNetwork,
         serve: Serve,
     ) -> None:
-        """Listen; `serve` is given what arrives."""
+        """Start listening and pass incoming requests to `serve`."""
         self.name = host.name
         self.region = host.region
         self.address = Address(host.address.host, RPC_PORT)
@@ -161,19 +156,19 @@ class RequestPort:
         network.attach(self)
 
     def close(self) -> None:
-        """The process is dead: its connections are reset, and nobody listens any more."""
+        """Reset all connections and stop listening, after the process has died."""
         self._stream_network.abandon(self)
         self._network.detach(self)
 
-    # --- asking -----------------------------------------------------------------------------------
+    # --- client -----------------------------------------------------------------------------------
 
     def ask(self, to: Address, request: Request, contents: bytes, report: Report) -> None:
-        """Send a request of Raft over the connection that is for its kind."""
+        """Send a Raft request on the connection for its lane."""
         call = _Call(to, Frame(request, contents), answer_time(request), report)
         self._send(call, lane_of(request))
 
     def ask_status(self, to: Address, request: api.Request[Any], report: Report) -> None:
-        """Ask something that is not Raft's, on the connection that all such requests share."""
+        """Send a non-Raft request on the connection that all such requests share."""
         self._send(_Call(to, Frame(request), IO_TIMEOUT, report), _STATUS)
 
     def _send(self, call: _Call, lane: Hashable) -> None:
@@ -206,7 +201,7 @@ class RequestPort:
         return line
 
     def _watch(self, line: _Line) -> None:
-        """See to it that somebody looks at the line when it may have been silent for too long."""
+        """Set a timer to check the connection for a timeout."""
         at = min(line.deadline, self._loop.now + IO_TIMEOUT)
         self._loop.set_timer(line.stream, at, partial(self._look, line))
 
@@ -218,10 +213,10 @@ class RequestPort:
 
     def _hang_up(self, line: _Line, reason: str) -> None:
         end = self.streams.get(line.stream)
-        has_stood = end is not None and end.peer is not None
+        was_connected = end is not None and end.peer is not None
         if end is not None:
             self._stream_network.close(end)
-        self._end_line(line, reason, has_stood=has_stood)
+        self._end_line(line, reason, was_connected=was_connected)
 
     def _on_answer(self, line: _Line, reply: object) -> None:
         call = line.calls.popleft()
@@ -232,7 +227,7 @@ class RequestPort:
         call.report(reply)
 
     def _keep(self, line: _Line) -> None:
-        """An idle connection may serve again."""
+        """Keep an idle connection for reuse, or close it if the pool is full."""
         kept = [other for other in self._idle.get(line.to, ()) if not other.is_over]
         if len(kept) < IDLE_CONNECTIONS:
             kept.append(line)
@@ -241,15 +236,15 @@ class RequestPort:
         self._idle[line.to] = kept
 
     def _end_line(
-        self, line: _Line, reason: str, *, has_stood: bool, has_hung_up: bool = False
+        self, line: _Line, reason: str, *, was_connected: bool, has_hung_up: bool = False
     ) -> None:
-        """The line is over; what was on it may have arrived only if it ever stood."""
+        """Fail or retry the pending requests of a connection that has ended."""
         line.is_over = True
         self._lines.pop(line.stream, None)
         self._loop.cancel_timer(line.stream)
         calls, line.calls = line.calls, deque()
         for call in calls:
-            failure = Failure.LOST if has_stood else Failure.UNREACHABLE
+            failure = Failure.LOST if was_connected else Failure.UNREACHABLE
             if has_hung_up and isinstance(call.frame.message, OURS):
                 call.hang_ups += line.is_fresh
                 if call.hang_ups < HANG_UPS_MAX:
@@ -262,7 +257,7 @@ class RequestPort:
     # --- serving ----------------------------------------------------------------------------------
 
     def answer(self, visitor: Visitor, reply: object) -> None:
-        """Answer a request; nobody may be there any more to hear it."""
+        """Reply to a request, if its connection is still open."""
         visitor.reply = reply
         stream = self._places.get(visitor)
         if stream is None:
@@ -285,25 +280,21 @@ class RequestPort:
         for visitor in self._visits.pop(stream, ()):
             del self._places[visitor]
 
-    # --- what a connection sees of its host -------------------------------------------------------
+    # --- `StreamHost` implementation --------------------------------------------------------------
 
     def receive_datagram(self, data: bytes, source: Address) -> None:
-        """Nobody reads datagrams at this port."""
+        """Ignore the datagram: this port is TCP only."""
 
     def is_listening(self) -> bool:
-        """Whether connections are taken."""
         return not self._loop.has_ended
 
     def can_accept(self) -> bool:
-        """Whether the backlog of a paused process has room."""
         return self._unaccepted < BACKLOG_MAX
 
     def next_inbound(self) -> Stream:
-        """Name for an accepted connection."""
         return Stream(True, next(self._inbound))
 
     def receive_stream(self, incoming: StreamInput) -> None:
-        """Take what a connection has to report, when the process gets to it."""
         self._unaccepted += isinstance(incoming, StreamOpened)
         self._loop.read(partial(self._read, incoming))
 
@@ -324,7 +315,7 @@ class RequestPort:
                 self._on_end(incoming)
 
     def _on_end(self, incoming: StreamInput) -> None:
-        """The other side has ended a connection, or it broke."""
+        """Handle a connection that was closed by the peer or has failed."""
         stream = incoming.stream
         end = self.streams.get(stream)
         if end is not None:
@@ -332,5 +323,5 @@ class RequestPort:
         self._end_visit(stream)
         if line := self._lines.get(stream):
             reason = getattr(incoming, "reason", "EOF")
-            has_stood = reason != "connection refused"
-            self._end_line(line, reason, has_stood=has_stood, has_hung_up=has_stood)
+            was_connected = reason != "connection refused"
+            self._end_line(line, reason, was_connected=was_connected, has_hung_up=was_connected)

@@ -1,6 +1,6 @@
-"""One agent as one nursery: gossip, RPC and HTTP ends, joining; for programs and for tests.
+"""An agent running in one nursery: gossip, RPC, HTTP and joining.
 
-An agent that is a client only has no core, does not gossip and does not listen for RPC.
+A client-only agent has no gossip core and does not listen for RPC.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from swimnomad.live.agent.raft_server import RaftServer
 from swimnomad.live.agent.retry_join import Join, retry_join
 from swimnomad.live.agent.rpc_ends import RpcEnds
 from swimnomad.live.agent.services import LiveServices
-from swimnomad.live.agent.side_events import tell_of_leaders, tell_of_suspicions
+from swimnomad.live.agent.side_events import publish_leaders, publish_suspicions
 from swimnomad.live.gossip.bind import BoundSockets, bind_pair
 from swimnomad.live.gossip.endpoint import GossipEndpoint
 from swimnomad.live.gossip.shim import FaultShim
@@ -61,7 +61,7 @@ from swimnomad.protocol.swim.effects import Event
 from swimnomad.protocol.swim.inputs import Start
 
 HTTP_END_MAX = 5.0
-"""Seconds that the HTTP listener may take to end; it ends connections by itself before that."""
+"""Seconds to wait for the HTTP listener to stop; it closes its connections sooner."""
 NONCE_BYTES = 12
 
 
@@ -69,22 +69,22 @@ class LiveAgent:
     """A running agent.
 
     Attributes:
-        config: As given, with the ports that the system chose in place of 0.
-        facade: What the HTTP API asks.
-        core: The protocol stack of a server; None for an agent that is a client only.
-        raft: Raft and the replicated state of a server; None with it.
-        endpoint: What drives the core; None with it.
-        client: What drives the node of a client; None for a server only.
-        http: Where the HTTP API listens.
+        config: The configuration, with port 0 replaced by the ports actually bound.
+        facade: The interface that the HTTP API calls.
+        core: The server's protocol stack; None on a client-only agent.
+        raft: Raft and the replicated state; None on a client-only agent.
+        endpoint: The driver of the gossip core; None on a client-only agent.
+        client: The driver of the client node; None on a server-only agent.
+        http: The address of the HTTP API.
         log: The agent's log.
-        stop: Set when somebody wants the agent to stop.
+        stop: Set to request a shutdown.
     """
 
     def __init__(self, config: AgentConfig, log: AgentLog, resources: ExitStack) -> None:
-        """Bind the gossip sockets and put the parts together; nothing runs yet.
+        """Bind the gossip sockets and create the components, without starting them.
 
         Raises:
-            UsageError: If the configuration cannot be followed on this machine.
+            UsageError: If the configuration cannot be used on this machine.
         """
         config.validate()
         self.log = log
@@ -93,7 +93,7 @@ class LiveAgent:
         self.endpoint: GossipEndpoint | None = None
         self._snapshot: SnapshotFile | None = None
         self._first: list[SerfInput] = []
-        """What the gossip core begins with; its endpoint reads this when it starts."""
+        """Initial inputs for the gossip core, read by the endpoint when it starts."""
         self._leave_step = LeaveStep.RECORD
         self._tls = AgentTls(config)
         shim: FaultShim | None = None
@@ -144,7 +144,7 @@ class LiveAgent:
         shim: FaultShim | None,
         resources: ExitStack,
     ) -> None:
-        """Put the parts together that only servers have: gossip and Raft."""
+        """Create the server-only components: gossip and Raft."""
         log = self.log
         seed = fresh_seed()
         identifier = node_id(config)
@@ -179,7 +179,7 @@ class LiveAgent:
         event_log = EventLog(config.member_name, log.write, trio.current_time)
         event_log.follow(self.endpoint, self.core.serf.swim)
         self.endpoint.hub.keep(*CHANGES)
-        tell_of_suspicions(self.core.serf.swim, self.endpoint.hub, event_log.note)
+        publish_suspicions(self.core.serf.swim, self.endpoint.hub, event_log.note)
         self.core.serf.swim.count_kinds()
         self.endpoint.hub.listen(self._on_name_vote)
         self.raft = RaftServer(
@@ -194,19 +194,19 @@ class LiveAgent:
         )
         resources.callback(self.raft.close)
         self.raft.listen(self.endpoint.hub)
-        tell_of_leaders(self.raft.consensus.hub, self.endpoint.hub)
+        publish_leaders(self.raft.consensus.hub, self.endpoint.hub)
 
     @property
     def http_url(self) -> str:
-        """Root of the HTTP API."""
+        """The base URL of the HTTP API."""
         return f"{'https' if self.config.tls.http else 'http'}://{self.http}"
 
     async def start(self, nursery: trio.Nursery) -> None:
-        """Start all ends and joining; returns once the API answers and the start-join is done.
+        """Start all listeners; return once the API is up and `start_join` has completed.
 
         Raises:
-            UsageError: If the HTTP address cannot be had.
-            OperationError: If none of the addresses to join at the start answered.
+            UsageError: If the HTTP address cannot be bound.
+            OperationError: If none of the `start_join` addresses responded.
         """
         await self._rpc.start(nursery, self.facade)
         if self.endpoint is not None and self.raft is not None:
@@ -239,7 +239,7 @@ class LiveAgent:
             nursery.start_soon(self._retry_join, joining, self.facade.join)
 
     async def _look_back(self, raft: RaftServer) -> None:
-        """Complete what the gossip core begins with: it may go back to others at once."""
+        """Queue the initial gossip inputs that rejoin the members in the Serf snapshot."""
         if self._snapshot is None:
             return
         rejoin, own = self._snapshot.rejoin, self.config.member_name
@@ -247,7 +247,7 @@ class LiveAgent:
         self._first += [*await raft.look_back(others), rejoin]
 
     async def _start_ipc(self, nursery: trio.Nursery) -> None:
-        """Answer Serf's clients from now on, if that is wanted."""
+        """Start the Serf RPC listener, if one is configured."""
         gossip = self.config.gossip
         wanted = gossip.serf_rpc_address
         if wanted is None or self.core is None:
@@ -259,23 +259,22 @@ class LiveAgent:
         self._adopt(msgspec.structs.replace(self.config, gossip=gossip))
 
     def reload(self, config: AgentConfig) -> None:
-        """Take over of a configuration read again what can change while the agent runs.
+        """Apply the reloadable settings: the log level and TLS.
 
-        That is the log level and TLS, whose files are read again too; what is connected stays as
-        it is.
+        TLS files are read again. Existing connections are not affected.
 
         Raises:
-            ConfigError: The files of TLS cannot be used. TLS stays as it was.
+            ConfigError: If the TLS files are unusable; the previous TLS settings stay in effect.
         """
         self.log.level = level_of(config.log_level)
         if self._tls.reload(config):
             self._adopt(msgspec.structs.replace(self.config, tls=self._shown_tls(config)))
 
     async def leave(self, seconds: float) -> bool:
-        """Leave Raft and the pool; a client has nothing to leave.
+        """Leave Raft and the gossip pool. Does nothing on a client.
 
         Returns:
-            Whether that was done within `seconds`; if not, the log says what it was busy with.
+            Whether the leave completed within `seconds`. If not, the pending step is logged.
         """
         if not self.facade.is_server:
             return True
@@ -283,11 +282,11 @@ class LiveAgent:
             with trio.move_on_after(seconds):
                 await self.facade.leave()
                 return True
-            self._tell_leave_failed(f"timeout after {seconds:g} s")
+            self._log_leave_failure(f"timeout after {seconds:g} s")
         except OperationError as error:
-            self._tell_leave_failed(str(error))
+            self._log_leave_failure(str(error))
         except trio.Cancelled:
-            self._tell_leave_failed("interrupted")
+            self._log_leave_failure("interrupted")
             raise
         return False
 
@@ -296,12 +295,12 @@ class LiveAgent:
         if step is LeaveStep.RECORD and self._snapshot is not None and self.core is not None:
             await self._snapshot.leave(self.core.serf)
 
-    def _tell_leave_failed(self, error: str) -> None:
+    def _log_leave_failure(self, error: str) -> None:
         during = self._leave_step.value
         self.log.write(Level.ERROR, "agent", "graceful leave failed", error=error, during=during)
 
     async def shut_down(self) -> None:
-        """Stop the HTTP API; requests under way get a moment."""
+        """Stop the HTTP API, giving requests in flight a short time to finish."""
         self._http_stop.set()
         if not self._http_begun:
             return
@@ -333,7 +332,7 @@ class LiveAgent:
             self.stop.request(leave=False, status=1)
 
     async def _find_servers(self, addresses: Sequence[str]) -> JoinReport:
-        """How a client joins: it keeps those servers that answer."""
+        """Join as a client, by keeping the servers that respond."""
         try:
             await self.facade.set_servers(addresses)
         except OperationError as error:
@@ -341,17 +340,17 @@ class LiveAgent:
         return JoinReport(len(await self.facade.servers()), "")
 
     def _is_alone(self) -> bool:
-        """Whether this is a server that knows of no other agent."""
+        """Return whether this is a server with no other members."""
         return self.core is not None and len(self.core.serf.members) == 1
 
     def _on_name_vote(self, event: Event) -> None:
-        """A server whose name belongs to another one stops."""
+        """Stop the server if it has lost a name conflict."""
         if isinstance(event, NameVoteFinished) and event.is_lost:
             self.stop.request(leave=False, status=1)
 
     def _on_raft_failure(self, reason: str) -> None:
-        """A server that cannot keep its word stops."""
-        self.log.write(Level.ERROR, "agent", "stopping, Raft cannot go on", error=reason)
+        """Stop the server, because it can no longer persist Raft state."""
+        self.log.write(Level.ERROR, "agent", "stopping because Raft has failed", error=reason)
         self.stop.request(leave=False, status=1)
 
     def _adopt(self, config: AgentConfig) -> None:
@@ -363,9 +362,9 @@ class LiveAgent:
 
 
 def rejoins_after_leave(config: AgentConfig) -> bool:
-    """Whether a server that left rejoins the members it knew when it starts again.
+    """Return whether a server that left rejoins its previous peers on restart.
 
-    Nomad 1.0.4 always does, so only a key that says no, ours or Nomad's, keeps a server away.
+    Nomad 1.0.4 always rejoins, so this is true unless either `rejoin_after_leave` key is false.
     """
     return config.gossip.rejoin_after_leave and bool(
         config.foreign.get("server.rejoin_after_leave", True)
@@ -374,15 +373,15 @@ def rejoins_after_leave(config: AgentConfig) -> bool:
 
 @asynccontextmanager
 async def open_agent(config: AgentConfig, log: AgentLog | None = None) -> AsyncIterator[LiveAgent]:
-    """An agent for the length of the block; it stops at the end without leaving.
+    """Run an agent for the duration of the block, then stop it without leaving.
 
     Args:
-        config: Ports may be 0.
-        log: Where it logs; None for nowhere.
+        config: The agent's configuration; ports may be 0.
+        log: The agent's log, or None to discard log output.
 
     Raises:
-        UsageError: If the configuration cannot be followed on this machine.
-        OperationError: If none of the addresses to join at the start answered.
+        UsageError: If the configuration cannot be used on this machine.
+        OperationError: If none of the `start_join` addresses responded.
     """
     log = log or AgentLog(level_of(config.log_level))
     await previous_process_ended(config, log.write)

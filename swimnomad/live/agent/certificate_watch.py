@@ -1,4 +1,4 @@
-"""Warns of an agent's own certificates when they expire: others then refuse its connections."""
+"""Warnings about the agent's own expiring certificates, which peers would reject."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ from swimnomad.live.tls.contexts import AgentTls
 
 MODULE: Final = "agent"
 LOOK_INTERVAL: Final = 60.0
-SOON_SHARE: Final = 0.05
-"""The last part of its life in which a certificate should have been renewed by any habit …"""
+SOON_FRACTION: Final = 0.05
+"""Fraction of a certificate's lifetime, at its end, in which renewal counts as overdue."""
 SOON_MAX: Final = timedelta(days=30)
-"""… but not longer than this."""
+"""The earliest that an expiry warning is logged before the expiry date."""
 SOON_INTERVAL: Final = 86_400.0
 EXPIRED_INTERVAL: Final = 3_600.0
-"""Seconds until the log says it again."""
+"""Seconds between repeated warnings."""
 _CERTIFICATES_MAX: Final = 32
 
 
 class CertificateWatch:
-    """Looks at the certificates of one agent: now and then, and whenever they were read anew."""
+    """Checks an agent's certificates periodically and after every reload."""
 
     def __init__(
         self, tls: AgentTls, write: LogWriter, wall_time: Callable[[], float] = time.time
@@ -39,13 +39,13 @@ class CertificateWatch:
         tls.on_change = self.look
 
     async def run(self) -> None:
-        """Look until cancelled."""
+        """Check the certificates periodically until cancelled."""
         while True:
             self.look()
             await trio.sleep(LOOK_INTERVAL)
 
     def look(self) -> None:
-        """Warn of what is wrong now, unless that was said lately."""
+        """Log a warning for each problem that was not logged recently."""
         seconds = self._wall_time()
         now = datetime.fromtimestamp(seconds, UTC)
         for one in self._tls.own:
@@ -55,7 +55,7 @@ class CertificateWatch:
                 text, key = "TLS certificate has expired", "expired"
             elif now < one.not_before:
                 text, key, at = "TLS certificate is not valid yet", "valid_from", one.not_before
-            elif one.not_after - now < min(life * SOON_SHARE, SOON_MAX):
+            elif one.not_after - now < min(life * SOON_FRACTION, SOON_MAX):
                 text, key = "TLS certificate will expire soon", "expires"
                 throttle = self._expiring
             else:

@@ -1,8 +1,8 @@
-"""Drives the node of a client agent: its calls are tasks, its timers the loop's.
+"""Drives a client agent's node with trio tasks and timers.
 
-The timetable is in `nomad.client_node`. What it is fed besides is that a heartbeat has been waited
-for long enough: a server that hangs without its connection breaking is passed over while there is
-time to heartbeat elsewhere.
+The client's state machine decides when to call the servers. This driver adds a heartbeat timeout,
+so that a server that hangs with its connection open is skipped while there is still time to
+heartbeat to another one.
 
 Source: Nomad v1.0.4, client/client.go, registerAndHeartbeat, watchAllocations.
 """
@@ -51,13 +51,13 @@ MODULE: Final = "client"
 ANSWER_TIMES: Final = {
     # A server may wait for a leader, and then for a quorum.
     NodeCall.REGISTER: 20.0,
-    # Nomad's grace is 10 s: there is time for another server after this, which is also longer
-    # than servers wait for a leader.
+    # Longer than a server waits for a leader, yet leaves time to try another server within
+    # Nomad's 10 s grace period.
     NodeCall.BEAT: 6.0,
-    # Waiting is what it is for; if the server is gone, its connection breaks in the end.
+    # A blocking query. If the server is gone, the connection eventually fails.
     NodeCall.POLL: math.inf,
 }
-"""Seconds that an answer is waited for."""
+"""Timeout in seconds for each kind of call."""
 NO_ANSWER: Final = "rpc error: i/o deadline reached: no answer within {:.0f} s"
 _OUTCOMES: Final[dict[NodeCall, Callable[[Any], NodeInput]]] = {
     NodeCall.REGISTER: Registered,
@@ -67,30 +67,26 @@ _OUTCOMES: Final[dict[NodeCall, Callable[[Any], NodeInput]]] = {
 
 
 class NodeServers(Protocol):
-    """The servers as a node needs them; `nomad.agent.Agent` is one."""
+    """The interface through which a client node reaches the servers."""
 
     async def ask_servers(self, request: Request[Reply]) -> Reply:
-        """Ask whichever server can be reached. Raises `OperationError`."""
+        """Send a request to any reachable server, or raise `OperationError`."""
         ...
 
     def use_servers(self, servers: Sequence[Address]) -> None:
-        """Know exactly these from now on."""
+        """Replace the list of known servers."""
         ...
 
     def pass_over_server(self) -> None:
-        """Ask others before the one that is asked first now."""
+        """Move the preferred server to the end of the list."""
         ...
 
 
 class NodeDriver:
-    """Runs one node.
-
-    Attributes:
-        node: The core.
-    """
+    """The driver of one client node, whose state machine is `node`."""
 
     def __init__(self, node: ClientNode, servers: NodeServers, write_log: LogWriter) -> None:
-        """Put it together; nothing is asked before `serve`."""
+        """Create the driver; no requests are sent until `serve` runs."""
         self.node = node
         self._servers = servers
         self._write_log = write_log
@@ -107,8 +103,8 @@ class NodeDriver:
         """Register, heartbeat and poll until cancelled.
 
         Args:
-            looks: The node as it is now, if that was not known when the core was made.
-            task_status: Told when the first calls are under way.
+            looks: Current node details, if they were unknown when the state machine was created.
+            task_status: Notified once the first calls have started.
         """
         try:
             async with trio.open_nursery() as self._nursery:
@@ -121,11 +117,11 @@ class NodeDriver:
             self._nursery = None
 
     def note_answer(self) -> None:
-        """Servers have answered something else: they are there."""
+        """Record that an unrelated call succeeded, which shows that the servers are up."""
         self.feed(OtherCallSucceeded())
 
     def feed(self, incoming: NodeInput) -> None:
-        """Give the core an input and begin what it asks for."""
+        """Pass an input to the state machine and start the resulting effects."""
         if self._nursery is None:
             return
         for effect in self.node.handle(incoming, trio.current_time()):
@@ -168,12 +164,12 @@ class NodeDriver:
 
 
 def open_node(config: AgentConfig) -> ClientNode:
-    """The node of a client agent, with the identifiers that its data directory keeps.
+    """Create a client agent's node with the IDs stored in its data directory.
 
-    What it says of the host and of its HTTP address comes later, from `read_node`.
+    Host attributes and the HTTP address are added later by `read_node`.
 
     Raises:
-        UsageError: The identifiers cannot be read or kept.
+        UsageError: If the IDs cannot be read or stored.
     """
     node_id, secret_id = client_ids(config)
     node = make_node(_identity(config, node_id, secret_id), NodeFacts())
@@ -181,7 +177,7 @@ def open_node(config: AgentConfig) -> ClientNode:
 
 
 async def read_node(config: AgentConfig, node: Node) -> Node:
-    """The node as it registers, with the ports that are bound and what the host says now."""
+    """Return the node to register, with the bound ports and current host attributes."""
     ip = config.advertised("http").host
     folder = config.data_dir or "/"
     facts = await trio.to_thread.run_sync(read_node_facts, ip, folder, abandon_on_cancel=True)

@@ -1,4 +1,4 @@
-"""What an agent prints: the banner, then its log, as Nomad does."""
+"""An agent's console output in Nomad's format: the banner, then the log."""
 
 from __future__ import annotations
 
@@ -18,11 +18,11 @@ _HELD_BACK_MAX = 4096
 class Console:
     """Standard output and error of an agent.
 
-    Log lines from before the agent has started are held back until then. With `as_json` there is
-    no decoration: every line is a JSON object.
+    Log lines are buffered until the agent has started. With `as_json` there is no banner and every
+    line is a JSON object.
 
     Attributes:
-        out: Standard output; run its `serve`.
+        out: The standard output writer; the caller must run its `serve` method.
     """
 
     def __init__(self, out: TextIO, errors: TextIO, *, as_json: bool = False) -> None:
@@ -32,7 +32,7 @@ class Console:
         self._held_back: list[LogLine] | None = None if as_json else []
 
     def log(self, line: LogLine) -> None:
-        """Print a log line, or hold it back; a sink for `AgentLog`."""
+        """Print a log line, or buffer it during startup. This is a sink for `AgentLog`."""
         if self._held_back is None:
             self.out.write(self._form(line))
         elif len(self._held_back) < _HELD_BACK_MAX:
@@ -42,23 +42,23 @@ class Console:
         return f"{json_form(line)}\n" if self._as_json else f"    {text_form(line)}\n"
 
     def _loss(self, count: int) -> str:
-        text = "lines of the log were not read in time and are lost"
+        text = "dropped log lines because standard output was not read in time"
         return self._form(LogLine(time.time(), Level.WARN, "agent", text, {"count": count}))
 
     def say(self, text: str) -> None:
-        """Print a line of decoration."""
+        """Print a `==>` status line, except in JSON mode."""
         if not self._as_json:
             self.out.write(f"==> {text}\n")
 
     def complain(self, text: str) -> None:
-        """Print an error; always, and on standard error."""
+        """Print an error to standard error, even in JSON mode."""
         self.release()
-        with suppress(OSError, ValueError):  # nobody reads it
+        with suppress(OSError, ValueError):  # standard error is closed
             self._errors.write(f"==> {text}\n")
             self._errors.flush()
 
     def announce_start(self, config: AgentConfig) -> None:
-        """Print what is about to be started."""
+        """Print the loaded configuration files and the startup message."""
         for path in config.files:
             self.say(f"Loaded configuration from {path}")
         if not config.files:
@@ -66,7 +66,7 @@ class Console:
         self.say("Starting Nomad agent...")
 
     def announce_started(self, config: AgentConfig, http: Address | None) -> None:
-        """Print the configuration block, then the lines held back."""
+        """Print the configuration summary, then the buffered log lines."""
         if not self._as_json:
             self.say("Nomad agent configuration:")
             self.out.write(f"\n{configuration_block(config, http)}\n\n")
@@ -75,14 +75,14 @@ class Console:
         self.release()
 
     def release(self) -> None:
-        """Print the lines held back; from now on lines are printed at once."""
+        """Print the buffered log lines and stop buffering."""
         held_back, self._held_back = self._held_back or [], None
         for line in held_back:
             self.log(line)
 
 
 def configuration_block(config: AgentConfig, http: Address | None) -> str:
-    """Nomad's summary: labels right-aligned so that the colons stand in one column."""
+    """Format Nomad's configuration summary, with the labels right-aligned."""
     server = config.server.enabled
     advertise = {"HTTP": config.advertised("http"), "RPC": config.advertised("rpc")}
     bind = {"HTTP": http or config.bind("http"), "RPC": config.bind("rpc")}

@@ -1,6 +1,6 @@
-"""What this host and this process say of themselves, read from the system.
+"""Information about this host and process, read from the operating system.
 
-Everything here may block for a moment, or for good where a file system hangs: call it in a thread.
+These functions can block, indefinitely if a file system hangs, so call them in a thread.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from swimnomad.nomad.interfaces.host import SKIPPED_FILE_SYSTEMS, FileSystem, Ho
 from swimnomad.nomad.telemetry.metrics import Readings
 
 FILE_BYTES_MAX = 64 * 1024
-"""What is shown of a text file at most."""
+"""Maximum number of bytes reported from a text file."""
 
 
 def read_host() -> HostFacts:
-    """The host as it is now; what cannot be read is left out or replaced by the reason."""
+    """Read the current host facts, omitting unreadable ones or substituting the error."""
     uname = os.uname()
     return HostFacts(
         uname=(uname.machine, uname.nodename, uname.release, uname.sysname, uname.version),
@@ -39,12 +39,12 @@ def read_host() -> HostFacts:
 
 
 def read_command_line() -> list[str]:
-    """The arguments this process was started with, the program's name first."""
+    """Return this process's command line, starting with the program name."""
     return psutil.Process().cmdline()
 
 
 def read_process(counters: EndpointCounters | None) -> Readings:
-    """What this process counts; `counters` are those of its gossip layer. Does not block."""
+    """Return the process metrics and the gossip `counters`, without blocking."""
     process = psutil.Process()
     memory = process.memory_info()
     gauges = {

@@ -1,4 +1,4 @@
-"""What this host counts: processor time, memory, file systems.
+"""Host statistics: CPU time, memory and file systems.
 
 Source: nomad v1.0.4, client/stats/host.go.
 """
@@ -16,39 +16,39 @@ from swimnomad.nomad.api.agents import DiskStats, MemoryStats
 from swimnomad.nomad.process.services import CpuTimes, HostReading
 
 BUSY_LOOK = 0.5
-"""Seconds between two looks at the processors."""
-IDLE_SHARE_MIN = 0.02
-"""With less than this of their time left, processors keep those waiting who want to run."""
+"""Seconds between CPU samples."""
+IDLE_FRACTION_MIN = 0.02
+"""Idle fraction below which the CPUs count as saturated."""
 
 
 class BusyMeter:
-    """For how long all processors of this machine had their hands full.
+    """Measures how long all CPUs of this machine were saturated.
 
-    Time that a hypervisor gave to other machines counts as full: nobody here could use it.
+    Steal time counts as busy, because no local process could use it.
     """
 
     def __init__(self) -> None:
         self.seconds = 0.0
 
     async def run(self) -> None:
-        """Look until cancelled."""
+        """Sample CPU usage until cancelled."""
         looked, before = trio.current_time(), psutil.cpu_times()
         while True:
             await trio.sleep(BUSY_LOOK)
             now, after = trio.current_time(), psutil.cpu_times()
             passed = _total(after) - _total(before)
-            if _idle(after) - _idle(before) < IDLE_SHARE_MIN * passed:
+            if _idle(after) - _idle(before) < IDLE_FRACTION_MIN * passed:
                 self.seconds += now - looked
             looked, before = now, after
 
 
 def read_counters(folder: str) -> HostReading:
-    """The host as it is now; a file system that cannot be read is left out.
+    """Read the current host statistics, skipping unreadable file systems.
 
-    It may block for a moment, or for good where a file system hangs: call it in a thread.
+    This can block, indefinitely if a file system hangs, so call it in a thread.
 
     Args:
-        folder: Whose file system counts as that of the node's data.
+        folder: A directory on the file system that holds the node's data.
     """
     memory = psutil.virtual_memory()
     buffers, cached = getattr(memory, "buffers", 0), getattr(memory, "cached", 0)
@@ -64,7 +64,7 @@ def read_counters(folder: str) -> HostReading:
         memory=MemoryStats(
             total=memory.total,
             available=memory.available,
-            # What is cached is given back when somebody needs it.
+            # Cached memory can be reclaimed, so it does not count as used.
             used=max(0, memory.total - memory.free - buffers - cached),
             free=memory.free,
         ),
@@ -74,18 +74,18 @@ def read_counters(folder: str) -> HostReading:
 
 
 def _total(times: tuple[float, ...]) -> float:
-    """All of a processor's time. Linux counts that of guests as the user's already."""
+    """Return the total CPU time, excluding guest time, which Linux also counts as user time."""
     guests = (getattr(times, name, 0.0) for name in ("guest", "guest_nice"))
     return sum(times) - sum(guests)
 
 
 def _idle(times: tuple[float, ...]) -> float:
-    """What nobody used. Who waits for a disk leaves the processor to others."""
+    """Return the idle CPU time, including I/O wait."""
     return sum(getattr(times, name, 0.0) for name in ("idle", "iowait"))
 
 
 def _disk(path: str, device: str = "") -> DiskStats | None:
-    """The file system at a path, under its names if it is given with a device."""
+    """Return the file system statistics for a path, with names only if `device` is given."""
     try:
         found = os.statvfs(path)
     except OSError:

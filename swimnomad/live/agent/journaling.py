@@ -1,9 +1,9 @@
-"""The journal of a live agent: the same file that a simulated run writes, for `replay`.
+"""The journal of a live agent, in the same replayable format as a simulated run's.
 
-Each step is handed to the system before its effects are carried out: whatever an agent has sent is
-in its journal, also if the agent is killed. Nothing is synced: if the power fails, the end is lost.
+Each step is flushed to the kernel before its effects are executed, so everything an agent has sent
+is in its journal even if it is killed. There is no fsync, so a power failure can lose the tail.
 
-An agent must not stop because a disk is full: then the journal ends, and the log says so.
+A full disk must not stop the agent: the journal ends and an error is logged.
 """
 
 from __future__ import annotations
@@ -25,25 +25,25 @@ from swimnomad.protocol.swim.effects import Effect
 
 SEED_BYTES = 16
 ENCRYPTED_JOURNAL = (
-    "gossip.journal: nothing could be replayed from a journal of encrypted gossip, as the keys are"
-    " not in it; allowed is a journal without encryption"
+    "gossip.journal: cannot be combined with gossip encryption, because a journal does not contain"
+    " the keys needed to replay it; disable one of the two"
 )
 
 
 def fresh_seed() -> str:
-    """A seed nobody can guess, for a core whose journal shall be replayable."""
+    """Return an unpredictable random seed, which makes a core's journal replayable."""
     return os.urandom(SEED_BYTES).hex()
 
 
 class LiveJournal:
-    """Writes down every step of one agent's core.
+    """Records every step of an agent's core.
 
     Args:
-        config: The agent's; names the file.
-        core: Just made with the generator of `seed`.
-        seed: From `fresh_seed`.
-        address: What the agent advertises.
-        log: Where a failure to write is logged.
+        config: The agent's configuration, which names the file.
+        core: A new core whose random generator was seeded with `seed`.
+        seed: A seed from `fresh_seed`.
+        address: The agent's advertised address.
+        log: The log for write errors.
 
     Raises:
         UsageError: If the file cannot be written.
@@ -64,7 +64,7 @@ class LiveJournal:
         self._keep(self._journal.flush)
 
     def step(self, now: float, incoming: object, effects: list[Effect]) -> None:
-        """The core was given `incoming` and asks for `effects`."""
+        """Record one input and the effects it produced."""
         journal = self._journal
         if journal is not None:
             try:
@@ -74,7 +74,7 @@ class LiveJournal:
                 self._give_up(error)
 
     def close(self) -> None:
-        """Write what is left."""
+        """Flush and close the journal."""
         if self._journal is not None:
             self._keep(self._journal.close)
 
@@ -86,4 +86,4 @@ class LiveJournal:
 
     def _give_up(self, error: OSError) -> None:
         self._journal = None
-        self._log.write(Level.ERROR, "agent", "the journal ends here", error=error_text(error))
+        self._log.write(Level.ERROR, "agent", "stopped writing journal", error=error_text(error))

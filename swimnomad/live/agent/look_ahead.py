@@ -1,8 +1,8 @@
-"""Looks at a gossip pool before joining it: whose region is it?
+"""Checks, before joining a gossip pool, whether real Nomad servers own the region.
 
-A server that joins says in the same exchange who it is, and a leader of real Nomad servers gives it
-a vote at once. A region of one real server would then have two voters, of which one is mute, and no
-majority ever again. So the pool is first asked for its state by somebody who says nothing.
+A joining server announces itself in the same exchange, and a real Nomad leader immediately makes it
+a voter. A region with one real server would then have two voters, one of them silent, and lose its
+quorum for good. So the pool's state is first fetched with an empty push/pull.
 """
 
 from __future__ import annotations
@@ -30,19 +30,19 @@ from swimnomad.protocol.wire.messages import NodeState, PushPull
 from swimnomad.protocol.wire.tags import decode_tags
 
 LOOK_TIME: Final = 3.0
-"""Seconds that all of it may take; who cannot be asked in time is joined."""
+"""Timeout in seconds for the whole check; a pool that does not respond in time is joined."""
 TARGETS_MAX: Final = 3
 SERVERS_MAX: Final = 3
-"""Servers of the region that are asked who they are: it is of one kind."""
+"""Maximum servers to query; a few suffice because a region is never mixed."""
 _READ_BYTES: Final = 65_536
 
 
 async def servers_behind(core: NomadCore, targets: Sequence[Address]) -> list[Server]:
-    """The live servers of a server's region that others know.
+    """Return the live servers of the local region that the pool knows about.
 
     Args:
-        core: Of that server.
-        targets: Where the gossip of some others is; the first that tells of any decides.
+        core: The local server's core.
+        targets: Gossip addresses to query; the first non-empty result is used.
     """
     settings = core.serf.config.swim
     keyring = core.serf.keyring or Keyring()
@@ -66,7 +66,7 @@ async def servers_behind(core: NomadCore, targets: Sequence[Address]) -> list[Se
 async def is_region_foreign(
     region: str, neighbours: Neighbours, servers: Sequence[Server]
 ) -> bool | None:
-    """Whether real Nomad servers with a Raft configuration hold a region; None if nobody knows."""
+    """Return whether bootstrapped real Nomad servers own the region, or None if unknown."""
     with trio.move_on_after(LOOK_TIME):
         for server in servers[:SERVERS_MAX]:
             with suppress(OperationError):
@@ -79,7 +79,7 @@ async def is_region_foreign(
 
 
 async def _servers_at(target: Address, codec: StreamCodec) -> list[Server]:
-    """The live servers that the agent at an address knows; none if it does not answer."""
+    """Return the live servers known to the agent at `target`; empty if it does not respond."""
     try:
         async with await trio.open_tcp_stream(target.host, target.port) as stream:
             await stream.send_all(codec.pack(PushPull(False, ()), dialer=True))

@@ -1,6 +1,6 @@
-"""What this host says of itself to the servers that a client's node registers with.
+"""Host fingerprinting: the attributes that a client node registers with the servers.
 
-Everything here may block for a moment: call it in a thread.
+These functions can block briefly, so call them in a thread.
 
 Source: Nomad v1.0.4, client/fingerprint.
 """
@@ -26,11 +26,11 @@ CGROUPS = "/sys/fs/cgroup"
 
 
 def read_node_facts(ip: str, folder: str) -> NodeFacts:
-    """The host as it is now; what cannot be read is left out.
+    """Fingerprint the host, omitting attributes that cannot be read.
 
     Args:
-        ip: Where the node is reached; if that is a host name, the host's private address counts.
-        folder: Whose file system counts as the node's disk: the data directory.
+        ip: The node's address. For a host name, the host's private address is used instead.
+        folder: The data directory, whose file system is reported as the node's disk.
     """
     ip = ip if is_ip(ip) else first_private_address() or "127.0.0.1"
     uname = os.uname()
@@ -64,7 +64,7 @@ def _distribution() -> tuple[str, str]:
 
 
 def _disk(folder: str) -> tuple[str, int, int]:
-    """Device, bytes, and bytes free of the file system that a folder is on."""
+    """Return the device, total bytes and free bytes of a directory's file system."""
     path = Path(os.path.realpath(folder))
     try:
         usage = shutil.disk_usage(path)
@@ -74,7 +74,7 @@ def _disk(folder: str) -> tuple[str, int, int]:
 
 
 def _device(path: Path) -> str:
-    """What `df` shows in its first column, where Nomad reads it."""
+    """Return the device name as in the first column of `df`, where Nomad reads it."""
     try:
         mounts = psutil.disk_partitions(all=True)
     except OSError:
@@ -93,7 +93,7 @@ def _interface(ip: str) -> str:
 
 
 def megahertz() -> int:
-    """Of one core, at its best; 0 if the system does not say."""
+    """Return the maximum frequency of one CPU core in MHz, or 0 if it is unknown."""
     try:
         frequency = psutil.cpu_freq()
     except (OSError, NotImplementedError, RuntimeError):

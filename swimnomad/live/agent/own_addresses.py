@@ -1,12 +1,11 @@
-"""Where an agent listens and what it advertises, settled once when it starts.
+"""Resolves an agent's bind and advertise addresses once, at startup.
 
-A configuration may name hosts. Those that the agent listens on, and those that servers advertise
-for RPC and gossip, are looked up here: gossip and Raft carry IP addresses. The name advertised for
-HTTP stays a name, as certificates are made out to names, and clients look it up.
+Host names in bind addresses, and in a server's advertised RPC and gossip addresses, are resolved
+here because gossip and Raft carry IP addresses. The advertised HTTP name is kept, because
+certificates are issued for names and clients resolve it themselves.
 
-An agent that listens on all interfaces advertises a private address of its host, unless another one
-is configured. Which one that is may change whenever an interface is added or removed, so it is
-settled here as well.
+An agent bound to all interfaces advertises one of its host's private addresses by default. That
+choice could change when interfaces are added or removed, so it is also fixed here.
 
 Source: Nomad v1.0.4, command/agent/agent.go, convertServerConfig.
 """
@@ -35,33 +34,33 @@ from swimnomad.nomad.config.agent import AgentConfig, Service
 from swimnomad.nomad.config.blocks import Hosts
 
 LOOKUP_SECONDS_MAX = 10.0
-"""For all names of a configuration together."""
+"""Total timeout in seconds for resolving all names in a configuration."""
 RETRY_SECONDS = 1.0
-"""Until a resolver is asked again that could not answer now: a host may still be starting."""
+"""Seconds before retrying a temporary DNS failure, which is common while a host boots."""
 WATCH_SECONDS = 300.0
-"""Between looks at whether the advertised names still have the same addresses."""
+"""Seconds between checks that the advertised names still resolve to the same addresses."""
 
-LOOPBACK = "advertised host name is a loopback address here, other hosts cannot reach it"
-CHANGED = "advertised host name has another address now, restart the agent to advertise it"
+LOOPBACK = "advertised host name resolves to a loopback address, other hosts cannot reach it"
+CHANGED = "advertised host name resolves to a new address, restart the agent to advertise it"
 
 _WORDS: dict[Service, str] = {"http": "HTTP", "rpc": "RPC", "serf": "Serf"}
 
 
 class NamedHost(NamedTuple):
-    """A host name of a configuration, and for which service it stands there."""
+    """A configured host name and the service that uses it."""
 
     name: str
     service: Service
     is_advertised: bool
 
     def __str__(self) -> str:
-        """What it is, in Nomad's words."""
+        """Describe the address in Nomad's wording."""
         advertise = " advertise" if self.is_advertised else ""
         return f'{_WORDS[self.service]}{advertise} address "{self.name}"'
 
 
 def named_hosts(config: AgentConfig) -> Iterator[NamedHost]:
-    """The host names that an agent needs addresses of."""
+    """Yield the configured host names that must be resolved."""
     services: tuple[Service, ...] = ("http", "rpc", "serf") if config.server.enabled else ("http",)
     for service in services:
         if not is_ip(name := config.bind(service).host):
@@ -73,10 +72,10 @@ def named_hosts(config: AgentConfig) -> Iterator[NamedHost]:
 
 
 async def settle_addresses(config: AgentConfig, log: LogWriter) -> AgentConfig:
-    """The configuration with IP addresses wherever an agent needs them.
+    """Return the configuration with IP addresses wherever the agent needs them.
 
     Raises:
-        UsageError: A name has no address, or the resolver does not answer in time.
+        UsageError: If a name does not resolve or the lookup times out.
     """
     hosts = list(named_hosts(config))
     found = await _look_up_all(hosts)
@@ -91,12 +90,12 @@ async def settle_addresses(config: AgentConfig, log: LogWriter) -> AgentConfig:
 
 
 async def watch_names(config: AgentConfig, settled: AgentConfig, log: LogWriter) -> None:
-    """Tell of advertised names that lose the address in use, until cancelled.
+    """Warn whenever an advertised name stops resolving to the address in use.
 
     Args:
-        config: As it was written.
-        settled: What `settle_addresses` made of it.
-        log: Takes one line for each change.
+        config: The original configuration.
+        settled: The result of `settle_addresses`.
+        log: Receives one line per change.
     """
     used = {
         name: settled.advertised(service).host
@@ -109,24 +108,24 @@ async def watch_names(config: AgentConfig, settled: AgentConfig, log: LogWriter)
             try:
                 found = await look_up(name)
             except OSError:
-                continue  # nothing is known to have changed
+                continue  # a failed lookup does not imply a change
             if address not in found:
                 log(Level.WARN, "agent", CHANGED, name=name, address=found[0], advertised=address)
                 used[name] = found[0]
 
 
 async def look_up(name: str) -> Sequence[str]:
-    """The addresses of a host name, those of IPv4 first, as Go takes them.
+    """Resolve a host name, listing IPv4 addresses first as Go does.
 
     Raises:
-        OSError: With the resolver's words, if there is none.
+        OSError: If the name does not resolve.
     """
     entries = await trio.socket.getaddrinfo(name, None, type=socket.SOCK_STREAM)
     return sorted((str(entry[4][0]) for entry in entries), key=lambda host: ":" in host)
 
 
 async def _look_up_all(hosts: Sequence[NamedHost]) -> dict[str, str]:
-    """The address of each name; names are looked up side by side."""
+    """Resolve all names concurrently and return the first address of each."""
     names = list(dict.fromkeys(host.name for host in hosts))
     found: dict[str, str] = {}
     problems = dict.fromkeys(names, f"no answer within {LOOKUP_SECONDS_MAX:.0f} s")
@@ -164,7 +163,7 @@ def _is_loopback(host: str) -> bool:
 
 
 def _with_addresses(config: AgentConfig, found: dict[str, str]) -> AgentConfig:
-    """The configuration with addresses in the place of names."""
+    """Return the configuration with host names replaced by their addresses."""
     if not found:
         return config
     bound = {name: found.get(host, host) for name, host in _texts(config.addresses).items()}
@@ -183,7 +182,7 @@ def _with_addresses(config: AgentConfig, found: dict[str, str]) -> AgentConfig:
 
 
 def _with_private_address(config: AgentConfig) -> AgentConfig:
-    """The configuration with what an agent on all interfaces advertises."""
+    """Default the advertise addresses of wildcard-bound services to a private address."""
     advertised = _texts(config.advertise)
     services: tuple[Service, ...] = ("http", "rpc", "serf")
     open_ones = [

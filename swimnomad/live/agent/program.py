@@ -1,4 +1,4 @@
-"""An agent as a program: banner, signals, exit status."""
+"""Runs an agent as a process, handling the banner, signals and exit status."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.config.schema import idle_keys
 
 LEAVE_BUDGET = 5.0
-"""Seconds that a graceful leave may take before the agent stops all the same."""
+"""Seconds allowed for a graceful leave before the agent stops anyway."""
 
 GC_THRESHOLDS = (20_000, 5, 2_500)
 """A young collection examines at most 120,000 objects, and a full one is very rare."""
@@ -41,13 +41,12 @@ def run_agent(config: AgentConfig, reload: Callable[[], AgentConfig] | None = No
     """Run one agent until it is stopped; print what Nomad prints.
 
     Args:
-        config: Checked and merged.
-        reload: Reads the configuration again on SIGHUP; what counts of the result
-                `LiveAgent.reload` says.
+        config: The merged and validated configuration.
+        reload: Rereads the configuration on SIGHUP; see `LiveAgent.reload` for what is applied.
 
     Returns:
-        Exit status: 0 after a graceful leave, 1 after anything else (a signal without a leave, a
-        leave that took too long or was cut short by a second signal, a failed start or join).
+        The exit status: 0 after a graceful leave, otherwise 1 (a signal without a leave, a leave
+        that timed out or was interrupted by a second signal, or a failed start or join).
     """
     # A full garbage collection can pause a large agent long enough to be suspected.
     gc.set_threshold(*GC_THRESHOLDS)
@@ -60,18 +59,18 @@ def run_agent(config: AgentConfig, reload: Callable[[], AgentConfig] | None = No
 
 
 def lift_file_limit() -> None:
-    """Let this process open as many files as its hard limit allows.
+    """Raise the soft limit on open files to the hard limit.
 
-    Each client node keeps a connection to a server. Where the soft limit is the usual 1,024, a
-    thousand nodes would use up what the server needs for all else.
+    Each client node keeps a connection to a server, so with the usual soft limit of 1,024, a
+    thousand nodes would exhaust the server's file descriptors.
     """
     _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with suppress(ValueError, OSError):  # some systems allow less than they say
+    with suppress(ValueError, OSError):  # some systems reject their own hard limit
         resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
 
 
 class _Program:
-    """One run of one agent."""
+    """The lifecycle of an agent process."""
 
     def __init__(
         self, config: AgentConfig, console: Console, reload: Callable[[], AgentConfig] | None
@@ -85,13 +84,13 @@ class _Program:
         self._leaving = False
 
     async def run(self) -> int:
-        """Run to the end; return the exit status."""
+        """Run until the agent stops and return the exit status."""
         bridge = _LoggingBridge(self._log)
         logging.getLogger("swimnomad").addHandler(bridge)
         logging.getLogger("swimnomad").setLevel(logging.DEBUG)
         targets = [each for each in (log_file_of(self._config), syslog_of(self._config)) if each]
         try:
-            # SIGPIPE stays ignored, as Python has it: sockets raise it for every broken stream.
+            # Leave SIGPIPE ignored (Python's default): every broken socket raises it.
             with writing_to(targets, self._log), trio.open_signal_receiver(*GO_NAMES) as signals:
                 async with trio.open_nursery() as nursery:
                     nursery.start_soon(self._console.out.serve)
@@ -107,7 +106,7 @@ class _Program:
     async def _live(self) -> None:
         self._console.announce_start(self._config)
         if idle := ", ".join(idle_keys(self._config.foreign)):
-            text = "these keys of the configuration have no effect in this program"
+            text = "ignoring configuration keys that have no effect in swimnomad"
             self._log.write(Level.WARN, "agent", text, keys=idle)
         try:
             async with open_agent(self._config, self._log) as agent:
@@ -150,7 +149,7 @@ class _Program:
         if self._reload is None or self._agent is None:
             return
         try:
-            # A file may be on a disk that does not answer.
+            # Read in a thread, in case the file system hangs.
             config = await trio.to_thread.run_sync(self._reload, abandon_on_cancel=True)
             self._agent.reload(config)
             self._config = config
@@ -159,17 +158,14 @@ class _Program:
 
 
 class _LoggingBridge(logging.Handler):
-    """Brings what other rooms write to the standard library's logging into the agent's log."""
+    """A `logging` handler that forwards other packages' records to the agent's log."""
 
     def __init__(self, log: AgentLog) -> None:
         super().__init__()
         self._log = log
 
     def emit(self, record: logging.LogRecord) -> None:
-        """Write one record; the module is the logger's name without the package.
-
-        What stands in its `pairs` follows the message.
-        """
+        """Write a record under its logger's short name, followed by its `pairs`."""
         level = Level.ERROR
         if record.levelno < logging.ERROR:
             level = Level.WARN if record.levelno >= logging.WARNING else Level.INFO

@@ -1,6 +1,6 @@
-"""Raft and the replicated state of one server agent, put together.
+"""Assembles Raft and the replicated state for a server agent.
 
-Without a data directory all of it is in memory, and a restarted server is a new one.
+Without a data directory all state is in memory, and a restarted server starts empty.
 
 Source: Nomad v1.0.4, nomad/server.go: setupRaft.
 """
@@ -57,13 +57,13 @@ Execute = Callable[[Callable[[Operation], SerfInput]], Awaitable[object]]
 
 
 class RaftServer:
-    """Raft at one server agent; nothing runs before `start`.
+    """The Raft components of a server agent; nothing runs until `start` is called.
 
     Attributes:
         state: The replicated state.
-        consensus: Raft.
-        replicated: Both, for the facade.
-        duties: What the server does on its own.
+        consensus: The Raft driver.
+        replicated: The facade's interface to both.
+        duties: The server's background tasks.
     """
 
     def __init__(
@@ -78,20 +78,20 @@ class RaftServer:
         execute: Execute,
         on_failure: Callable[[str], None],
     ) -> None:
-        """Take up what the data directory holds.
+        """Load the Raft state from the data directory.
 
         Args:
-            config: With the ports that were bound.
-            core: Whose members may be servers of the region.
+            config: The configuration, with the ports actually bound.
+            core: The gossip core, whose members include the region's servers.
             node_id: The server's UUID.
-            rpc: Where Raft listens.
+            rpc: The RPC listener and pool that Raft uses.
             log: The agent's log.
-            force_leave: Turns a failed member into a left one; raises OperationError.
-            execute: Gives the gossip core a command, and waits for its outcome.
-            on_failure: Told when the disk failed; Raft has stopped then.
+            force_leave: Force-leaves a failed member; raises OperationError.
+            execute: Sends a command to the gossip core and waits for its outcome.
+            on_failure: Called after a disk failure has stopped Raft.
 
         Raises:
-            UsageError: What the directory holds cannot be used; names the file and how to recover.
+            UsageError: If the data is unusable. The message names the file and the remedy.
         """
         self._core = core
         self.state = StateStore()
@@ -116,7 +116,7 @@ class RaftServer:
         self._write_log = log.write
         self._nursery: trio.Nursery | None = None
         self._known: tuple[RegionIsForeign, ...] = ()
-        """What an earlier run says of the region."""
+        """Facts about the region carried over from a previous run."""
         self._guest_file = GuestFile(config.durable_dir, log.write)
         self.replicated = self._make_replicated(config, heartbeats, cluster_id, log)
 
@@ -161,29 +161,29 @@ class RaftServer:
         )
 
     def listen(self, gossip: EventHub) -> None:
-        """Hear what gossip tells."""
+        """Subscribe the background tasks to gossip and Raft events."""
         gossip.listen(self.duties.on_gossip)
         self.consensus.hub.listen(self.duties.on_raft)
 
     async def start(self, nursery: trio.Nursery) -> None:
-        """Run from now on; RPC and gossip do already."""
+        """Start Raft and the background tasks. RPC and gossip must already be running."""
         self._nursery = nursery
         self.duties.introduce()
         await nursery.start(self.consensus.serve)
         self.duties.start(*self._known)
 
     def close(self) -> None:
-        """Let go of the files of a server that never started."""
+        """Close the files of a server that never started."""
         self.consensus.close()
 
     async def look_back(self, known: Sequence[Address]) -> tuple[SerfInput, ...]:
-        """Before gossip runs: may this server say that it is of its region?
+        """Check, before gossip starts, whether this server may advertise its own region.
 
         Args:
-            known: Where the gossip of others was when this server last ran.
+            known: The gossip addresses of its peers in the previous run.
 
         Returns:
-            Inputs for the gossip core before it contacts any other member.
+            Inputs to pass to the gossip core before it contacts any member.
         """
         region, was_guest = self._core.region, self._guest_file.exists
         if not (known or was_guest) or len(self.consensus.kept_peers) > 1:
@@ -199,11 +199,7 @@ class RaftServer:
         return (SetTags(0, self._tags_in(guest_region(region))),)
 
     async def look_ahead(self, targets: Sequence[Address]) -> None:
-        """Before this server first joins others: may it say that it is of their region?
-
-        Args:
-            targets: Where their gossip is.
-        """
+        """Check, before first joining `targets`, whether this server may claim their region."""
         if len(self._core.serf.members) > 1 or len(self.consensus.configuration) > 1:
             return
         servers = await servers_behind(self._core, targets)
@@ -224,16 +220,16 @@ class RaftServer:
     def _tags_in(self, region: str) -> tuple[tuple[str, str], ...]:
         return tuple({**self._core.serf.local_member.tags, "region": region}.items())
 
-    # --- what the duties need: see `ServerSurroundings` -------------------------------------------
+    # --- `ServerSurroundings` implementation ------------------------------------------------------
 
     def wall_time(self) -> float:
-        """Seconds since the epoch."""
+        """Return the seconds since the Unix epoch."""
         return time.time()
 
     def ask(
         self, server: Address, region: str, request: Request[Any], seconds: float, then: Then
     ) -> Callable[[], None]:
-        """Ask another server in a task of its own."""
+        """Send a request to another server in a background task."""
         scope = trio.CancelScope()
 
         async def work() -> None:
@@ -254,33 +250,32 @@ class RaftServer:
         return scope.cancel
 
     def force_leave(self, name: str) -> None:
-        """Turn a failed member into a left one."""
+        """Force-leave a failed member in a background task."""
         self._start(self._try_force_leave, name)
 
     async def _try_force_leave(self, name: str) -> None:
         try:
             await self._force_leave(name)
         except OperationError as error:
-            self.write_log("error", f"failed to force out {name}: {error}")
+            self.write_log("error", f"failed to force-leave {name}: {error}")
 
     def gossip_as(self, region: str) -> None:
-        """Tell the others that this is a server of `region`."""
+        """Advertise this server as belonging to `region`."""
         self._start(self._gossip_as, region)
 
     def write_log(self, level: str, text: str) -> None:
-        """Write a line."""
         self._write_log(level_of(level), "nomad", text)
 
     def _start(self, work: Callable[..., Awaitable[None]], *arguments: object) -> None:
-        assert self._nursery is not None, "duties begin with `start`"
+        assert self._nursery is not None, "`start` must be called first"
         self._nursery.start_soon(work, *arguments)
 
 
 def raft_config(config: AgentConfig, node_id: str) -> RaftConfig:
-    """Settings of the node of a server whose UUID is `node_id`: its name if all speak protocol 3.
+    """Return a server's Raft configuration; with protocol 3, `node_id` is its Raft ID.
 
     Raises:
-        UsageError: The multiplier is not allowed.
+        UsageError: If the multiplier is out of range.
     """
     address = str(config.raft_address)
     protocol = config.server.raft_protocol or PROTOCOL_DEFAULT
@@ -289,6 +284,6 @@ def raft_config(config: AgentConfig, node_id: str) -> RaftConfig:
 
 
 def multiplier_of(config: AgentConfig) -> float:
-    """What all timings of Raft are multiplied with; 0 in a file means 1."""
+    """Return the configured `raft_multiplier`, treating 0 as 1."""
     found = config.foreign.get("server.raft_multiplier")
     return float(found) if isinstance(found, int | float) and found > 0 else 1.0

@@ -1,9 +1,9 @@
-"""Raft at one live server: the task that owns the core, and what the rest of the agent asks of it.
+"""The Raft driver of a live server: the task that owns the core, and its interface.
 
-One task owns the core, as one owns that of gossip: it waits on a bounded inbox until the earliest
-deadline, feeds what came, then the timers that are due. A process that was stopped for a while
-wakes up to overdue timers and to messages that came meanwhile. The tasks that read them run first,
-else a follower would stand for election although its leader was never silent.
+As with gossip, a single task owns the core. It waits on a bounded inbox until the earliest
+deadline, then feeds the core the inputs followed by the due timers. After a pause, the process
+wakes to both overdue timers and unread messages. The reader tasks run first; otherwise a follower
+would start an election even though its leader never went silent.
 """
 
 from __future__ import annotations
@@ -47,20 +47,20 @@ from swimnomad.protocol.raft.node import RaftNode
 INBOX_ITEMS: Final = 4096
 INBOX_BYTES: Final = 64 * 1024 * 1024
 INPUTS_PER_TURN: Final = 256
-"""Fed to the node, and as many timers, before anybody else gets a turn."""
+"""Maximum inputs, and maximum timers, handled before yielding to other tasks."""
 LATE: Final = 0.1
-"""A timer that is overdue by so many seconds says that this process did not run meanwhile."""
+"""Seconds by which a timer must be overdue to indicate that the process was paused."""
 CATCH_UP_TURNS: Final = 100
 QUIET_TURNS: Final = 3
-"""After so many turns in which nothing came, all that waited has been read."""
+"""Consecutive turns without input after which the backlog is considered read."""
 
 
 class LiveConsensus(Consensus):
-    """Raft at one server.
+    """The Raft driver of one server.
 
     Attributes:
-        hub: Where its events go, `LeadershipReady` and `WriteCommitted`.
-        kept_peers: The servers that took part when it last ran.
+        hub: Publishes Raft events, including `LeadershipReady` and `WriteCommitted`.
+        kept_peers: The Raft peers stored by the previous run.
     """
 
     def __init__(
@@ -77,22 +77,22 @@ class LiveConsensus(Consensus):
         replace: Replace = replacement,
         compute_inline: bool = False,
     ) -> None:
-        """Take up what storage holds; nothing runs yet.
+        """Load the stored state without starting Raft.
 
         Args:
-            config: Of the node.
-            store: Where it keeps what it must not forget; closed when `serve` ends.
-            machine: What the log is for; restored here from the newest snapshot.
-            make_transport: Given the inbox, makes the way to other servers.
-            rng: Draws timeouts; None for a fresh one.
-            write_log: Where log lines go.
-            protocol: The version of Raft's protocol, for the statistics.
-            on_failure: Told when the disk failed; the node is stopped then.
-            replace: How a saved state takes the place of the machine's.
+            config: The Raft configuration.
+            store: Durable storage, closed when `serve` returns.
+            machine: The state machine, restored here from the latest snapshot.
+            make_transport: Creates the transport, given the inbox.
+            rng: Random generator for timeouts, or None for a new one.
+            write_log: Receives log lines.
+            protocol: The Raft protocol version, reported in the statistics.
+            on_failure: Called after a disk failure has stopped the node.
+            replace: Swaps a restored state into the state machine.
             compute_inline: Encode and decode snapshots without a thread, for virtual time.
 
         Raises:
-            UsageError: What storage holds cannot be used.
+            UsageError: If the stored state is unusable.
         """
         self._store = store
         self._storage = StoreWorker(store, compute_inline=compute_inline)
@@ -116,9 +116,9 @@ class LiveConsensus(Consensus):
         super().__init__(core, protocol)
 
     async def _ask(self, begin: Callable[[float, Then], None], deadline: float) -> Any:  # noqa: ANN401
-        """Cancelled before a command found room in the inbox, it has not happened.
+        """Submit a command and wait for its outcome.
 
-        Later, it goes on without a witness.
+        Cancelling has an effect only until the command is queued; after that, it runs regardless.
         """
         if self._inbox.is_full:
             with trio.move_on_at(deadline + DEADLINE_GRACE):
@@ -141,9 +141,9 @@ class LiveConsensus(Consensus):
     # --- the owner --------------------------------------------------------------------------------
 
     async def serve(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run until cancelled; started once the node has had its first input.
+        """Run Raft until cancelled, reporting as started after the node's first input.
 
-        At the end the node is shut down, waiting callers get an error, and the store is closed.
+        On exit the node is shut down, waiting callers get an error and the store is closed.
         """
         try:
             AlarmClock.current()
@@ -163,7 +163,7 @@ class LiveConsensus(Consensus):
             self._store.close()
 
     def close(self) -> None:
-        """Let go of the store, if `serve` never ran."""
+        """Close the store; needed only if `serve` never ran."""
         self._store.close()
 
     async def _own(self) -> None:
@@ -179,7 +179,7 @@ class LiveConsensus(Consensus):
             self._time.fire_due(INPUTS_PER_TURN)
 
     async def _let_others_read(self) -> None:
-        """Feed what came while this process did not run, before timers act on its absence."""
+        """Process the input that arrived during a pause before any timer fires."""
         quiet = 0
         for _ in range(CATCH_UP_TURNS):
             await trio.lowlevel.checkpoint()
@@ -198,35 +198,35 @@ class LiveConsensus(Consensus):
         if waiting:
             self.core.give(*waiting)
 
-    # --- what the core needs: see `ServerProcess` -------------------------------------------------
+    # --- `ServerProcess` implementation -----------------------------------------------------------
 
     def post(self, command: RaftInput) -> None:
-        """Commands that come at the same time are handled together."""
+        """Queue a command; commands that arrive together are handled as a batch."""
         self._inbox.post(command)
 
     def announce(self, event: Any) -> None:  # noqa: ANN401 - cores have their own classes of events
-        """Tell the log and all who listen."""
+        """Log an event and publish it to subscribers."""
         if self._log is not None:
             self._log.note(event)
         self.hub.publish(event)
 
     def send(self, effect: Send) -> None:
-        """Ask a server; the contents of a snapshot are read on their way."""
+        """Send a request to a peer, streaming any snapshot data from storage."""
         contents: Contents | None = None
         if isinstance(effect.request, InstallSnapshot):
             contents = partial(self._storage.pieces, effect.request.snapshot)
         self.transport.send(effect.to, effect.request, effect.number, contents)
 
     def answer(self, effect: Answer) -> None:
-        """Answer a server."""
+        """Send a reply to a peer."""
         self.transport.answer(effect.ticket, effect.reply)
 
     def receive(self, effect: ReceiveSnapshot) -> None:
-        """Take the contents of a snapshot; the transport reports the end."""
+        """Receive a snapshot's data; the transport reports completion."""
         self.transport.receive(effect.ticket, self._storage.sink(effect.ticket))
 
     def stop(self, reason: str) -> None:
-        """The disk failed."""
+        """Report that Raft has stopped because of a disk failure."""
         if self._write_log is not None:
             self._write_log(Level.ERROR, MODULE, "storage failed, Raft has stopped", error=reason)
         if self._on_failure is not None:

@@ -1,9 +1,9 @@
-"""Joining in the background until it works.
+"""Retries joining in the background until it succeeds.
 
-Every attempt resolves names again, since their addresses change when containers are replaced. One
-name for all servers also resolves to the agent itself, and the first agent to start finds no other
-server behind it. Nomad counts that as a success and stops, so several agents that start together
-may each stay alone; here joining goes on, and no attempt is used up.
+Every attempt resolves the names again, since addresses change when containers are replaced. A name
+shared by all servers also resolves to the agent itself, so the first agent to start joins only
+itself. Nomad counts that as success, and agents that start together can each end up alone. Here the
+agent keeps trying, without counting it as a failed attempt.
 
 Source: nomad v1.0.4, command/agent/retry_join.go, RetryJoin.
 """
@@ -22,22 +22,22 @@ from swimnomad.nomad.gossip.joining import JoinReport
 MODULE = "agent.joiner"
 
 Join = Callable[[Sequence[str]], Awaitable[JoinReport]]
-"""One attempt at all the addresses."""
-ALONE = "only this agent answers at the addresses to join, waiting for others"
+"""A function that makes one attempt to join all the addresses."""
+ALONE = "the join addresses lead only to this agent, waiting for others"
 
 
 async def retry_join(
     join: Join, joining: ServerJoin, log: LogWriter, is_alone: Callable[[], bool]
 ) -> bool:
-    """Join until another agent answers; False when the attempts are used up.
+    """Retry joining until another agent responds; return False if the attempts run out.
 
     Args:
         join: Makes one attempt.
-        joining: `retry_max` 0 means for ever; with n there are n + 1 attempts in all.
-        log: Takes what becomes of them.
-        is_alone: Whether this agent knows of no other after an attempt that succeeded.
+        joining: The retry settings. `retry_max` n allows n + 1 attempts; 0 means unlimited.
+        log: Receives the result of each attempt.
+        is_alone: Returns whether the agent still has no peers after a successful attempt.
     """
-    # Keys to a cloud's API stand in such texts, so they are neither tried nor logged.
+    # Cloud auto-join strings contain API keys, so they are neither tried nor logged.
     addresses = tuple(text for text in joining.retry_join if not text.startswith(CLOUD_MARK))
     if not addresses:
         return True

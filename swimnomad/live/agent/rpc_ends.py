@@ -1,4 +1,4 @@
-"""The RPC ends of one agent: a server's listener, and the pool of sessions with other servers.
+"""An agent's RPC endpoints: the server listener and the pool of outgoing sessions.
 
 Source: nomad v1.0.4, nomad/rpc.go, listen; helper/pool/pool.go.
 """
@@ -38,11 +38,11 @@ IDLE_TIMEOUT_OF_CLIENT = 300.0
 
 
 class RpcEnds:
-    """Listener and pool; nothing runs before `start`.
+    """The RPC listener and connection pool; nothing runs until `start` is called.
 
     Attributes:
-        port: Where a server listens; 0 for an agent that is a client only.
-        remote: The way to other agents, for the facade.
+        port: The server's RPC port; 0 on a client-only agent.
+        remote: The facade's interface for calling other agents.
     """
 
     def __init__(
@@ -52,10 +52,10 @@ class RpcEnds:
         log: AgentLog,
         faults: StreamFaults | None = None,
     ) -> None:
-        """Bind a server's port; `faults` stand between RPC and its connections, if given.
+        """Bind the RPC port on a server. If given, `faults` applies to all connections.
 
         Raises:
-            UsageError: The RPC address cannot be listened on.
+            UsageError: If the RPC address cannot be bound.
         """
         self._tls = tls
         self._agent_log = log
@@ -67,8 +67,8 @@ class RpcEnds:
         if config.server.enabled:
             self._listener = open_listener(bind)
             self.port = self._listener.getsockname()[1]
-        # The system would call everybody on loopback from 127.0.0.1: that hides which agent
-        # calls, and all of them together would share one limit on connections.
+        # By default all loopback connections come from 127.0.0.1, which would hide the caller and
+        # make all agents share one per-client connection limit.
         is_loopback = ipaddress.ip_address(bind.host).is_loopback
         self._source_host = bind.host if is_loopback else None
         self._faults = faults
@@ -86,11 +86,11 @@ class RpcEnds:
         self.remote = PoolRemote(self._pool)
 
     def raft_transport(self, inbox: RaftInbox, protocol: int) -> RaftTransport:
-        """How Raft speaks over this agent's port; `serve_raft` is the other half.
+        """Create the Raft transport on this agent's RPC port.
 
         Args:
-            inbox: Where inputs for the node go.
-            protocol: The version of Raft's protocol, 2 or 3.
+            inbox: Receives the Raft node's inputs.
+            protocol: The Raft protocol version, 2 or 3.
         """
         self._raft = RaftTransport(
             inbox,
@@ -104,9 +104,9 @@ class RpcEnds:
         return self._raft
 
     async def start(self, nursery: trio.Nursery, facade: Agent) -> None:
-        """Serve and call in the background from now on; a client's servers are kept in order.
+        """Start the listener and the pool, and on a client the server rebalancing.
 
-        Servers can call a client back over the sessions that it has with them.
+        Servers can call a client back over the sessions that it has opened.
         """
         if self._listener is None and facade.client is not None:
             self._pool.offer(AgentMethods(facade.client, methods=OF_CLIENTS))
@@ -129,21 +129,21 @@ class RpcEnds:
         await nursery.start(serve)
 
     def close(self) -> None:
-        """Give the port back."""
+        """Close the listening socket."""
         if self._listener is not None:
             self._listener.close()
 
     async def _serve_raft(self, connection: trio.abc.Stream, remote: Address) -> None:
-        """Serve a Raft connection, unless its certificate says that it is not from a server.
+        """Serve a Raft connection, unless its certificate is not a server certificate.
 
-        The listener lets clients of the region in, which may call but have no part in Raft. Nomad
-        1.0.4 lets them; later versions do not (CVE-2021-37218).
+        The listener also accepts the region's clients, which may make RPCs but must not take part
+        in Raft. Nomad 1.0.4 lacks this check; later versions have it (CVE-2021-37218).
         """
         assert self._raft is not None
         if self._checks_roles and isinstance(connection, trio.SSLStream):
             wanted = role_name("server", self._region)
             if wanted not in names_of(connection.getpeercert()):
-                text = "Raft connection refused: its certificate is not that of a server"
+                text = "Raft connection refused: the peer did not present a server certificate"
                 self._log("warn", text, remote_addr=remote, wanted=wanted)
                 return
         await self._raft.serve(connection, remote)
@@ -156,7 +156,7 @@ class RpcEnds:
 
 
 def limits_of(config: AgentConfig) -> RpcLimits:
-    """The limits that a configuration sets; a client keeps fewer streams, and sessions longer."""
+    """Return the configured RPC limits; clients keep fewer idle streams, for longer."""
     limits = RpcLimits(
         handshake_timeout=config.limits.rpc_handshake_timeout,
         connections_per_client=config.limits.rpc_max_conns_per_client,

@@ -1,4 +1,4 @@
-"""The world as an agent's facade sees it (`nomad.services.Services`), made of trio."""
+"""The trio implementation of the `Services` interface used by the agent facade."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ from swimnomad.protocol.swim.effects import Event
 T = TypeVar("T")
 
 CALLS_AT_ONCE = 64
-"""Calls that `all_of` has under way at one time."""
+"""Maximum concurrent calls in `all_of`."""
 
 
 class LiveServices:
-    """Services of one agent."""
+    """I/O, time and process services for one live agent."""
 
     def __init__(
         self,
@@ -50,15 +50,15 @@ class LiveServices:
         remote: Remote | None = None,
         rng: random.Random | None = None,
     ) -> None:
-        """Put the world together.
+        """Create the services.
 
         Args:
-            endpoint: None for an agent that is a client only, and so has nothing to execute.
-            shim: None unless fault injection is allowed.
-            stop: What a request to stop acts on.
-            log: The agent's log; None for one that nobody writes to.
-            remote: The way to other agents; None if there is no RPC. It may be set later.
-            rng: Draws pauses and servers; None for a fresh one.
+            endpoint: The gossip endpoint; None on a client-only agent.
+            shim: The fault shim; None unless fault injection is enabled.
+            stop: The switch that stop requests trigger.
+            log: The agent's log, or None for an empty one.
+            remote: The RPC client for other agents, or None without RPC. May be set later.
+            rng: Random generator for jitter and server selection, or None for a new one.
         """
         self._endpoint = endpoint
         self._shim = shim
@@ -78,20 +78,19 @@ class LiveServices:
         return await self._endpoint.execute(make_command)
 
     async def resolve(self, host: str, port: int) -> list[str]:
-        """Addresses of a host name in the order the system prefers, each once.
+        """Return a host name's distinct addresses in the system's order of preference.
 
         Raises:
-            OSError: With the resolver's words, if there is none.
+            OSError: If the name does not resolve.
         """
         found = await trio.socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)
         return list(dict.fromkeys(str(entry[4][0]) for entry in found))
 
     async def sleep(self, seconds: float) -> None:
-        """Wait."""
         await trio.sleep(seconds)
 
     async def all_of(self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
-        """Make calls side by side; their results in the order of the calls."""
+        """Run the calls concurrently and return their results in order."""
         results: dict[int, T] = {}
         limit = trio.CapacityLimiter(CALLS_AT_ONCE)
 
@@ -117,19 +116,19 @@ class LiveServices:
         return await offload(call, subject, cost)
 
     def now(self) -> float:
-        """The clock that the core is given (seconds, monotonic)."""
+        """Return the monotonic time in seconds, as passed to the core."""
         return trio.current_time()
 
     def wall_time(self) -> float:
-        """Seconds since the epoch."""
+        """Return the seconds since the Unix epoch."""
         return time.time()
 
     def task_count(self) -> int:
-        """Tasks alive in this process' event loop."""
+        """Return the number of live tasks in the event loop."""
         return trio.lowlevel.current_statistics().tasks_living
 
     async def events(self, *, recent: bool = False) -> AsyncIterator[tuple[float, Event]]:
-        """Every event from now on with its wall time; `EventsLost` where some are missing."""
+        """Yield new events with their wall-clock time, and `EventsLost` for any gaps."""
         if self._endpoint is None:
             return
         with self._endpoint.hub.subscribe(recent=recent) as subscription:
@@ -139,27 +138,27 @@ class LiveServices:
     def log_lines(
         self, level: str, *, as_json: bool, recent: bool = False
     ) -> AbstractContextManager[LogSubscription]:
-        """The agent's log from now on, at that level whatever the agent's is."""
+        """Subscribe to the agent's log at `level`, regardless of the configured level."""
         return self._log.subscribe(level_of(level), as_json=as_json, recent=recent)
 
     async def host_facts(self) -> HostFacts:
-        """What the host says of itself now. A file system that hangs delays nobody else."""
+        """Read the host facts in a thread, so that a hung file system blocks only the caller."""
         return await trio.to_thread.run_sync(read_host, abandon_on_cancel=True)
 
     async def host_reading(self, folder: str) -> HostReading:
-        """What the host counts now. A file system that hangs delays nobody else."""
+        """Read host statistics in a thread, so that a hung file system blocks only the caller."""
         return await trio.to_thread.run_sync(read_counters, folder, abandon_on_cancel=True)
 
     def readings(self) -> Readings:
-        """What the process and the driver of the gossip layer count."""
+        """Return the metrics of the process and the gossip driver."""
         return read_process(None if self._endpoint is None else self._endpoint.counters)
 
     def command_line(self) -> Sequence[str]:
-        """The program's arguments, its name first."""
+        """Return the command line, starting with the program name."""
         return read_command_line()
 
     def request_stop(self, leave: bool) -> None:
-        """Stop the agent soon, after a graceful leave if `leave`."""
+        """Request a shutdown, preceded by a graceful leave if `leave` is true."""
         self._stop.request(leave=leave, status=0)
 
     async def begin_leave_step(self, step: LeaveStep) -> None:

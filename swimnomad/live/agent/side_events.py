@@ -1,4 +1,4 @@
-"""Lets those who follow an agent's events hear of more than its gossip core announces."""
+"""Adds suspicion outcomes and leader changes to an agent's gossip event stream."""
 
 from __future__ import annotations
 
@@ -12,13 +12,13 @@ from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.swim.remarks import Remark, SuspicionEnded
 
 
-def tell_of_suspicions(swim: SwimNode, gossip: EventHub, note: Callable[[Value], None]) -> None:
-    """Put it among the events of gossip how suspicions end.
+def publish_suspicions(swim: SwimNode, gossip: EventHub, note: Callable[[Value], None]) -> None:
+    """Publish the outcome of each suspicion as a gossip event.
 
     Args:
-        swim: Remarks on that.
-        gossip: Passes events on.
-        note: Receives all remarks, as before.
+        swim: The node that reports diagnostics.
+        gossip: The hub to publish to.
+        note: Still receives every diagnostic.
     """
 
     def listen(remark: Remark) -> None:
@@ -29,8 +29,8 @@ def tell_of_suspicions(swim: SwimNode, gossip: EventHub, note: Callable[[Value],
     swim.tell_remarks(listen)
 
 
-def tell_of_leaders(raft: EventHub, gossip: EventHub) -> None:
-    """Put it among the events of gossip when this server follows another leader, or none."""
+def publish_leaders(raft: EventHub, gossip: EventHub) -> None:
+    """Publish a gossip event whenever this server's Raft leader changes or is lost."""
 
     def note(event: object) -> None:
         if isinstance(event, LeaderChanged):

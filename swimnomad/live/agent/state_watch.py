@@ -1,4 +1,4 @@
-"""Waits until the replicated state changes: what blocking reads stand on."""
+"""Waiting for changes to the replicated state, the basis of blocking queries."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from swimnomad.nomad.state.tables import Table
 
 
 class StateWatch:
-    """Wakes the tasks that wait for a table when it is written; a `nomad.replicated.Watch`."""
+    """A `Watch` that wakes the tasks waiting on a table when it is written."""
 
     def __init__(self, state: StateStore) -> None:
         self._state = state
@@ -18,11 +18,11 @@ class StateWatch:
 
     @property
     def waiting_count(self) -> int:
-        """How many wait, counted once for every table."""
+        """The number of waiting tasks, each counted once per table."""
         return sum(map(len, self._waiting.values()))
 
     async def changed(self, tables: tuple[Table, ...], index: int, seconds: float) -> None:
-        """Return when one of the tables was written after `index`, or the time is up."""
+        """Wait up to `seconds` until one of the tables has been written after `index`."""
         if self._state.index_of(*tables) > index or seconds <= 0:
             await trio.lowlevel.checkpoint()
             return

@@ -1,7 +1,7 @@
-"""Where the agents of a local cluster listen.
+"""Address and port assignment for the agents of a local cluster.
 
-The standard ports on neighbouring loopback addresses where the system has those (Linux answers on
-all of 127.0.0.0/8), else one address with shifted ports.
+Agents use the standard ports on consecutive loopback addresses where available (Linux routes all of
+127.0.0.0/8), and otherwise one address with offset ports.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from swimnomad.live.gossip.bind import family_of
 from swimnomad.nomad.config.blocks import SERF_RPC_PORT, Ports
 
 PORT_SHIFT = 10
-"""Distance between the ports of two agents that share an address."""
+"""Port offset between agents that share an address."""
 _BROADCASTS = tuple(map(ipaddress.ip_address, ("255.255.255.255", "127.255.255.255")))
 
 
@@ -28,41 +28,41 @@ class AgentAddresses(Value, frozen=True):
 
     @property
     def http(self) -> Address:
-        """Where its HTTP API listens."""
+        """The HTTP API address."""
         return Address(self.host, self.ports.http)
 
     @property
     def rpc(self) -> Address:
-        """Where it takes RPC and Raft."""
+        """The RPC and Raft address."""
         return Address(self.host, self.ports.rpc)
 
     @property
     def serf(self) -> Address:
-        """Where it gossips."""
+        """The gossip address."""
         return Address(self.host, self.ports.serf)
 
     @property
     def serf_rpc(self) -> Address:
-        """Where it answers Serf's command line, if enabled; shifted like the other ports."""
+        """The Serf RPC address, if enabled, with the same offset as the other ports."""
         return Address(self.host, SERF_RPC_PORT + self.ports.serf - Ports().serf)
 
 
 def plan_places(base: str, count: int, ports: Ports | None = None) -> list[AgentAddresses]:
-    """A place for each of `count` agents, the first at `base`.
+    """Assign addresses to `count` agents, starting at `base`.
 
     Raises:
-        UsageError: If `base` is no address of this machine, or there is no room for so many.
+        UsageError: If `base` is not a local address, or there are too few addresses or ports.
     """
     standard = ports or Ports()
     try:
         first = ipaddress.ip_address(base)
     except ValueError:
-        raise UsageError(f"the base address must be an IP address, not {base!r}") from None
+        raise UsageError(f"the base address must be an IP address, got {base!r}") from None
     _check_ours(base, first)
     try:
         hosts = [str(first + number) for number in range(count)]
     except ipaddress.AddressValueError:
-        raise UsageError(f"there are no {count} addresses from {base} on") from None
+        raise UsageError(f"not enough addresses for {count} agents starting at {base}") from None
     if all(map(_is_ours, hosts)):
         return [AgentAddresses(host, standard) for host in hosts]
     places = [
@@ -70,15 +70,15 @@ def plan_places(base: str, count: int, ports: Ports | None = None) -> list[Agent
     ]
     last = places[-1].ports
     if max(last.http, last.rpc, last.serf) > PORT_MAX:
-        raise UsageError(f"there are no ports for {count} agents on {base}")
+        raise UsageError(f"not enough ports for {count} agents on {base}")
     return places
 
 
 def check_free(place: AgentAddresses, name: str) -> None:
-    """Check that an agent could listen at a place.
+    """Check that all of an agent's ports can be bound.
 
     Raises:
-        UsageError: Naming the node, protocol, address and port that cannot be had.
+        UsageError: If one cannot; the message names the node, protocol and address.
     """
     for kind, address in (
         (socket.SOCK_STREAM, place.http),
@@ -100,30 +100,30 @@ def check_free(place: AgentAddresses, name: str) -> None:
 
 
 def _check_ours(base: str, address: ipaddress.IPv4Address | ipaddress.IPv6Address) -> None:
-    """Check that agents can listen on an address. Nothing is sent to it.
+    """Check that agents can listen on an address, without sending anything to it.
 
     Raises:
-        UsageError: Saying why not.
+        UsageError: If they cannot.
     """
-    # A socket can be bound to these two as well, to receive what is sent to many.
+    # Binding would succeed for these, so they need a separate check.
     if address.is_multicast or address in _BROADCASTS:
-        raise UsageError(f"{base} is the address of many machines: agents need one of this machine")
+        raise UsageError(f"{base} is a multicast or broadcast address: use a local unicast address")
     error = _bind_error(base)
     if error is None:
         return
     if error.errno == errno.EADDRNOTAVAIL:
-        text = f"this machine does not have the address {base}: take one of its own, as 127.0.0.1"
+        text = f"{base} is not an address of this machine: use a local one, such as 127.0.0.1"
         raise UsageError(text)
     raise UsageError(f"agents cannot listen on {base}: {error_text(error)}")
 
 
 def _is_ours(host: str) -> bool:
-    """Whether this machine answers on an address."""
+    """Return whether an address belongs to this machine."""
     return _bind_error(host) is None
 
 
 def _bind_error(host: str) -> OSError | None:
-    """Why no socket can be bound to an address; None if one can."""
+    """Try to bind a socket to an address and return the error, if any."""
     try:
         with socket.socket(family_of(host), socket.SOCK_DGRAM) as probe:
             probe.bind((host, 0))

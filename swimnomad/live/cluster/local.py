@@ -1,7 +1,7 @@
-"""Agents as processes on this machine: up, down, and what may happen to one of them.
+"""A cluster of agent processes on this machine, with start, stop and fault operations.
 
-Whatever happens while a cluster comes up or is used, `down` leaves no process behind. A cluster is
-remembered in a file, so that another command finds it (or what an earlier run left).
+`down` never leaves a process behind, whatever happened before. The cluster's state is stored in a
+file, so that later commands can find it or clean up after an earlier run.
 """
 
 from __future__ import annotations
@@ -48,17 +48,17 @@ STOP_TIME = 5.0
 """Seconds that an agent may take to stop before it is killed."""
 _ANSWER_TIME = 2.0
 _WATCH_INTERVAL = 0.5
-_LAST_WORDS = 20
-"""Lines of a log that are searched for the last one that says something."""
+_TAIL_LINES = 20
+"""Number of trailing log lines searched for the last non-empty one."""
 
 Condition = Literal["running", "paused", "stopped"]
 
 
 class NodeStatus(Value, frozen=True):
-    """One node as it is now.
+    """The current status of one node.
 
-    `alive_seen` is None if it does not answer, and for clients. `registered` is what the servers
-    say of a client: ready, initializing, down; None if they do not know it, and for servers.
+    `alive_seen` is None for clients and unresponsive servers. `registered` is a client's status
+    according to the servers (ready, initializing or down); None for servers and unknown clients.
     """
 
     name: str
@@ -74,8 +74,8 @@ class LocalCluster:
     """A cluster of agent processes.
 
     Attributes:
-        directory: Its state file, and for each node its log and data.
-        nodes: The records by name; only the cluster changes them.
+        directory: Holds the state file and each node's log and data.
+        nodes: Agent records by name; treat as read-only.
     """
 
     def __init__(
@@ -85,7 +85,7 @@ class LocalCluster:
         nodes: Mapping[str, AgentRecord],
         owner: ProcessMark | None = None,
     ) -> None:
-        """See `up`, `find` and `ClusterState`."""
+        """Create the object only; use `up` or `find` to get a cluster."""
         self.directory = directory
         self.profile = profile
         self.nodes = dict(nodes)
@@ -96,35 +96,36 @@ class LocalCluster:
             if record.process is not None
         }
 
-    # Making and finding clusters.
+    # Creating and finding clusters.
 
     @classmethod
     async def up(cls, spec: ClusterSpec, directory: Path, *, timeout: float = 60.0) -> LocalCluster:
-        """Start a cluster and wait until all of it is ready.
+        """Start a cluster and wait until it is ready.
 
-        Every server answers and sees all others of its label, and every client is registered.
+        It is ready when every server responds and sees all servers with its label, and every client
+        is registered.
 
         Args:
-            spec: What to start.
-            directory: Where it is remembered.
-            timeout: Seconds until the servers must be ready, and the same again for the clients.
+            spec: The cluster to start.
+            directory: The directory for its state.
+            timeout: Seconds to wait for the servers, and again for the clients.
 
         Raises:
-            UsageError: If the specification is impossible, an address or port is in use, or a
-                cluster is up already. Nothing was started.
-            OperationError: If an agent stopped or did not get ready; everything was taken down.
+            UsageError: If the specification is invalid, an address is in use or a cluster is
+                already running. Nothing was started.
+            OperationError: If an agent exited or did not become ready. All agents were stopped.
         """
         cls._check_nothing_left(directory)
         cluster = cls._plan(spec, directory)
         cluster.check_free()
-        _make_room(directory / "nodes")
+        _make_empty_directory(directory / "nodes")
         if spec.elects:
             _write_region(directory / "nodes")
         try:
             for name in cluster._named(Role.SERVER):
                 cluster._spawn(name)
             await cluster.wait_ready(timeout)
-            # A client that finds no server tries again only after a quarter of a minute.
+            # Start clients last: one that finds no server waits 15 s before retrying.
             for name in cluster._named(Role.CLIENT):
                 cluster._spawn(name)
             await cluster.wait_registered(timeout)
@@ -136,7 +137,7 @@ class LocalCluster:
 
     @classmethod
     def find(cls, directory: Path) -> LocalCluster:
-        """The cluster remembered in a directory.
+        """Load the cluster whose state is stored in a directory.
 
         Raises:
             UsageError: If there is none.
@@ -148,10 +149,10 @@ class LocalCluster:
 
     @classmethod
     def load(cls, directory: Path) -> LocalCluster | None:
-        """The cluster remembered in a directory; None if there is none.
+        """Load the cluster stored in a directory, or return None if there is none.
 
         Raises:
-            UsageError: Its state cannot be understood.
+            UsageError: If the state file is invalid.
         """
         state = read_state(directory)
         if state is None or not state.nodes:
@@ -164,23 +165,23 @@ class LocalCluster:
         left = cls.load(directory)
         if left is not None and (running := left.running()):
             raise UsageError(
-                f"a cluster is up already, with {', '.join(running)} running: "
-                "take it down with `swimnomad cluster down`"
+                f"a cluster is already up, with {', '.join(running)} running: "
+                "stop it with `swimnomad cluster down`"
             )
 
     @classmethod
     def _plan(cls, spec: ClusterSpec, directory: Path) -> LocalCluster:
-        """What would be started; remembered nowhere yet."""
+        """Build a cluster from its specification without starting or saving it."""
         nodes = plan_nodes(spec, directory / "nodes")
         return cls(directory, spec.profile, nodes, mark_of(os.getpid()))
 
-    # The whole.
+    # Operations on the whole cluster.
 
     async def wait_ready(self, timeout: float) -> None:
-        """Wait until every running server answers and sees all running ones of its label alive.
+        """Wait until each running server sees all running servers with its label as alive.
 
         Raises:
-            OperationError: If one stops meanwhile, or the time is over; says which ones, and why.
+            OperationError: If a server exits or the timeout expires.
         """
         names = [name for name in self._named(Role.SERVER) if self.condition(name) == "running"]
         labels = {name: self.nodes[name].label for name in names}
@@ -194,10 +195,10 @@ class LocalCluster:
         await introduce(self.nodes[name].place.http, self.nodes[to].place.serf)
 
     async def wait_registered(self, timeout: float, names: Collection[str] | None = None) -> None:
-        """Wait until the servers call clients ready: all clients, or those that are named.
+        """Wait until the servers report the named clients, or all clients, as ready.
 
         Raises:
-            OperationError: If one stops meanwhile, or the time is over; says what is missing.
+            OperationError: If a client exits or the timeout expires.
         """
         missing = dict.fromkeys(self._named(Role.CLIENT) if names is None else names, "no answer")
 
@@ -213,9 +214,9 @@ class LocalCluster:
         await wait_until_ready(look, "client nodes were not ready", timeout)
 
     async def _registered(self) -> dict[str, str]:
-        """What the servers say of client nodes, by name: the leader, or else the first one."""
+        """Return client statuses by name, from the leader or else any responding server."""
         running = [name for name in self._named(Role.SERVER) if self.condition(name) == "running"]
-        # Without a leader, stale answers are all that there is.
+        # Without a leader, only stale reads succeed.
         tries = [*((name, False) for name in running[:1]), *((name, True) for name in running)]
         for name, stale in tries:
             with suppress(NoAnswer), trio.move_on_after(_ANSWER_TIME):
@@ -223,12 +224,12 @@ class LocalCluster:
         return {}
 
     async def down(self) -> None:
-        """End every process and forget the cluster; shielded from cancellation, bounded in time.
+        """Stop all processes and delete the state file, in bounded time even if cancelled.
 
         Raises:
-            OperationError: If the system could not end one of them; it stays remembered.
+            OperationError: If a process could not be stopped; the state file is kept.
         """
-        with suppress(UsageError):  # what we know ourselves is ended in any case
+        with suppress(UsageError):  # still stop the processes that we already know about
             self._refresh()
         with trio.CancelScope(shield=True):
             async with trio.open_nursery() as nursery:
@@ -236,31 +237,31 @@ class LocalCluster:
                     nursery.start_soon(process.end, STOP_TIME)
         left = [name for name, process in self._processes.items() if process.is_running]
         if left:
-            raise OperationError(f"could not end {', '.join(left)}", may_have_happened=True)
+            raise OperationError(f"could not stop {', '.join(left)}", may_have_happened=True)
         if self.is_remembered():
             forget_state(self.directory)
 
     def is_remembered(self) -> bool:
-        """Whether nobody has taken this cluster down, or started another one in its place."""
+        """Return whether the state file still describes this cluster."""
         state = read_state(self.directory)
         return state is not None and state.owner == self._owner
 
     async def wait_until_forgotten(self) -> None:
-        """Return when another command has taken this cluster down."""
+        """Wait until another command has stopped this cluster."""
         while self.is_remembered():  # noqa: ASYNC110 - other processes have no events
             await trio.sleep(_WATCH_INTERVAL)
 
     def running(self) -> list[str]:
-        """The names of all nodes that are not stopped."""
+        """Return the names of all running or paused nodes."""
         return [name for name in self.nodes if self.condition(name) != "stopped"]
 
     def is_up(self) -> bool:
-        """Whether an agent is running, or the command that started them all."""
+        """Return whether any agent, or the command that started them, is still running."""
         owner = self._owner
         return bool(self.running()) or (owner is not None and mark_of(owner.pid) == owner)
 
     async def status(self) -> list[NodeStatus]:
-        """Every node as it is now."""
+        """Return the current status of every node."""
         registered = await self._registered() if self._named(Role.CLIENT) else {}
         return [await self._status(name, registered.get(name)) for name in self.nodes]
 
@@ -275,10 +276,10 @@ class LocalCluster:
             registered = None
         return NodeStatus(name, record.place, condition, pid, seen, record.role, registered)
 
-    # One node.
+    # Operations on one node.
 
     def condition(self, name: str) -> Condition:
-        """What a node's process is doing.
+        """Return whether a node is running, paused or stopped.
 
         Raises:
             UsageError: If there is no such node.
@@ -292,17 +293,17 @@ class LocalCluster:
     async def start(
         self, name: str, *, timeout: float = 30.0, wipe: bool = False, label: str | None = None
     ) -> None:
-        """Start a node that is stopped and wait until it answers.
+        """Start a stopped node and wait until it responds.
 
         Args:
-            name: Of the node.
-            timeout: Seconds until it must answer.
-            wipe: Forget its data first, so that it comes back as a stranger of the same name.
-            label: Its label from now on, which also decides which nodes it joins; None: as before.
+            name: Node name.
+            timeout: Seconds to wait for a response.
+            wipe: Delete its data first, so that it returns as a new node with the same name.
+            label: A new gossip label, which also determines the nodes it joins; None keeps it.
 
         Raises:
             UsageError: If there is no such node, it is running, or its address is in use.
-            OperationError: If it does not get ready.
+            OperationError: If it does not become ready.
         """
         self._check_stopped(name)
         self.check_free([name])
@@ -312,18 +313,18 @@ class LocalCluster:
         await wait_for_answer(name, self.nodes[name].place.http, self._check_running, timeout)
 
     async def restart(self, name: str, *, timeout: float = 30.0, wipe: bool = False) -> None:
-        """Kill a node if it runs, then start it; see `start`."""
+        """Kill a node if it is running, then start it; see `start`."""
         if self.condition(name) != "stopped":
             await self.kill(name)
         await self.start(name, timeout=timeout, wipe=wipe)
 
     async def kill(self, name: str) -> None:
-        """End a node as a crash would: the others find out by themselves."""
+        """Kill a node with SIGKILL, leaving its peers to detect the failure."""
         await self._running_process(name).kill()
         self._remember(name, paused=False)
 
     async def stop(self, name: str) -> None:
-        """Ask a node to stop by SIGTERM; without leave_on_terminate that is no leave."""
+        """Stop a node with SIGTERM; it leaves gracefully only with `leave_on_terminate`."""
         await self._running_process(name).end(STOP_TIME)
         self._remember(name, paused=False)
 
@@ -346,32 +347,32 @@ class LocalCluster:
             raise OperationError(f"node {name} left but did not stop", may_have_happened=True)
 
     def pause(self, name: str) -> None:
-        """Stop a node's process by a signal: it keeps its sockets and answers nobody."""
+        """Pause a node with SIGSTOP; its sockets stay open but it does not respond."""
         self._running_process(name).signal(signal.SIGSTOP)
         self._remember(name, paused=True)
 
     def resume(self, name: str) -> None:
-        """Let a paused node go on."""
+        """Resume a paused node."""
         self._running_process(name).signal(signal.SIGCONT)
         self._remember(name, paused=False)
 
     def pid(self, name: str) -> int:
-        """The process number that a node has or had last; it was started once."""
+        """Return the current or last PID of a node that has been started."""
         return self._processes[name].mark.pid
 
     def log_path(self, name: str) -> Path:
-        """The file that a node prints to."""
+        """Return the path of a node's log file."""
         self._record(name)
         return self._node_directory(name) / "log"
 
-    # Inside.
+    # Internals.
 
     def _record(self, name: str) -> AgentRecord:
         try:
             return self.nodes[name]
         except KeyError:
             known = ", ".join(self.nodes)
-            raise UsageError(f"no node is called {name!r}: there are {known}") from None
+            raise UsageError(f"unknown node {name!r}: expected one of {known}") from None
 
     def _named(self, role: Role) -> list[str]:
         return [name for name, record in self.nodes.items() if record.role is role]
@@ -381,14 +382,14 @@ class LocalCluster:
             raise UsageError(f"node {name} is {self.condition(name)}: it must be stopped first")
 
     def check_free(self, names: Collection[str] | None = None) -> None:
-        """Check that nodes can have their addresses: all of them, or those that are named.
+        """Check that the addresses of the named nodes, or of all nodes, are free.
 
         Raises:
-            UsageError: Naming a node and the address that it cannot have.
+            UsageError: If an address cannot be bound.
         """
         for name in self.nodes if names is None else names:
             record = self.nodes[name]
-            if not record.enter:  # nobody else is on another host
+            if not record.enter:  # a private network namespace cannot have conflicts
                 check_free(record.place, name)
 
     def _running_process(self, name: str) -> OwnProcess:
@@ -399,11 +400,11 @@ class LocalCluster:
     def _node_directory(self, name: str) -> Path:
         return self.directory / "nodes" / name
 
-    @trio.lowlevel.enable_ki_protection  # Ctrl-C must not fall between starting and noting it
+    @trio.lowlevel.enable_ki_protection  # Ctrl-C must not leave a started process unrecorded
     def _spawn(self, name: str, label: str | None = None) -> None:
         with state_lock(self.directory):
             self._refresh()
-            self._check_stopped(name)  # another command may have been faster
+            self._check_stopped(name)  # another command may have just started it
             record = self.nodes[name]
             if label is not None:
                 record = self.nodes[name] = msgspec.structs.replace(record, label=label)
@@ -415,7 +416,7 @@ class LocalCluster:
             self._save()
 
     def _flags_of_others(self, record: AgentRecord) -> list[str]:
-        """What tells a node its label and its servers; both may change between two starts."""
+        """Return a node's label and join flags, which can change between restarts."""
         label = record.label
         servers = [self.nodes[name] for name in self._named(Role.SERVER)]
         if record.role is Role.CLIENT:
@@ -439,7 +440,7 @@ class LocalCluster:
             self._save()
 
     def _refresh(self) -> None:
-        """Learn which nodes other commands have started, paused or resumed meanwhile."""
+        """Reload the state file to pick up nodes started, paused or resumed by other commands."""
         state = read_state(self.directory)
         if state is None or state.owner != self._owner:
             return
@@ -450,7 +451,7 @@ class LocalCluster:
             self.nodes[record.name] = record
 
     def _save(self) -> None:
-        """Remember the cluster as it is."""
+        """Write the cluster's state file."""
         nodes = tuple(self.nodes.values())
         write_state(self.directory, ClusterState(STATE_VERSION, self.profile, nodes, self._owner))
 
@@ -461,35 +462,35 @@ class LocalCluster:
         status = process.exit_status
         how = "" if status is None else f" with status {status}"
         raise OperationError(
-            f"node {name} stopped{how}: {self._last_words(name)}", may_have_happened=True
+            f"node {name} stopped{how}: {self._last_log_line(name)}", may_have_happened=True
         )
 
-    def _last_words(self, name: str) -> str:
-        """The end of a node's log, for an error message."""
+    def _last_log_line(self, name: str) -> str:
+        """Return the last non-empty line of a node's log, for an error message."""
         try:
-            lines = last_lines(self.log_path(name), _LAST_WORDS)
+            lines = last_lines(self.log_path(name), _TAIL_LINES)
         except OSError:
             return "it has no log"
         said = [line.strip() for line in lines if line.strip()]
         return said[-1] if said else "its log is empty"
 
 
-def _make_room(directory: Path) -> None:
-    """An empty folder for the nodes of a cluster.
+def _make_empty_directory(directory: Path) -> None:
+    """Create an empty directory for a cluster's nodes.
 
     Raises:
-        OperationError: There can be none, as in a home that is not there or not ours.
+        OperationError: If it cannot be created, for example in a read-only home directory.
     """
     shutil.rmtree(directory, ignore_errors=True)
     try:
         directory.mkdir(parents=True, exist_ok=True)
     except OSError as error:
-        text = f"cannot make {directory} for the cluster's logs and data: {error_text(error)}"
+        text = f"cannot create {directory} for the cluster's logs and data: {error_text(error)}"
         raise OperationError(text, may_have_happened=False) from None
 
 
 def _write_region(directory: Path) -> None:
-    """Write the settings for a region's leader to a file that all nodes use."""
-    # Else the leader would remove a server within seconds that a user has killed to inspect it.
+    """Write the autopilot settings to a configuration file shared by all nodes."""
+    # Otherwise the leader would remove a deliberately killed server within seconds.
     settings = {"autopilot": {"cleanup_dead_servers": False}}
     (directory / REGION_FILE).write_bytes(msgspec.json.encode(settings))

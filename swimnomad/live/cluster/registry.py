@@ -1,8 +1,8 @@
-"""The clusters of one user, side by side on this machine.
+"""The registry of a user's clusters on this machine.
 
-The first one is remembered in `cluster`, where older versions kept the only one, and those beside
-it in `clusters`, by the address of their first agent. Logs and data stay after a cluster is taken
-down, until the next one starts.
+The first cluster is stored in `cluster`, where older versions kept their only one. Others are in
+`clusters`, named after the address of their first agent. Logs and data remain after a cluster is
+stopped, until the next one starts.
 """
 
 from __future__ import annotations
@@ -34,14 +34,14 @@ Nodes = Mapping[str, AgentRecord]
 
 
 class ClusterRefusal(SwimnomadError):
-    """A cluster on this machine could not do what was asked; the text says why."""
+    """A request that conflicts with the state of the local clusters."""
 
 
 async def bring_up(spec: ClusterSpec) -> LocalCluster:
-    """Start a cluster beside those that are up; see `LocalCluster.up`.
+    """Start a cluster alongside any that are running; see `LocalCluster.up`.
 
     Raises:
-        ClusterRefusal: Another cluster has some of the addresses.
+        ClusterRefusal: If its addresses overlap another cluster's.
         UsageError, OperationError: As `LocalCluster.up`.
     """
     directory = _reserve(spec)
@@ -55,11 +55,11 @@ async def bring_up(spec: ClusterSpec) -> LocalCluster:
 
 
 def find(base: str | None = None) -> LocalCluster:
-    """The cluster whose first agent has this address; without one the only one that is up.
+    """Return the cluster at the address `base`, or the only running cluster.
 
     Raises:
         ClusterRefusal: If there is none, or several without a base.
-        UsageError: If `base` is no IP address, or a state file cannot be understood.
+        UsageError: If `base` is not an IP address or a state file is invalid.
     """
     clusters = _remembered()
     if not clusters:
@@ -70,31 +70,31 @@ def find(base: str | None = None) -> LocalCluster:
             if _address(base_of(cluster)) == wanted:
                 return cluster
         raise ClusterRefusal(f"no cluster is up at {base}, only at {_listed(clusters)}")
-    # One that has ended, as by a restart of the machine, is in nobody's way.
+    # Ignore clusters whose processes are gone, for example after a reboot.
     choice = [cluster for cluster in clusters if cluster.is_up()] or clusters
     if len(choice) > 1:
         count, listed = len(choice), _listed(choice)
-        raise ClusterRefusal(f"there are {count} clusters, at {listed}: say which by --base")
+        raise ClusterRefusal(f"there are {count} clusters, at {listed}: select one with --base")
     return choice[0]
 
 
 def base_of(cluster: LocalCluster) -> str:
-    """The address of the first agent."""
+    """Return the address of a cluster's first agent."""
     return next(iter(cluster.nodes.values())).place.host
 
 
 def size_of(cluster: LocalCluster) -> str:
-    """How many agents it has: `5 agents`."""
+    """Format a cluster's size, for example `5 agents`."""
     count = len(cluster.nodes)
     return f"{count} agent{'s' if count > 1 else ''}"
 
 
 def _reserve(spec: ClusterSpec) -> Path:
-    """The directory for a new cluster, which is remembered there from now on.
+    """Register a new cluster and return its directory.
 
     Raises:
-        ClusterRefusal: Another cluster has some of the addresses.
-        UsageError: They cannot be had for another reason.
+        ClusterRefusal: If its addresses overlap another cluster's.
+        UsageError: If the addresses are unavailable for another reason.
     """
     home = state_home()
     nodes = plan_nodes(spec, home)
@@ -106,7 +106,7 @@ def _reserve(spec: ClusterSpec) -> Path:
                 raise ClusterRefusal(_refusal(nodes, other, clusters))
         for name, record in nodes.items():
             check_free(record.place, name)
-        for other in others:  # of which nothing runs any more
+        for other in others:  # none of these is still running
             forget_state(other.directory)
         _remove_ended()
         directory = home / "cluster"
@@ -119,14 +119,14 @@ def _reserve(spec: ClusterSpec) -> Path:
 
 
 def _remembered() -> list[LocalCluster]:
-    """Every cluster that was started and not taken down, in the order of their addresses."""
+    """Return all registered clusters, sorted by address."""
     places = [state_home() / "cluster", *(state_home() / "clusters").glob("*")]
     clusters = [cluster for place in places if (cluster := LocalCluster.load(place)) is not None]
     return sorted(clusters, key=lambda cluster: _sort_key(base_of(cluster)))
 
 
 def _remove_ended() -> None:
-    """Remove the files of clusters beside the first one that were taken down."""
+    """Delete the files of stopped clusters, except those of the first cluster."""
     for place in (state_home() / "clusters").glob("*"):
         if read_state(place) is None:
             shutil.rmtree(place, ignore_errors=True)
@@ -145,15 +145,15 @@ def _refusal(wanted: Nodes, other: LocalCluster, clusters: list[LocalCluster]) -
     base = base_of(other)
     begin = f"{_range(wanted)} overlaps the cluster at {_range(other.nodes)}"
     if next(iter(wanted.values())).place.host == base:
-        begin = f"a cluster is up already at {base}"
+        begin = f"a cluster is already up at {base}"
     return (
-        f"{begin}: take it down with `swimnomad cluster down --base {base}`,"
-        f" or start this one beside it with --base {_free_base(clusters)}"
+        f"{begin}: stop it with `swimnomad cluster down --base {base}`,"
+        f" or start another one with --base {_free_base(clusters)}"
     )
 
 
 def _free_base(clusters: list[LocalCluster]) -> str:
-    """A loopback address with room behind it that no cluster has."""
+    """Return the first address of a loopback subnet that no cluster uses."""
     hosts = [record.place.host for cluster in clusters for record in cluster.nodes.values()]
     networks = (f"127.0.{number}." for number in range(1, 255))
     free = (one for one in networks if not any(host.startswith(one) for host in hosts))
@@ -161,14 +161,14 @@ def _free_base(clusters: list[LocalCluster]) -> str:
 
 
 def _range(nodes: Nodes) -> str:
-    """The addresses of a cluster: `127.0.0.1 to 127.0.0.5`."""
+    """Format a cluster's address range, for example `127.0.0.1 to 127.0.0.5`."""
     hosts = [record.place.host for record in nodes.values()]
     first, last = hosts[0], hosts[-1]
     return first if first == last else f"{first} to {last}"
 
 
 def _listed(clusters: list[LocalCluster]) -> str:
-    """`127.0.0.1 (5 agents), 127.0.1.1 (stopped)`."""
+    """Format a list of clusters, for example `127.0.0.1 (5 agents), 127.0.1.1 (stopped)`."""
     return ", ".join(
         f"{base_of(one)} ({size_of(one) if one.is_up() else 'stopped'})" for one in clusters
     )
@@ -178,7 +178,7 @@ def _address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address:
     try:
         return ipaddress.ip_address(text)
     except ValueError:
-        raise UsageError(f"the base address must be an IP address, not {text!r}") from None
+        raise UsageError(f"the base address must be an IP address, got {text!r}") from None
 
 
 def _sort_key(host: str) -> tuple[int, int]:

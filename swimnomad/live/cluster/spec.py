@@ -1,4 +1,4 @@
-"""What a local cluster consists of: nodes, their addresses, and the commands that start them."""
+"""The specification of a local cluster: its nodes, their addresses and their commands."""
 
 from __future__ import annotations
 
@@ -14,29 +14,29 @@ from swimnomad.nomad.config.blocks import Ports
 NODES_MAX = 250
 REGION_FILE = "region.json"
 JOURNAL = "journal"
-"""The file in a server's folder that it writes its journal to."""
+"""Name of the journal file in a server's directory."""
 
 
 class NodeHost(Value, frozen=True):
-    """Where a node runs: its addresses, and what stands before a command to run it there."""
+    """A node's addresses and the command prefix that runs a program on its host."""
 
     place: AgentAddresses
     enter: tuple[str, ...] = ()
 
 
 class ClusterSpec(Value, frozen=True):
-    """What to start. Servers are called s1, s2, …; more flags for all of them go into `flags`.
+    """The specification of a local cluster with servers s1, s2, … and clients c1, c2, ….
 
-    `labels` has the memberlist label of each server in order, and may be empty: servers with
-    different ones are different clusters, which know nothing of each other. With `elects` the
-    servers are given the number of those with their label, so that these elect a leader; unless
-    `flags` say otherwise, it keeps failed servers until they are forced out. `hosts` has the host
-    of each node, and may be empty: then they listen on neighbouring addresses of this machine, the
-    first one on `base`. With `serf_rpc` each server answers Serf's command line, too. With
-    `has_journals` each writes its journal beside its log; a server that starts again begins anew.
-
-    `clients` is the number of client nodes, c1, c2, …, which register with the servers. Their
-    addresses follow those of the servers.
+    Attributes:
+        flags: Extra command-line flags for all servers.
+        labels: The memberlist label of each server, or empty. Servers with different labels form
+            separate clusters.
+        elects: Set `bootstrap_expect` per label, so that the servers elect a leader. Unless `flags`
+            overrides it, failed servers stay in the Raft configuration until a force-leave.
+        hosts: The host of each node. If empty, nodes use consecutive addresses starting at `base`.
+        serf_rpc: Enable Serf RPC on each server.
+        has_journals: Write a journal next to each server's log, overwritten on restart.
+        clients: Number of client nodes; their addresses follow the servers'.
     """
 
     count: int = 5
@@ -56,25 +56,25 @@ class ClusterSpec(Value, frozen=True):
 
 
 def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
-    """The nodes of a cluster by name, none of them started.
+    """Return the records of a cluster's nodes by name, without starting them.
 
     Args:
-        spec: What is wanted.
-        directory: Each node has a folder of its name there.
+        spec: The cluster specification.
+        directory: The parent of the per-node directories.
 
     Raises:
-        UsageError: The specification is impossible.
+        UsageError: If the specification is invalid.
     """
     total = spec.count + spec.clients
     if spec.count < 1 or spec.clients < 0 or total > NODES_MAX:
         clients = f" and {spec.clients} clients" if spec.clients else ""
-        raise UsageError(f"a local cluster has 1 to {NODES_MAX} nodes, not {spec.count}{clients}")
+        raise UsageError(f"a local cluster needs 1 to {NODES_MAX} nodes, got {spec.count}{clients}")
     if spec.clients and not spec.elects:
         raise UsageError("clients need servers that elect a leader")
     hosts = spec.hosts or tuple(map(NodeHost, plan_places(spec.base, total, spec.ports)))
     labels = spec.labels or ("",) * spec.count
     if len(labels) != spec.count:
-        raise UsageError(f"{spec.count} nodes need as many labels or none, not {len(labels)}")
+        raise UsageError(f"expected {spec.count} labels (one per node) or none, got {len(labels)}")
     servers = zip(hosts[: spec.count], labels, strict=True)
     nodes = {}
     for number, (host, label) in enumerate(servers, start=1):
@@ -93,7 +93,7 @@ def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
 def _server_command(
     spec: ClusterSpec, name: str, place: AgentAddresses, directory: Path
 ) -> tuple[str, ...]:
-    """What starts a server, without the flags that may change between two starts."""
+    """Return a server's command, without the flags that can change between restarts."""
     command = [*_agent("--server", spec, name, place, directory), "--profile", spec.profile]
     command += ["--serf-port", str(place.ports.serf)]
     if spec.allow_faults:
@@ -111,7 +111,7 @@ def _server_command(
 def _client_command(
     spec: ClusterSpec, name: str, place: AgentAddresses, directory: Path
 ) -> tuple[str, ...]:
-    """What starts a client, without its servers."""
+    """Return a client's command, without its server list."""
     return tuple(_agent("--client", spec, name, place, directory))
 
 

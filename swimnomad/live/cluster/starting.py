@@ -1,4 +1,4 @@
-"""Waits for agents that have just started, wherever they run."""
+"""Readiness checks for newly started agents, on any backend."""
 
 from __future__ import annotations
 
@@ -20,18 +20,17 @@ async def wait_until_complete(
     introduce: Callable[[str, str], Awaitable[None]],
     timeout: float,
 ) -> None:
-    """Wait until each agent sees all others of its label alive.
+    """Wait until each agent sees all agents with its label as alive.
 
     Args:
-        labels: Name of each agent to its memberlist label.
-        count_alive: How many members an agent sees alive. Raises `NoAnswer` while it is starting,
-            and `OperationError` once it has stopped.
-        introduce: Lets an agent join another one; see `http_probe.introduce`.
-        timeout: Seconds for all of them.
+        labels: The memberlist label of each agent, by name.
+        count_alive: Returns an agent's alive member count. Raises `NoAnswer` while the agent is
+            starting and `OperationError` once it has exited.
+        introduce: Makes one agent join another.
+        timeout: Overall timeout in seconds.
 
     Raises:
-        OperationError: If one stops meanwhile, or the time is over; says which agents are not
-            ready, and why.
+        OperationError: If an agent exits or the timeout expires.
     """
     sizes = Counter(labels.values())
 
@@ -61,12 +60,12 @@ async def wait_until_ready(
     """Wait until all agents are ready.
 
     Args:
-        look: Name of each agent that is not ready to the reason.
-        problem: Begins the message of the error.
-        timeout: Seconds.
+        look: Returns the agents that are not ready, each with a reason.
+        problem: Prefix of the error message.
+        timeout: Timeout in seconds.
 
     Raises:
-        OperationError: If the time is over; says which agents are not ready, and why.
+        OperationError: If the timeout expires; the message lists the agents and reasons.
     """
     missing: Mapping[str, str] = {}
     with trio.move_on_after(timeout):
@@ -75,7 +74,7 @@ async def wait_until_ready(
             missing = await look()
             if not missing:
                 return
-            # Asking a hundred agents takes a second of processor time, which starting ones need.
+            # Polling 100 agents takes a second of CPU time, which the starting agents need.
             await trio.sleep(max(_POLL, trio.current_time() - begin))
     details = "; ".join(f"{name}: {why}" for name, why in missing.items())
     text = f"{problem} after {timeout:g} s: {details or 'no answer'}"
@@ -85,10 +84,10 @@ async def wait_until_ready(
 async def wait_for_answer(
     name: str, http: Address, check_running: Callable[[str], Awaitable[None]], timeout: float
 ) -> None:
-    """Wait until an agent answers.
+    """Wait until an agent responds to HTTP requests.
 
     Raises:
-        OperationError: If it does not in time, or `check_running` finds that it has stopped.
+        OperationError: If the timeout expires or `check_running` finds that it has exited.
     """
     with trio.move_on_after(timeout):
         while True:

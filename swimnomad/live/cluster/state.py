@@ -1,4 +1,4 @@
-"""The file that remembers a local cluster between two commands."""
+"""The state file that tracks a local cluster between commands."""
 
 from __future__ import annotations
 
@@ -23,18 +23,17 @@ _LOCK = "lock"
 
 
 class Role(enum.Enum):
-    """What an agent of a local cluster does."""
+    """The role of an agent in a local cluster."""
 
     SERVER = "server"
     CLIENT = "client"
 
 
 class AgentRecord(Value, frozen=True):
-    """One agent of a local cluster. `process` is None before its first start.
+    """One agent of a local cluster; `process` is None until it is first started.
 
-    `paused` tells that we stopped it by a signal and have not resumed it. `label` is the memberlist
-    label that it has, or will have when it is started again. `enter` stands before the command if
-    the node is on another host.
+    `paused` is true between our SIGSTOP and SIGCONT. `label` is the memberlist label for its
+    current or next run. `enter` is the command prefix for a node on another host.
     """
 
     name: str
@@ -48,10 +47,11 @@ class AgentRecord(Value, frozen=True):
 
 
 class ClusterState(Value, frozen=True):
-    """A local cluster as its file remembers it.
+    """The contents of a local cluster's state file.
 
-    `owner` is the process that started it. While it runs the cluster is up, even if no agent is. It
-    also tells a cluster from a later one in the same directory. Files of older versions have none.
+    `owner` is the process that started the cluster; older files have none. The cluster counts as up
+    while its owner runs, even without agents. The owner also distinguishes it from a later cluster
+    in the same directory.
     """
 
     version: int
@@ -61,16 +61,16 @@ class ClusterState(Value, frozen=True):
 
 
 def state_home() -> Path:
-    """Where clusters are remembered: $XDG_STATE_HOME/swimnomad or ~/.local/state/swimnomad."""
+    """Return the state directory: $XDG_STATE_HOME/swimnomad or ~/.local/state/swimnomad."""
     base = os.environ.get("XDG_STATE_HOME") or str(Path.home() / ".local" / "state")
     return Path(base) / "swimnomad"
 
 
 def read_state(directory: Path) -> ClusterState | None:
-    """The cluster remembered in a directory; None if there is none.
+    """Read the cluster state in a directory, or return None if there is none.
 
     Raises:
-        UsageError: If the file cannot be read or is none of ours.
+        UsageError: If the file is unreadable or invalid.
     """
     path = directory / _FILE
     try:
@@ -81,14 +81,14 @@ def read_state(directory: Path) -> ClusterState | None:
         raise UsageError(f"cannot read the cluster's state in {path}: {error}") from None
     if state.version != STATE_VERSION:
         raise UsageError(
-            f"{path} has version {state.version}, this program knows {STATE_VERSION}: "
+            f"{path} has version {state.version}, expected {STATE_VERSION}: "
             "use the program that wrote it, or remove the file"
         )
     return state
 
 
 def write_state(directory: Path, state: ClusterState) -> None:
-    """Remember a cluster; the file is replaced whole.
+    """Atomically replace the cluster's state file.
 
     Raises:
         OperationError: If it cannot be written.
@@ -104,24 +104,24 @@ def write_state(directory: Path, state: ClusterState) -> None:
 
 
 def forget_state(directory: Path) -> None:
-    """Remove the file, if there is one."""
+    """Delete the state file if it exists."""
     (directory / _FILE).unlink(missing_ok=True)
 
 
 @contextmanager
 def state_lock(directory: Path) -> Iterator[None]:
-    """Keep other commands from changing what a directory remembers.
+    """Lock a state directory against changes by other commands.
 
-    To be held for moments only: others wait for it without listening to signals.
+    Hold the lock only briefly: other commands block on it without handling signals.
 
     Raises:
-        OperationError: The directory cannot be written.
+        OperationError: If the directory is not writable.
     """
     try:
         directory.mkdir(parents=True, exist_ok=True)
         file = (directory / _LOCK).open("w")
     except OSError as error:
-        text = f"cannot write to {directory}, where clusters are kept: {error_text(error)}"
+        text = f"cannot write to the cluster state directory {directory}: {error_text(error)}"
         raise OperationError(text, may_have_happened=False) from None
     with file:  # closing it releases the lock
         fcntl.flock(file, fcntl.LOCK_EX)

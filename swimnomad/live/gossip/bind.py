@@ -1,4 +1,4 @@
-"""Opening the UDP socket and the TCP listener of an endpoint on one port."""
+"""Binds a gossip endpoint's UDP socket and TCP listener to the same port."""
 
 from __future__ import annotations
 
@@ -22,24 +22,22 @@ class BoundSockets(NamedTuple):
     address: Address
 
     def close(self) -> None:
-        """Close both."""
         self.udp.close()
         self.listener.close()
 
 
 def family_of(host: str) -> socket.AddressFamily:
-    """The address family of an IP address in text form."""
+    """Return the address family of an IP address string."""
     return socket.AF_INET6 if ":" in host else socket.AF_INET
 
 
 def bind_pair(wanted: Address, buffer_bytes: int = SOCKET_BUFFER_BYTES) -> BoundSockets:
-    """Open both sockets. With port 0 TCP picks the port and UDP takes the same one.
+    """Bind a UDP socket and a TCP listener to the same address.
+
+    With port 0, TCP picks the port. That port may be taken for UDP, so up to ten ports are tried.
 
     Raises:
-        UsageError: If the address or port cannot be had; it names protocol, address and port.
-
-    With port 0 the pair is tried up to ten times, since the port that TCP was given may be taken
-    for UDP.
+        UsageError: If the address cannot be bound.
 
     Source: memberlist v0.2.2, memberlist.go, newMemberlist.
     """
@@ -85,7 +83,7 @@ def _bind(kind: socket.SocketKind, wanted: Address) -> socket.socket:
 
 
 def enlarge_buffers(sock: socket.socket, wanted_bytes: int) -> None:
-    """Ask for large kernel buffers, halving the request until the system accepts it."""
+    """Request large kernel buffers, halving the size until the kernel accepts it."""
     for option in (socket.SO_RCVBUF, socket.SO_SNDBUF):
         size = wanted_bytes
         while size > 0:

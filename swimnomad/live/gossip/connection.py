@@ -1,9 +1,9 @@
-"""One TCP connection: bytes in as inputs, bytes out within bounds, an end that always comes.
+"""One gossip TCP connection, with bounded buffers and guaranteed termination.
 
-The task that owns the core opens, writes and closes, never waiting; one task connects and reads,
-another writes. A connection ends in one of two ways. The core closes it: nothing more comes in,
-what was written may still go out for a bounded time. Or it breaks: `StreamFailed` is posted, once.
-The end of what the peer sends (`StreamEnded`) ends nothing: we may still write.
+The task that owns the core opens, writes and closes without blocking; one background task connects
+and reads, and another writes. A connection ends in one of two ways. If the core closes it, input
+stops and pending output is flushed for a bounded time. If it fails, `StreamFailed` is posted once.
+EOF from the peer (`StreamEnded`) does not end it, since we can still write.
 """
 
 from __future__ import annotations
@@ -30,21 +30,21 @@ _UNREAD_READS_MAX = 16
 
 
 class StreamLimits(Value, frozen=True):
-    """Bounds of one connection, and of all of them together."""
+    """Per-connection and overall limits for TCP connections."""
 
     streams_max: int = 1024
-    """Inbound connections at one time; the next is closed at once."""
+    """Maximum concurrent inbound connections; any more are closed immediately."""
     chunk_bytes: int = 65_536
-    """Most that one read passes on."""
+    """Maximum bytes per read."""
     read_bytes_max: int = 64 * 1024 * 1024
-    """Most that a peer may send on one connection; well above any message of the protocol, so
-    that the core's own limits strike first."""
+    """Maximum bytes a peer may send on one connection. Well above any protocol message, so that
+    the core's own limits apply first."""
     write_bytes_max: int = 64 * 1024 * 1024
-    """Most that may wait to be written on one connection."""
+    """Maximum bytes queued for writing on one connection."""
     linger: float = 10.0
-    """Seconds that a closed connection may take to get its last bytes out."""
+    """Seconds that a closed connection may take to flush its output."""
     hold_max: float = 60.0
-    """Seconds that fault rules may hold an accepted connection back before it is dropped."""
+    """Seconds that fault rules may stall an accepted connection before it is dropped."""
 
 
 @dataclass(eq=False, repr=False)
@@ -59,7 +59,6 @@ class Connection:
     faults: StreamFaults | None
 
     def __post_init__(self) -> None:
-        """Nothing is sent or received yet."""
         self._local = Address("?", 0)
         self._output: deque[bytes] = deque()
         self._output_bytes = 0
@@ -70,10 +69,10 @@ class Connection:
         self._reading = trio.CancelScope()
         self._writing = trio.CancelScope()
 
-    # What the owner of the core calls.
+    # Called by the task that owns the core.
 
     def write(self, data: bytes) -> None:
-        """Queue bytes; a peer that lets too much pile up breaks the connection."""
+        """Queue bytes for sending, and fail the connection if too many are pending."""
         if self._is_over:
             return
         if self._output_bytes + len(data) > self.limits.write_bytes_max:
@@ -84,7 +83,7 @@ class Connection:
         self._output_changed.set()
 
     def close(self) -> None:
-        """Take in nothing more; end once the output is out, or after the linger time."""
+        """Stop reading, and close once the output is flushed or the linger time expires."""
         self._is_over = True
         self._opening.cancel()
         self._reading.cancel()
@@ -96,7 +95,7 @@ class Connection:
     # The connection's own task.
 
     async def run_outbound(self, source: str | None) -> None:
-        """Connect, from the address `source` if given, and serve the connection to its end."""
+        """Connect, optionally from the address `source`, and run the connection until it ends."""
         sock: socket.socket | None = None
         try:
             with self._opening:
@@ -113,7 +112,7 @@ class Connection:
                 sock.close()
 
     async def run_inbound(self, sock: socket.socket) -> None:
-        """Announce an accepted connection and serve it to its end."""
+        """Report an accepted connection to the core and run it until it ends."""
         with sock:
             if self.faults is not None:
                 with trio.move_on_after(self.limits.hold_max) as waiting:
@@ -126,7 +125,7 @@ class Connection:
     async def _transfer(self, sock: socket.socket) -> None:
         try:
             self._local = address_of(sock.getsockname())
-            # Answers are written whole; waiting for more to send would only delay them.
+            # Messages are written whole, so Nagle's algorithm would only delay them.
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         except OSError as error:
             self._fail(self._failure_text("read", error))
@@ -190,11 +189,11 @@ class Connection:
             rest = rest[sent:]
 
     def _failure_text(self, call: str, error: OSError) -> str:
-        """Why `call` (read, write) failed, as Go programs say it."""
+        """Format a read or write error in Go's style."""
         return f"{call} tcp {self._local}->{self.remote}: {call}: {error_text(error)}"
 
     def _fail(self, reason: str) -> None:
-        """Report the connection broken, unless it is over already, and let its tasks end."""
+        """Report the failure, unless the connection has already ended, and stop its tasks."""
         if not self._is_over:
             self._is_over = True
             self.counters.stream_failures += 1
@@ -206,11 +205,11 @@ class Connection:
 
 
 class _DialError(Exception):
-    """Connecting failed; the text is for people."""
+    """A failure to connect, with a human-readable message."""
 
 
 def open_towards(to: Address, source: str | None) -> socket.socket:
-    """A non-blocking TCP socket for a connection to `to`, from the address `source` if possible."""
+    """Create a non-blocking TCP socket for `to`, bound to `source` if possible."""
     try:
         sock = socket.socket(family_of(to.host), socket.SOCK_STREAM)
     except OSError as error:
@@ -223,7 +222,7 @@ def open_towards(to: Address, source: str | None) -> socket.socket:
             sock.setsockopt(socket.IPPROTO_IP, _IP_BIND_ADDRESS_NO_PORT, 1)
             sock.bind((source, 0))
         except OSError:
-            pass  # The source address is a courtesy; the system's choice works as well.
+            pass  # The source address is optional; let the kernel choose.
     return sock
 
 
@@ -240,10 +239,9 @@ async def _connect(sock: socket.socket, to: Address) -> None:
 
 
 def _discard_unread(sock: socket.socket) -> None:
-    """Read away what the peer sent in vain.
+    """Drain a bounded amount of unread input before closing a socket.
 
-    Closing a socket with unread bytes resets the connection, and the reset may overtake our last
-    answer. Bounded: an endless stream is cut off all the same.
+    Closing a socket with unread data sends a reset, which can overtake our last response.
     """
     try:
         for _ in range(_UNREAD_READS_MAX):

@@ -1,4 +1,4 @@
-"""What an endpoint counts."""
+"""Traffic and error counters of a gossip endpoint."""
 
 from __future__ import annotations
 
@@ -7,33 +7,33 @@ from dataclasses import dataclass, fields
 
 @dataclass(slots=True)
 class EndpointCounters:
-    """Numbers since the endpoint was opened; sizes in bytes. Only the endpoint writes them."""
+    """Totals since the endpoint was opened, with sizes in bytes. Only the endpoint updates them."""
 
     datagrams_in: int = 0
     datagram_bytes_in: int = 0
     datagrams_out: int = 0
     datagram_bytes_out: int = 0
     datagrams_dropped: int = 0
-    """Received and thrown away because the inbox was full."""
+    """Datagrams received but dropped because the inbox was full."""
     send_errors: int = 0
-    """Datagrams the system refused to send: lost packets."""
+    """Datagrams that the kernel refused to send, treated as packet loss."""
     receive_errors: int = 0
     accept_errors: int = 0
     streams_in: int = 0
     streams_out: int = 0
     streams_refused: int = 0
-    """Connections closed at once because too many were open."""
+    """Connections closed immediately because too many were open."""
     stream_failures: int = 0
     streams_aborted: int = 0
-    """Closed by the core but cut off because the peer did not read what was left."""
+    """Closed connections that were aborted because the peer did not read the remaining data."""
     stream_bytes_in: int = 0
     stream_bytes_out: int = 0
     inputs_dropped: int = 0
-    """`InputDropped` events: bytes from peers that the core refused."""
+    """Number of `InputDropped` events, for peer input that the core rejected."""
     timers_fired: int = 0
     turns: int = 0
     """Wake-ups of the task that owns the core."""
 
     def as_dict(self) -> dict[str, int]:
-        """The numbers by name."""
+        """Return the counters by name."""
         return {field.name: getattr(self, field.name) for field in fields(self)}

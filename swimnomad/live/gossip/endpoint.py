@@ -1,9 +1,9 @@
-"""One core on real sockets: the task that owns it, and what it needs from the world.
+"""Drives one protocol core on real sockets.
 
-One task owns the core. It waits on a bounded inbox until the earliest deadline, feeds what came,
-then the timers that are due, and carries out the effects in order; nothing it does between two
-waits waits itself. Everybody else (readers, listeners, callers of `execute`) only adds to the
-inbox. So the core needs no lock, and the order of its inputs is the order of the journal.
+A single task owns the core. It waits on a bounded inbox until the earliest deadline, feeds the core
+the inputs followed by the due timers, and executes the effects in order without blocking. All other
+tasks (readers, listeners, callers of `execute`) only append to the inbox. So the core needs no
+lock, and the journal records its inputs in exactly the order it handled them.
 """
 
 from __future__ import annotations
@@ -57,31 +57,31 @@ from swimnomad.protocol.swim.remarks import NoteRemark, Remark
 
 LOOPBACK = Address("127.0.0.1", 0)
 Witness = Callable[[float, Any, list[Effect]], None]
-"""Told of a step of the core: its time, what it was given, what it asks for."""
+"""Callback for each step of the core, given the time, the input and the effects."""
 _STREAM_INPUTS = (StreamOpened, StreamReceived, StreamEnded, StreamFailed)
 
 
 class EndpointLimits(Value, frozen=True):
-    """Bounds of an endpoint."""
+    """Queue and batch limits of a gossip endpoint."""
 
     inbox_items: int = 4096
     inbox_bytes: int = 16 * 1024 * 1024
     datagrams_per_wake: int = 64
-    """Read from the socket before anybody else gets a turn."""
+    """Maximum datagrams read before yielding to other tasks."""
     inputs_per_turn: int = 256
-    """Fed to the core, and as many timers, before anybody else gets a turn."""
+    """Maximum inputs, and maximum timers, handled before yielding to other tasks."""
     streams: StreamLimits = StreamLimits()
 
 
 class GossipEndpoint:
-    """A core on one UDP socket and one TCP listener of the same port.
+    """The driver that connects a core to a UDP socket and a TCP listener on one port.
 
     Args:
-        core: What speaks the protocol.
-        sockets: From `bind_pair`; the endpoint closes them.
+        core: The protocol core.
+        sockets: Sockets from `bind_pair`; the endpoint closes them.
         first: The core's first inputs; by default `Start` with the bound address.
-        limits: Bounds.
-        shim: Faults between socket and core; None unless fault injection is allowed.
+        limits: Queue and batch limits.
+        shim: The fault shim; None unless fault injection is enabled.
         journal: Called with every `(now, input, effects)` before the effects are carried out.
     """
 
@@ -100,9 +100,9 @@ class GossipEndpoint:
         self.counters = EndpointCounters()
         self.hub = EventHub()
         self.note_timer: Callable[[Timer, float], None] | None = None
-        """Called with each timer that fired, and how many seconds the core and its effects took."""
+        """Called with each fired timer and the seconds taken by the core and its effects."""
         self.note_remark: NoteRemark | None = None
-        """Called with each problem at the sockets; see `trouble`."""
+        """Called with each socket-level problem; see `trouble.py`."""
         self._limits = limits or EndpointLimits()
         self._sockets = sockets
         self._first = first or (Start(sockets.address),)
@@ -111,7 +111,7 @@ class GossipEndpoint:
         self._inbox = Inbox(self._limits.inbox_items, self._limits.inbox_bytes)
         self._timers = TimerHeap()
         self._deferred: dict[Timer, SetTimer] = {}
-        """Deferrable timers that wait for their turn; then they go to `_timers`."""
+        """Deferrable timers waiting to be moved to `_timers`."""
         self._operations = Operations()
         self._udp = DatagramPort(
             sockets.udp, self.counters, self._limits.datagrams_per_wake, self._remark
@@ -138,13 +138,12 @@ class GossipEndpoint:
     # For callers.
 
     async def execute(self, make_command: Callable[[Operation], Any]) -> Event:
-        """Give the core a command under a fresh operation number; wait for its outcome event.
+        """Send a command to the core under a new operation number and await its outcome.
 
-        Cancelled before the command found room in the inbox, it has not happened; later, it goes
-        on without a witness.
+        Cancelling has an effect only until the command is queued; after that, it runs regardless.
 
         Raises:
-            UsageError: If the core refuses the command; nothing has changed.
+            UsageError: If the core rejects the command; nothing has changed.
             OperationError: If the endpoint stopped before the outcome was known.
         """
         if self._is_stopped:
@@ -155,26 +154,26 @@ class GossipEndpoint:
 
     @property
     def stream_count(self) -> int:
-        """Connections that the core knows and those that linger."""
+        """The number of open connections, including lingering ones."""
         return max(len(self._streams), self._streams.inbound_open)
 
     @property
     def timer_count(self) -> int:
-        """Timers armed."""
+        """The number of pending timers."""
         return len(self._timers) + len(self._deferred)
 
     @property
     def inbox_length(self) -> int:
-        """Inputs that wait for the core."""
+        """The number of inputs queued for the core."""
         return len(self._inbox)
 
     # The endpoint's tasks.
 
     async def serve(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run until cancelled; started once the core has had its first inputs.
+        """Run until cancelled, reporting as started after the core's first inputs.
 
-        At the end the core is shut down, waiting callers get an error, subscribers the end of
-        their stream, and the sockets are closed.
+        On exit the core is shut down, waiting callers get an error, event subscriptions end and the
+        sockets are closed.
         """
         try:
             AlarmClock.current()
@@ -198,8 +197,8 @@ class GossipEndpoint:
             self.counters.turns += 1
             self._feed_inbox()
             if self._timers.next_deadline() <= trio.current_time():
-                # After a pause (a stopped process, a busy machine) the answers we waited for lie
-                # in the socket: taking them first keeps us from suspecting those who sent them.
+                # Drain the socket first: after a pause (SIGSTOP, a busy machine), unread acks
+                # would look like timeouts.
                 self._udp.drain(self._deliver)
                 self._feed_inbox()
                 self._feed_timers()
@@ -218,10 +217,7 @@ class GossipEndpoint:
                 self._feed_command(incoming)
 
     def _feed_timers(self) -> None:
-        """Fire what is due now, within bounds.
-
-        A core that keeps setting timers for the past must not keep everybody else from running.
-        """
+        """Fire a bounded number of due timers, so that the core cannot starve other tasks."""
         due = trio.current_time()
         for _ in range(self._limits.inputs_per_turn):
             timer = self._timers.pop_due(due)
@@ -237,7 +233,7 @@ class GossipEndpoint:
         self, incoming: StreamOpened | StreamReceived | StreamEnded | StreamFailed
     ) -> None:
         if incoming.stream not in self._streams:
-            return  # The core closed it meanwhile: nothing more about it may come.
+            return  # The core has closed the stream and must get no more events for it.
         if isinstance(incoming, StreamFailed):
             self._streams.forget(incoming.stream)
         self._feed(incoming, trio.current_time())

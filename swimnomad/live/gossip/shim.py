@@ -1,8 +1,8 @@
-"""Faults between the sockets and the core of a live agent.
+"""Fault injection between the sockets and the core of a live agent.
 
-Exists only in agents that were started with fault injection allowed. While no fault is set it costs
-one look into an empty table for each datagram. A stream that is blocked stalls, as one does whose
-packets are lost: the bytes pass once the block is lifted, unless the core has given up before.
+The shim exists only in agents started with fault injection enabled. With no faults set, it costs
+one check of an empty table per datagram. A blocked stream stalls as if its packets were lost: the
+data is delivered once the block is lifted, unless the core has timed out first.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ Handover = Callable[[bytes, Address], None]
 
 
 class FaultShim:
-    """The fault table of one agent (`nomad.services.FaultPort`) and what it holds back.
+    """An agent's fault table, implementing `FaultPort`, and the traffic it is delaying.
 
     Args:
-        rng: Source of every draw.
-        delayed_max: Datagrams held back at one time; more are lost and counted.
+        rng: Random generator for all fault decisions.
+        delayed_max: Maximum datagrams delayed at once; any more are dropped and counted.
     """
 
     def __init__(self, rng: random.Random, delayed_max: int = DELAYED_MAX) -> None:
@@ -36,23 +36,23 @@ class FaultShim:
         self._delayed_max = delayed_max
         self._delayed: list[tuple[float, int, Handover, bytes, Address]] = []
         self._held: list[tuple[bool, Handover, bytes, Address]] = []
-        """Datagrams that wait until a fault is gone."""
+        """Datagrams held until their fault is removed."""
         self._sequence = 0
         self._earlier = trio.Event()
         self._rules_changed = trio.Event()
         self.datagrams_faulted = 0
-        """Datagrams that were lost, damaged, delayed or doubled on purpose."""
+        """Datagrams deliberately dropped, corrupted, delayed or duplicated."""
         self.datagrams_overflowed = 0
-        """Datagrams lost because too many were held back."""
+        """Datagrams dropped because too many were being delayed."""
 
-    # nomad.services.FaultPort
+    # `FaultPort` implementation.
 
     def list_faults(self) -> dict[str, LinkFault]:
-        """Faults in force by name, oldest first."""
+        """Return the active faults by name, oldest first."""
         return self._table.list_faults()
 
     def set_fault(self, name: str, fault: LinkFault) -> None:
-        """Add a fault or replace the one of that name.
+        """Add a fault, replacing any fault with the same name.
 
         Raises:
             UsageError: If a value is out of range or there are too many faults.
@@ -61,15 +61,15 @@ class FaultShim:
         self._announce_change()
 
     def clear_faults(self, name: str | None = None) -> int:
-        """Remove one fault, or all; return how many there were."""
+        """Remove one fault or all of them, and return the number removed."""
         count = self._table.clear_faults(name)
         self._announce_change()
         return count
 
-    # What the endpoint calls.
+    # Called by the endpoint.
 
     def wrap_datagrams(self, send: Handover, deliver: Handover) -> tuple[Handover, Handover]:
-        """`send` and `deliver` with the fault rules in between."""
+        """Return versions of `send` and `deliver` that apply the fault rules."""
 
         def faulty_send(data: bytes, to: Address) -> None:
             if self._table.applies("udp", inbound=False):
@@ -86,7 +86,7 @@ class FaultShim:
         return faulty_send, faulty_deliver
 
     async def hold_stream(self, inbound: bool, remote: str, data: bytes) -> None:
-        """Return when the fault rules let these bytes (none: the connection itself) pass."""
+        """Wait until the fault rules let `data` pass; empty data means the connection itself."""
         while self._table.blocks("tcp", inbound, remote):
             await self._rules_changed.wait()
         if self._table.applies("tcp", inbound):
@@ -97,7 +97,7 @@ class FaultShim:
             await trio.sleep(delay)
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Hand over what was held back when its time comes; ends only by cancellation."""
+        """Deliver delayed datagrams when they are due, until cancelled."""
         task_status.started()
         while True:
             self._earlier = trio.Event()

@@ -1,4 +1,4 @@
-"""The stream side of an endpoint: the listener and every connection the core knows."""
+"""The TCP side of a gossip endpoint: the listener and the open connections."""
 
 from __future__ import annotations
 
@@ -19,11 +19,11 @@ from swimnomad.protocol.swim.remarks import NoteRemark
 ACCEPT_PAUSE_MIN = 0.005
 ACCEPT_PAUSE_MAX = 1.0
 _ACCEPTS_PER_WAKE = 4
-"""Each may be a join, with a whole table to write and to merge. Probes must not wait for many."""
+"""Accepts per wake-up, kept low because each may be an expensive join that delays probes."""
 
 
 class StreamTable:
-    """Connections by stream, from the moment the core may know of one until it is done with it."""
+    """The connections that the core may refer to, keyed by stream."""
 
     def __init__(
         self,
@@ -42,27 +42,25 @@ class StreamTable:
         self._known: dict[Stream, Connection] = {}
         self._inbound_open = 0
         self._inbound_numbers = 0
-        # The reference connects from whatever address the system picks; on loopback that hides
-        # which agent is calling, and fault rules name hosts. Elsewhere we do as the reference.
+        # memberlist lets the kernel pick the source address. On loopback that hides the caller,
+        # and fault rules match by host, so only there do we bind the source explicitly.
         self._loopback_source = local.host if _is_loopback(local.host) else None
 
     def __len__(self) -> int:
-        """Connections known."""
         return len(self._known)
 
     def __contains__(self, stream: Stream) -> bool:
-        """Whether the core may still hear of `stream`."""
         return stream in self._known
 
     @property
     def inbound_open(self) -> int:
-        """Accepted connections that are not closed yet, those that linger included."""
+        """The number of open inbound connections, including lingering ones."""
         return self._inbound_open
 
     def open(self, stream: Stream, to: Address, data: bytes, nursery: trio.Nursery) -> None:
-        """Start connecting to `to`; `data` goes out first."""
+        """Start connecting to `to`, and send `data` once connected."""
         assert not stream.inbound
-        assert stream not in self._known, "stream numbers are not used again"
+        assert stream not in self._known, "stream numbers are never reused"
         connection = self._connection(stream, to)
         self._counters.streams_out += 1
         if data:
@@ -71,13 +69,13 @@ class StreamTable:
         nursery.start_soon(connection.run_outbound, source)
 
     def write(self, stream: Stream, data: bytes) -> None:
-        """Queue bytes; nothing happens if the stream is gone."""
+        """Queue bytes on a stream, if it still exists."""
         connection = self._known.get(stream)
         if connection is not None:
             connection.write(data)
 
     def close(self, stream: Stream) -> None:
-        """Close after the last byte; nothing happens if the stream is gone."""
+        """Close a stream after flushing its output, if it still exists."""
         connection = self._known.pop(stream, None)
         if connection is not None:
             connection.close()
@@ -87,10 +85,10 @@ class StreamTable:
         self._known.pop(stream, None)
 
     async def accept_forever(self, listener: socket.socket, nursery: trio.Nursery) -> None:
-        """Accept connections; ends only by cancellation.
+        """Accept connections until cancelled.
 
-        After an error the listener pauses, doubling from 5 ms to 1 s; a success resets the pause.
-        Errors here mean that the system is out of files or memory.
+        Errors mean that the system is out of file descriptors or memory. After each one the
+        listener backs off, doubling from 5 ms to 1 s, until an accept succeeds.
         """
         pause = 0.0
         while True:

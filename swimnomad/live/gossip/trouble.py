@@ -1,4 +1,4 @@
-"""What goes wrong at the sockets of an endpoint. The protocol copes; people should know."""
+"""Diagnostics for socket-level problems that the protocol tolerates but operators should see."""
 
 from __future__ import annotations
 
@@ -7,31 +7,31 @@ from swimnomad.protocol.swim.remarks import Remark
 
 
 class SendFailed(Remark, frozen=True):
-    """The system did not take a datagram; `reason` in its words."""
+    """A datagram could not be sent; `reason` is the system's error message."""
 
     to: Address
     reason: str
 
 
 class ReceiveFailed(Remark, frozen=True):
-    """The system could not hand over a datagram."""
+    """Receiving a datagram failed."""
 
     reason: str
 
 
 class AcceptFailed(Remark, frozen=True):
-    """The system could not hand over a connection; mostly it is out of files."""
+    """Accepting a connection failed, usually for lack of file descriptors."""
 
     reason: str
 
 
 class DatagramDropped(Remark, frozen=True):
-    """A datagram was thrown away: too many inputs wait for the core."""
+    """A datagram was dropped because the core's inbox was full."""
 
     source: Address
 
 
 class StreamRefused(Remark, frozen=True):
-    """A connection was closed at once: too many are open."""
+    """A connection was closed immediately because too many were open."""
 
     source: Address

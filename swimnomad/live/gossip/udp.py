@@ -1,4 +1,4 @@
-"""The datagram side of an endpoint."""
+"""The UDP side of a gossip endpoint."""
 
 from __future__ import annotations
 
@@ -19,10 +19,10 @@ Deliver = Callable[[bytes, Address], None]
 
 
 class DatagramPort:
-    """Reads datagrams in batches and sends without waiting.
+    """A UDP socket that reads in batches and never blocks on sending.
 
-    One wait serves a whole batch: waiting costs several times what reading does. Sending never
-    waits either: when the system does not take a datagram, it is lost, as the network may lose it.
+    Waiting for readability costs several times as much as a read, so one wait serves a whole batch.
+    A datagram that the kernel does not accept is dropped, like any other lost packet.
     """
 
     def __init__(
@@ -35,13 +35,13 @@ class DatagramPort:
         self._is_v6 = sock.family == socket.AF_INET6
 
     async def read_forever(self, deliver: Deliver) -> None:
-        """Pass on every datagram; ends only by cancellation."""
+        """Deliver incoming datagrams until cancelled."""
         while True:
             await trio.lowlevel.wait_readable(self._sock)
             self.drain(deliver)
 
     def drain(self, deliver: Deliver) -> None:
-        """Pass on what is waiting in the socket, at most one batch; empty datagrams are ignored."""
+        """Deliver up to one batch of queued datagrams, ignoring empty ones."""
         receive, counters = self._sock.recvfrom, self._counters
         for _ in range(self._batch):
             try:
@@ -59,7 +59,7 @@ class DatagramPort:
             deliver(data, address_of(source) if self._is_v6 else Address(source[0], source[1]))
 
     def send(self, data: bytes, to: Address) -> None:
-        """Send one datagram; a failure is a lost packet, counted and remarked on."""
+        """Send a datagram; a failure is counted, reported and treated as packet loss."""
         host, port = to
         if self._is_v6 and ":" not in host:
             host = f"::ffff:{host}"

@@ -1,4 +1,4 @@
-"""What an agent's log says about the events of its core, and about trouble with its network.
+"""Log lines for gossip events and network problems.
 
 The wording is that of memberlist v0.5 and Serf v0.9. Messages that may repeat, or that unknown
 senders can cause, are logged once per cause and interval.
@@ -51,7 +51,7 @@ MODULE = "nomad"
 TROUBLE_INTERVAL = 60.0
 """Seconds until a problem with the same cause is logged again."""
 CAUSES_MAX = 32
-"""Causes of one kind of trouble that have lines of their own; half a pool may be out of reach."""
+"""Maximum causes logged separately per kind of problem, since half a pool may be unreachable."""
 _SERF_SOURCE = "the pool"
 _LINES: Mapping[type[Value], tuple[Level, str, str]] = {
     ExchangeFailed: (Level.ERROR, "Push/Pull with {0.peer} failed: {0.reason}", ""),
@@ -59,7 +59,7 @@ _LINES: Mapping[type[Value], tuple[Level, str, str]] = {
     PublicWithoutKey: (Level.WARN, "Binding to public address without encryption!", "address"),
     SelfRefuted: (Level.WARN, "Refuting a {0.claim} message (from: {0.accuser})", ""),
 }
-"""What memberlist's log says of an event each time, and the field that is shown beside it."""
+"""Level, memberlist's message and the extra field for events that are always logged."""
 _TROUBLE: Mapping[type[Value], tuple[Level, str, str]] = {
     AcceptFailed: (Level.ERROR, "{0.reason}", "Error accepting TCP connection: {0.reason}"),
     DatagramDropped: (Level.WARN, "", "handler queue full, dropping message from={0.source}"),
@@ -67,14 +67,14 @@ _TROUBLE: Mapping[type[Value], tuple[Level, str, str]] = {
     SendFailed: (Level.ERROR, "{0.to} {0.reason}", "Failed to send gossip to {0.to}: {0.reason}"),
     StreamRefused: (Level.WARN, "", "too many open connections, closing one from={0.source}"),
 }
-"""The same of problems that may last, with the cause: each is logged once an interval."""
+"""Level, cause and message for persistent problems, each logged once per interval."""
 
 
 class EventLog:
-    """Turns events and remarks into log lines."""
+    """Turns gossip events and diagnostics into log lines."""
 
     def __init__(self, name: str, write: LogWriter, now: Callable[[], float]) -> None:
-        """Make the log of the member `name`; `now` reads the clock of the node."""
+        """Create the event log for member `name`; `now` reads the node's clock."""
         self._name = name
         self._write = write
         self._now = now
@@ -104,13 +104,13 @@ class EventLog:
         }
 
     def follow(self, endpoint: GossipEndpoint, swim: SwimNode) -> None:
-        """Log from now on what an endpoint announces, and what it and its core remark."""
+        """Start logging the events and diagnostics of an endpoint and its core."""
         endpoint.hub.listen(self.note)
         endpoint.note_remark = self.note
         swim.tell_remarks(self.note)
 
     def note(self, event: Value) -> None:
-        """Log an event or a remark if there is something to say about it."""
+        """Log an event or a diagnostic, if it has a log line."""
         kind = type(event)
         if writer := self._writers.get(kind):
             writer(event)
@@ -143,12 +143,12 @@ class EventLog:
         )
 
     def _voted(self, event: NameVoteFinished) -> None:
-        share = f"[{event.matching} / {event.answers}]"
+        tally = f"[{event.matching} / {event.answers}]"
         if event.is_lost:
-            text = f"serf: minority in name conflict resolution, quitting {share}"
+            text = f"serf: minority in name conflict resolution, quitting {tally}"
             self._write(Level.WARN, MODULE, text)
         else:
-            self._write(Level.INFO, MODULE, f"serf: majority in name conflict resolution {share}")
+            self._write(Level.INFO, MODULE, f"serf: majority in name conflict resolution {tally}")
 
     def _rejoined(self, event: RejoinFinished) -> None:
         if event.by is not None:
@@ -164,7 +164,7 @@ class EventLog:
             self._write(Level.ERROR, MODULE, f"serf: {event.action} failed: {event.error}")
 
     def _suspected(self, event: NodeSuspected) -> None:
-        # The reference says this where the probe failed and not where the rumour arrives.
+        # memberlist logs this only on the node whose probe failed, not on those that hear of it.
         if event.accuser == self._name:
             self._write(
                 Level.INFO,

@@ -1,7 +1,7 @@
-"""The log of one agent, in the form of Nomad's: text lines for people or JSON lines.
+"""An agent's log in Nomad's format, as text or JSON lines.
 
-Not the standard library's logging: its loggers are global, and here many agents may live in one
-process, each with a level of its own.
+The standard `logging` module is not used because its loggers are global, and one process may run
+many agents, each with its own level.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from swimnomad.nomad.requests.monitor import LINES_MAX, lost_line
 
 
 class Level(enum.IntEnum):
-    """How much a line matters."""
+    """The severity of a log line."""
 
     TRACE = 0
     DEBUG = 1
@@ -33,15 +33,12 @@ class Level(enum.IntEnum):
 
 
 def level_of(name: str) -> Level:
-    """The level of a name as configurations spell it, in any case.
-
-    The name has been checked (`AgentConfig.validate`).
-    """
+    """Return the level for a case-insensitive name that has already been validated."""
     return Level[name.upper()]
 
 
 class LogLine(Value, frozen=True):
-    """One line: when (seconds since the epoch), how important, who says what."""
+    """A log record; `wall_time` is in seconds since the Unix epoch."""
 
     wall_time: float
     level: Level
@@ -51,7 +48,7 @@ class LogLine(Value, frozen=True):
 
 
 def text_form(line: LogLine) -> str:
-    """`2021-02-23T22:29:46.123Z [INFO]  module: message: key=value`, in local time."""
+    """Format a line as `2021-02-23T22:29:46.123Z [INFO]  module: message: key=value`."""
     moment = datetime.fromtimestamp(line.wall_time, UTC).astimezone()
     zone = moment.strftime("%z")
     stamp = f"{moment:%Y-%m-%dT%H:%M:%S}.{moment.microsecond // 1000:03d}"
@@ -60,13 +57,13 @@ def text_form(line: LogLine) -> str:
 
 
 def message_form(line: LogLine) -> str:
-    """`module: message: key=value`, for readers that know the time and the level anyhow."""
+    """Format a line as `module: message: key=value`, without the time and level."""
     pairs = "".join(f" {key}={_quoted(value)}" for key, value in line.pairs.items())
     return f"{line.module}: {line.message}{':' if pairs else ''}{pairs}"
 
 
 def json_form(line: LogLine) -> str:
-    """One JSON object with @level, @message, @module, @timestamp and the pairs."""
+    """Format a line as JSON with @level, @message, @module, @timestamp and its pairs."""
     moment = datetime.fromtimestamp(line.wall_time, UTC).astimezone()
     stamp = moment.isoformat(timespec="microseconds")
     record = {
@@ -80,7 +77,7 @@ def json_form(line: LogLine) -> str:
 
 
 def _plain(value: object) -> object:
-    """What JSON has no word for: durations are whole nanoseconds there."""
+    """Convert a non-JSON value: durations to integer nanoseconds, anything else to a string."""
     return round(value * 1e9) if isinstance(value, Duration) else str(value)
 
 
@@ -92,10 +89,7 @@ def _quoted(value: object) -> str:
 
 
 def _escaped(text: str) -> str:
-    """The text with everything escaped that could make up lines or drive a terminal.
-
-    Words of peers end up in messages and values.
-    """
+    """Escape characters with which a peer could forge log lines or control a terminal."""
     return text if text.isprintable() else "".join(map(_escaped_char, text))
 
 
@@ -104,7 +98,7 @@ def _escaped_char(char: str) -> str:
 
 
 def encoded(line: LogLine, *, as_json: bool) -> bytes:
-    """A line as readers get it, its newline included."""
+    """Encode a line as bytes, including its newline."""
     form = json_form if as_json else text_form
     return f"{form(line)}\n".encode("utf-8", "backslashreplace")
 
@@ -113,17 +107,15 @@ Sink = Callable[[LogLine], None]
 
 
 class LogWriter(Protocol):
-    """Where lines are written; `AgentLog.write`."""
+    """A function that writes log lines, such as `AgentLog.write`."""
 
-    def __call__(self, level: Level, module: str, message: str, **pairs: object) -> None:
-        """Write a line."""
-        ...
+    def __call__(self, level: Level, module: str, message: str, **pairs: object) -> None: ...
 
 
 class LogSubscription:
-    """The lines of one reader of a log (`nomad.monitor.LogLines`), at a level of its own.
+    """One subscriber's buffer of log lines, with its own log level.
 
-    When `LINES_MAX` lines wait, further ones are lost and counted.
+    Once `LINES_MAX` lines are buffered, further lines are dropped and counted.
     """
 
     def __init__(self, level: Level, *, as_json: bool) -> None:
@@ -136,7 +128,7 @@ class LogSubscription:
         self._readers = trio.lowlevel.ParkingLot()
 
     def add(self, line: bytes) -> None:
-        """Keep a line, its newline included, for the reader."""
+        """Buffer a newline-terminated line for the subscriber."""
         if len(self._lines) >= LINES_MAX:
             self._lost += 1
             return
@@ -145,12 +137,12 @@ class LogSubscription:
     def _keep(self, line: bytes) -> None:
         self._lines.append(line)
         self._waiting += len(line)
-        # Not for every line: a hundred readers of a busy log would do little else than wake up.
+        # Wake the reader only when enough is buffered, or a busy log would thrash its readers.
         if self._waiting >= self._wanted:
             self._readers.unpark_all()
 
     async def next_text(self, wanted: int, deadline: float) -> bytes:
-        """Whole lines, as soon as so many bytes of them wait; whatever there is at `deadline`."""
+        """Return whole lines once `wanted` bytes are buffered, or whatever is there at `deadline`."""
         await trio.lowlevel.checkpoint()
         self._wanted = wanted
         with trio.move_on_at(deadline):
@@ -163,11 +155,11 @@ class LogSubscription:
         return bytes(taken)
 
     def report_lost(self) -> None:
-        """Put a line that says so among those waiting, if lines were lost since the last time."""
+        """Buffer a notice of how many lines were dropped since the last call, if any."""
         if not self._lost:
             return
         if len(self._lines) >= LINES_MAX:
-            # The report needs room, and this line counts as lost, too.
+            # Drop one more line to make space for the notice.
             self._waiting -= len(self._lines.popleft())
             self._lost += 1
         self._keep(lost_line(self._lost))
@@ -175,9 +167,9 @@ class LogSubscription:
 
 
 class AgentLog:
-    """Passes lines of at least `level` to its sinks, and to subscribers what each of them wants.
+    """An agent's log, which sends lines to its sinks and subscribers.
 
-    A sink must not raise or wait.
+    Sinks get lines at `level` or above and must not raise or block. Subscribers set their own level.
     """
 
     def __init__(self, level: Level = Level.INFO, *sinks: Sink) -> None:
@@ -187,7 +179,7 @@ class AgentLog:
         self._recent: deque[LogLine] = deque(maxlen=LINES_MAX)
 
     def add_sink(self, sink: Sink) -> None:
-        """Pass lines from now on to `sink` too."""
+        """Start passing lines to `sink`."""
         self._sinks.append(sink)
 
     def remove_sink(self, sink: Sink) -> None:
@@ -195,21 +187,21 @@ class AgentLog:
         self._sinks.remove(sink)
 
     def keep_recent(self) -> None:
-        """Keep the last `LINES_MAX` lines from now on for those who subscribe later."""
+        """Start keeping the last `LINES_MAX` lines for later subscribers."""
         self.add_sink(self._recent.append)
 
     @property
     def readers(self) -> int:
-        """How many read the log besides its sinks."""
+        """The number of subscribers."""
         return len(self._subscriptions)
 
     @contextmanager
     def subscribe(
         self, level: Level, *, as_json: bool, recent: bool = False
     ) -> Iterator[LogSubscription]:
-        """Lines of at least `level` from now on, whatever the level of the log is.
+        """Subscribe to new lines at `level` or above, regardless of the log's own level.
 
-        With `recent` those come first that `keep_recent` has kept.
+        With `recent`, start with the lines stored by `keep_recent`.
         """
         subscription = LogSubscription(level, as_json=as_json)
         for line in self._recent if recent else ():
@@ -222,7 +214,7 @@ class AgentLog:
             self._subscriptions.remove(subscription)
 
     def write(self, level: Level, module: str, message: str, **pairs: object) -> None:
-        """Write a line if its level is high enough for anybody."""
+        """Write a line to each sink and subscriber whose level it meets."""
         sinks = self._sinks if level >= self.level else []
         readers = [each for each in self._subscriptions if level >= each.level]
         if not sinks and not readers:
@@ -234,7 +226,7 @@ class AgentLog:
         line = LogLine(time.time(), level, module, _escaped(message), safe)
         for sink in sinks:
             sink(line)
-        # Readers share the text: hundreds may watch a busy agent.
+        # Encode once per format, since hundreds of readers may watch a busy agent.
         texts: dict[bool, bytes] = {}
         for reader in readers:
             if reader.as_json not in texts:

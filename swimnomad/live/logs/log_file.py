@@ -1,7 +1,7 @@
-"""Log files as `log_file` and `log_rotate_*` ask for them.
+"""Log files and their rotation, configured by `log_file` and `log_rotate_*`.
 
-Names and rotation are those of Nomad 1.0.4 (command/agent/log_file.go): each file is called after
-the moment at which it was begun, and each start begins one.
+Naming and rotation follow Nomad 1.0.4 (command/agent/log_file.go): each file is named after its
+creation time, and every agent start creates a new one.
 """
 
 from __future__ import annotations
@@ -18,17 +18,13 @@ from swimnomad.nomad.config.agent import AgentConfig
 
 MODE = 0o640
 AGE_MAX = "24h"
-"""Another file is begun after this time, unless the configuration says otherwise."""
+"""The default age at which a log file is rotated."""
 _DEFAULT_NAME = "nomad.log"
 _DEFAULT_SUFFIX = ".log"
 
 
 class LogFile:
-    """Writes lines to a file, and now and then to a new one.
-
-    Attributes:
-        name: What it is, for messages.
-    """
+    """A rotating log file; `name` identifies it in error messages."""
 
     def __init__(
         self,
@@ -39,15 +35,15 @@ class LogFile:
         age_max: float = 0.0,
         older_max: int = 0,
     ) -> None:
-        """Opens nothing yet.
+        """Configure the log file without opening it.
 
         Args:
-            path: Its stem and suffix become those of the files; one that ends with a slash is the
-                folder of files called nomad.
-            as_json: Whether lines are JSON objects.
-            bytes_max: A file is not continued from this size on; 0 for any size.
-            age_max: Nor after so many seconds; 0 for ever.
-            older_max: Files that stay beside the one in use; 0 for all, below 0 for none.
+            path: Supplies the stem and suffix of the file names. With a trailing slash it is a
+                directory, and the stem is `nomad`.
+            as_json: Whether to write lines as JSON.
+            bytes_max: Rotate at this size; 0 for no limit.
+            age_max: Rotate after this many seconds; 0 for no limit.
+            older_max: Number of rotated files to keep; 0 for all, negative for none.
         """
         folder, slash, name = path.rpartition("/")
         self._folder = Path(folder + slash)
@@ -62,13 +58,13 @@ class LogFile:
         self.name = path
 
     def open(self) -> None:
-        """Begin a file.
+        """Create and open a new file.
 
         Raises:
-            OSError: It cannot be made.
+            OSError: If it cannot be created.
         """
         self._remove_older()
-        # O_APPEND: a file that is emptied from outside gets no hole at its beginning.
+        # With O_APPEND, truncating the file externally does not leave a hole at its start.
         flags = os.O_CREAT | os.O_TRUNC | os.O_WRONLY | os.O_APPEND | os.O_CLOEXEC
         path = self._folder / f"{self._stem}-{time.time_ns()}{self._suffix}"
         self._descriptor = os.open(path, flags, MODE)
@@ -78,7 +74,7 @@ class LogFile:
         """Write a line.
 
         Raises:
-            OSError: It could not be written, or not whole. The next one may fare better.
+            OSError: If the line was not written completely. Later writes may still succeed.
         """
         if self._descriptor is not None and self._is_over(self._descriptor):
             self.close()
@@ -88,13 +84,13 @@ class LogFile:
         self._write_all(b"\n" + text if self._is_torn else text)
 
     def close(self) -> None:
-        """Close the file; another line begins a new one."""
+        """Close the file; the next write opens a new one."""
         if self._descriptor is not None:
             os.close(self._descriptor)
             self._descriptor = None
 
     def _is_over(self, descriptor: int) -> bool:
-        """Whether the file is large or old enough, or is not there any more."""
+        """Return whether the file is too large, too old or deleted, and must be rotated."""
         if 0 < self._bytes_max <= self._size:
             return True
         if 0 < self._age_max <= time.monotonic() - self._begun:
@@ -110,7 +106,7 @@ class LogFile:
             self._is_torn = bool(text)
 
     def _remove_older(self) -> None:
-        """Make room for a new file, as far as that is possible."""
+        """Delete the oldest rotated files beyond the limit, ignoring errors."""
         if self._older_max == 0:
             return
         ours = re.compile(rf"{re.escape(self._stem)}-([0-9]+){re.escape(self._suffix)}")
@@ -122,7 +118,7 @@ class LogFile:
 
 
 def log_file_of(config: AgentConfig) -> LogFile | None:
-    """The log file that a checked configuration asks for; None if it asks for none."""
+    """Return the configured log file, or None if there is none."""
     if not config.log_file:
         return None
     return LogFile(

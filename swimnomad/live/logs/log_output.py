@@ -1,8 +1,7 @@
-"""Lines of a log on their way to a file or to the system's log.
+"""Buffered, non-blocking log output to a file or syslog.
 
-Either may hang: a disk on the network, a log daemon that was stopped. The agent must not, or the
-others take it for failed. So a thread of its own does the writing, and a limited number of lines
-waits for it.
+Either can hang, for example on a network disk or a stopped log daemon. If the agent hung too, its
+peers would mark it failed. So a dedicated thread does the writing, from a bounded queue.
 """
 
 from __future__ import annotations
@@ -20,25 +19,21 @@ import trio
 from swimnomad.live.logs.log import AgentLog, Level, LogLine
 
 HELD_LINES_MAX: Final = 8192
-"""Lines that wait; later ones are lost, and counted."""
+"""Maximum queued lines; further lines are dropped and counted."""
 PATIENCE: Final = 1.0
-"""Seconds that a slow target gets at the end."""
+"""Seconds allowed for a slow target to flush at shutdown."""
 
 
 class LogTarget(Protocol):
-    """Where lines are written; only one thread uses it.
-
-    Attributes:
-        name: What it is, for messages.
-    """
+    """A log destination, used by a single thread; `name` identifies it in error messages."""
 
     name: str
 
     def open(self) -> None:
-        """Get ready.
+        """Open the destination.
 
         Raises:
-            OSError: It does not work at present.
+            OSError: If it is currently unavailable.
         """
         ...
 
@@ -46,20 +41,19 @@ class LogTarget(Protocol):
         """Write a line.
 
         Raises:
-            OSError: It could not be written, or not whole. The next one may fare better.
+            OSError: If the line was not written completely. Later writes may still succeed.
         """
         ...
 
     def close(self) -> None:
-        """Let go of it."""
+        """Close the destination."""
         ...
 
 
 class LogOutput:
     """A sink for `AgentLog` that writes to a target.
 
-    `report` takes a line that says that the target has failed, or works again. The writing thread
-    calls it.
+    The writer thread calls `report` with a log line when the target fails or recovers.
     """
 
     def __init__(self, target: LogTarget, report: Callable[[LogLine], None]) -> None:
@@ -73,18 +67,18 @@ class LogOutput:
         self._thread.start()
 
     def log(self, line: LogLine) -> None:
-        """Take a line; never waits."""
+        """Queue a line without blocking."""
         if self._lines.qsize() >= HELD_LINES_MAX:
             self._late += 1
             return
         if self._late:
-            text = "lines of the log were not written in time and are lost"
+            text = "dropped log lines because the output was too slow"
             self._lines.put(_own_line(Level.WARN, text, count=self._late))
             self._late = 0
         self._lines.put(line)
 
     def close(self) -> None:
-        """Give what waits a moment to be written."""
+        """Stop the writer thread, giving it a short time to flush the queue."""
         self._lines.put(None)
         self._thread.join(PATIENCE)
 
@@ -100,17 +94,17 @@ class LogOutput:
         elif not self._is_working:
             name, lost = self._target.name, self._failed
             self._is_working, self._failed = True, 0
-            self._report(_own_line(Level.INFO, "log output works again", output=name, lost=lost))
+            self._report(_own_line(Level.INFO, "log output recovered", output=name, lost=lost))
 
     def _try(self, action: Callable[[], None]) -> bool:
-        """Whether it works; the first failure is reported."""
+        """Run an action and return whether it succeeded, reporting only the first failure."""
         try:
             action()
         except OSError as error:
             if self._is_working:
                 self._is_working = False
                 reason = error.strerror or str(error)
-                text = "log output failed, lines are lost until it works again"
+                text = "log output failed, dropping lines until it recovers"
                 name = self._target.name
                 self._report(_own_line(Level.WARN, text, output=name, error=reason.lower()))
             return False
@@ -123,7 +117,7 @@ def _own_line(level: Level, message: str, **pairs: object) -> LogLine:
 
 @contextmanager
 def writing_to(targets: Sequence[LogTarget], log: AgentLog) -> Iterator[None]:
-    """Write a log to targets, too. What happens to one is logged itself. Runs under trio."""
+    """Copy a log to `targets` within the block and log their failures. Requires trio."""
     token = trio.lowlevel.current_trio_token()
 
     def report(line: LogLine) -> None:

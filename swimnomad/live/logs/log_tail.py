@@ -1,4 +1,4 @@
-"""The end of a log file, and what is added to it later; safe to print in a terminal."""
+"""Tails a log file, escaping its lines for safe display in a terminal."""
 
 from __future__ import annotations
 
@@ -16,10 +16,10 @@ _LINE_BYTES_MAX = 1024 * 1024
 
 
 class LogReader:
-    """Reads a log from its last lines on. Control characters are escaped, but for tabs."""
+    """Follows a log file from its last lines, escaping all control characters except tabs."""
 
     def __init__(self, path: Path, count: int) -> None:
-        """Begin `count` lines before the end.
+        """Open the file, positioned `count` lines before its end.
 
         Raises:
             OSError: The file cannot be read.
@@ -29,7 +29,6 @@ class LogReader:
         self._unfinished = b""
 
     def __enter__(self) -> Self:
-        """Itself."""
         return self
 
     def __exit__(
@@ -38,11 +37,10 @@ class LogReader:
         error: BaseException | None,
         traceback: TracebackType | None,
     ) -> None:
-        """Close the file."""
         self._file.close()
 
     def new_lines(self) -> Iterator[str]:
-        """Every line that was finished since the last call."""
+        """Yield the lines completed since the last call."""
         while block := self._file.read(_BLOCK_BYTES):
             *lines, self._unfinished = (self._unfinished + block).split(b"\n")
             yield from map(_readable, lines)
@@ -50,18 +48,18 @@ class LogReader:
                 yield from self.last_line()
 
     def last_line(self) -> Iterator[str]:
-        """What is there of a line that is not finished."""
+        """Yield the unterminated last line, if there is one."""
         if self._unfinished:
             yield _readable(self._unfinished)
         self._unfinished = b""
 
     def _start_of_last(self, count: int) -> int:
-        """Where the last lines begin."""
+        """Return the offset at which the last `count` lines start."""
         position = self._file.seek(0, os.SEEK_END)
         if count == 0 or position == 0:
             return position
         self._file.seek(-1, os.SEEK_END)
-        # The newline at the very end begins no line.
+        # A trailing newline does not start another line.
         wanted = count + (self._file.read() == b"\n")
         while position > 0:
             size = min(position, _BLOCK_BYTES)
@@ -79,7 +77,7 @@ class LogReader:
 
 
 def last_lines(path: Path, count: int) -> list[str]:
-    """The last lines of a file, without their ends.
+    """Return the last `count` lines of a file, without line endings.
 
     Raises:
         OSError: It cannot be read.

@@ -1,6 +1,6 @@
-"""What an agent's log says about Raft.
+"""Log lines for Raft events.
 
-The wording is that of HashiCorp's raft where it has one.
+The wording follows hashicorp/raft where it has an equivalent message.
 """
 
 from __future__ import annotations
@@ -33,15 +33,15 @@ from swimnomad.protocol.raft.events import (
 MODULE = "nomad.raft"
 NOMAD = "nomad"
 REMINDER: Final = 300.0
-"""Seconds after which a cause that keeps the region without a leader is named again."""
+"""Seconds before the reason for a failing election is logged again."""
 CAUSES_MAX: Final = 256
 
 
 class RaftEventLog:
-    """Turns events into log lines; requests of unknown senders cannot fill the disk."""
+    """Turns Raft events into log lines, rate-limited so that peers cannot fill the disk."""
 
     def __init__(self, write: LogWriter, now: Callable[[], float]) -> None:
-        """Make it; `now` reads the clock."""
+        """Create the event log; `now` reads the clock."""
         self._write = write
         self._now = now
         self._hostile = HostileLog()
@@ -65,7 +65,7 @@ class RaftEventLog:
             RequestRefused: lambda event: self._refused(
                 event.sender, f"{event.request}: {event.reason}"
             ),
-            ReplyRefused: lambda event: self._refused(event.sender, f"an answer: {event.reason}"),
+            ReplyRefused: lambda event: self._refused(event.sender, f"a reply: {event.reason}"),
             StateReplaced: lambda event: self._say(
                 Level.INFO, "restored user snapshot", index=event.index
             ),
@@ -77,25 +77,25 @@ class RaftEventLog:
             ),
             EntriesLost: lambda event: self._say(
                 Level.WARN,
-                "this server lacks entries that it had acknowledged: until a leader has sent them,"
-                " it does not stand for election, and votes only for a server that has them, if all"
-                " others do",
+                "this server has lost entries that it acknowledged: until a leader restores them,"
+                " it will not start an election, and it votes only for a server that has them and"
+                " that all other servers vote for",
                 acknowledged=event.acknowledged_index,
                 last_index=event.last_index,
             ),
             CaughtUp: lambda event: self._say(
-                Level.INFO, "the lost entries are back, this server votes again", index=event.index
+                Level.INFO, "lost entries restored, resuming normal voting", index=event.index
             ),
             PeerForgot: lambda event: self._say(
                 Level.ERROR,
-                "a server has lost entries that it acknowledged; was its disk emptied?",
+                "a server has lost entries that it acknowledged; was its disk wiped?",
                 peer=event.address,
                 acknowledged=event.acknowledged_index,
             ),
         }
 
     def note(self, event: Event) -> None:
-        """Log an event if there is something to say about it."""
+        """Log an event, if it has a log line."""
         writer = self._writers.get(type(event))
         if writer is not None:
             writer(event)
@@ -104,7 +104,7 @@ class RaftEventLog:
         self._write(level, MODULE, text, **pairs)
 
     def _say_cause(self, level: Level, text: str, **pairs: object) -> None:
-        """Say why no election is won: once, and again if that lasts."""
+        """Log why elections are failing, repeating it only every `REMINDER` seconds."""
         key, now = (text, pairs.get("target")), self._now()
         said = self._causes.get(key)
         if said is not None and now < said + REMINDER:
@@ -116,7 +116,7 @@ class RaftEventLog:
 
     def _election(self, event: ElectionStarted) -> None:
         if event.is_pre_vote:
-            self._say(Level.DEBUG, "asking whether an election could be won", term=event.term)
+            self._say(Level.DEBUG, "starting pre-vote", term=event.term)
         else:
             self._say(Level.INFO, "entering candidate state", term=event.term)
 
@@ -130,7 +130,7 @@ class RaftEventLog:
 
     def _leader(self, event: LeaderChanged) -> None:
         if event.leader is None:
-            self._say(Level.WARN, "no leader is heard", term=event.term)
+            self._say(Level.WARN, "no known leader", term=event.term)
         else:
             self._causes.clear()
             self._say(Level.INFO, "following a leader", leader=event.leader, term=event.term)

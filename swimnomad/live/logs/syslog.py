@@ -1,7 +1,7 @@
-"""The log of an agent in the system's log, as `enable_syslog` and `syslog_facility` ask for it.
+"""Syslog output, configured by `enable_syslog` and `syslog_facility`.
 
-Only the system's own socket is used, never a network. Lines come from `nomad`, as Nomad's do
-(v1.0.4, command/agent/command.go, SetupLoggers), so that existing rules apply to them.
+Only the local syslog socket is used, never the network. Lines are tagged `nomad`, as in Nomad
+(v1.0.4, command/agent/command.go, SetupLoggers), so that existing syslog rules apply to them.
 """
 
 from __future__ import annotations
@@ -16,9 +16,9 @@ from swimnomad.live.logs.log import Level, LogLine, json_form, message_form
 from swimnomad.nomad.config.agent import AgentConfig
 
 SOCKETS = ("/dev/log", "/var/run/syslog", "/var/run/log")
-"""Where systems have it."""
+"""The usual locations of the syslog socket."""
 _PRIORITIES = {
-    # One step below what the names say, as in Nomad (command/agent/syslog.go, levelPriority).
+    # As in Nomad, the lower levels map one priority higher (command/agent/syslog.go).
     Level.TRACE: "debug",
     Level.DEBUG: "info",
     Level.INFO: "notice",
@@ -28,23 +28,19 @@ _PRIORITIES = {
 
 
 class Syslog:
-    """Writes lines to the system's log.
-
-    Attributes:
-        name: What it is, for messages.
-    """
+    """A log target that writes to syslog."""
 
     name = "syslog"
 
     def __init__(
         self, facility: str, *, as_json: bool = False, sockets: Sequence[str] = SOCKETS
     ) -> None:
-        """Connects to nothing yet.
+        """Configure the target without connecting.
 
         Args:
-            facility: As `LOCAL0`, in any case.
-            as_json: Whether lines are JSON objects.
-            sockets: Where the system's log may listen; the first one that is there counts.
+            facility: A case-insensitive facility name, such as `LOCAL0`.
+            as_json: Whether to write lines as JSON.
+            sockets: Candidate socket paths; the first that exists is used.
         """
         self._facility = SysLogHandler.facility_names[facility.lower()]
         self._as_json = as_json
@@ -52,15 +48,15 @@ class Syslog:
         self._handler: _Handler | None = None
 
     def open(self) -> None:
-        """Find the system's log.
+        """Connect to the syslog socket.
 
         Raises:
-            OSError: There is none.
+            OSError: If there is no syslog socket.
         """
-        # Some systems have a folder of one of these names.
+        # On some systems one of these paths is a directory.
         found = next((path for path in self._sockets if Path(path).is_socket()), None)
         if found is None:
-            raise FileNotFoundError(f"no socket is at {' or '.join(self._sockets)}")
+            raise FileNotFoundError(f"no syslog socket at {' or '.join(self._sockets)}")
         self._handler = _Handler(found, self._facility)
         self._handler.ident = f"nomad[{os.getpid()}]: "
 
@@ -68,7 +64,7 @@ class Syslog:
         """Write a line.
 
         Raises:
-            OSError: It could not be written. The next one may fare better.
+            OSError: If the line could not be written. Later writes may still succeed.
         """
         if self._handler is None:
             self.open()
@@ -85,19 +81,19 @@ class Syslog:
 
 
 class _Handler(SysLogHandler):
-    """The standard library's, which prints its failures to standard error by itself."""
+    """A `SysLogHandler` that raises its errors instead of printing them."""
 
     def mapPriority(self, levelName: str) -> str:
-        """The level's name is that of the priority already."""
+        """Return the level name unchanged, since it is already a priority name."""
         return levelName
 
     def handleError(self, record: logging.LogRecord) -> None:
-        """Pass the error on."""
+        """Re-raise the current exception."""
         raise
 
 
 def syslog_of(config: AgentConfig) -> Syslog | None:
-    """The system's log, if a checked configuration asks for it."""
+    """Return the syslog target if it is enabled, otherwise None."""
     if not config.enable_syslog:
         return None
     return Syslog(config.syslog_facility, as_json=config.log_json)

@@ -1,7 +1,7 @@
-"""Where the memory in use was allocated, as `tracemalloc` knows it.
+"""Heap profiles based on `tracemalloc`.
 
-That costs a program a good part of its speed. So it runs while a profile is taken, unless the
-process was started with it: `PYTHONTRACEMALLOC=16 swimnomad agent …`.
+Tracing slows the process considerably, so it runs only while a profile is being taken, unless the
+process was started with it enabled: `PYTHONTRACEMALLOC=16 swimnomad agent …`.
 """
 
 from __future__ import annotations
@@ -16,24 +16,24 @@ from typing import NamedTuple
 from swimnomad.nomad.telemetry.pprof import CodeFrame, Samples, Stack
 
 DEPTH = 16
-"""Frames that are noted of each allocation."""
+"""Stack frames recorded per allocation."""
 STACKS_MAX = 2_000
-"""Stacks that are counted separately, those with the most bytes; the others count as one."""
+"""Number of largest stacks reported separately; the rest are merged into one."""
 
 _ELSEWHERE: Stack = (CodeFrame("(elsewhere)"),)
 
 
 class Allocations:
-    """Keeps track of memory for the length of the block.
+    """A context manager that traces memory allocations.
 
-    `is_new`: nobody did so before; what was allocated earlier is not known.
+    `is_new` is true if tracing started only for profiling, so earlier allocations are unknown.
     """
 
     _users = 0
     _is_ours = False
 
     def __enter__(self) -> Allocations:
-        """Begin, if nobody has."""
+        """Start tracing, unless it is already running."""
         self.is_new = Allocations._is_ours or not tracemalloc.is_tracing()
         if not tracemalloc.is_tracing():
             tracemalloc.start(DEPTH)
@@ -42,7 +42,7 @@ class Allocations:
         return self
 
     def __exit__(self, *exception: object) -> None:
-        """End, if nobody else needs it."""
+        """Stop tracing, unless another profile still needs it."""
         Allocations._users -= 1
         if Allocations._is_ours and not Allocations._users:
             tracemalloc.stop()
@@ -50,10 +50,10 @@ class Allocations:
 
 
 def samples_of(snapshot: tracemalloc.Snapshot) -> Samples:
-    """Objects and bytes by the stack that allocated them.
+    """Return object and byte counts grouped by allocating stack.
 
-    It reads the sources of everything that allocated, which takes many times as long while
-    allocations are noted: take the snapshot, end that, and then look.
+    This parses source files, which is many times slower while tracing is on. Take the snapshot and
+    stop tracing before calling it.
     """
     found = snapshot.statistics("traceback")  # most bytes first
     loaded = dict(sys.modules)  # a copy: other threads may import meanwhile
@@ -82,7 +82,7 @@ class _Function(NamedTuple):
 
 
 def frame_at(file: str, line: int, module: str) -> CodeFrame:
-    """A line of a module's file, with the function it belongs to if there is one."""
+    """Return the frame for a source line, named after its enclosing function if any."""
     module = module or Path(file).stem
     inside = [found for found in _functions(file) if found.first_line <= line <= found.last_line]
     if not inside:
@@ -93,10 +93,10 @@ def frame_at(file: str, line: int, module: str) -> CodeFrame:
 
 @lru_cache(maxsize=1024)
 def _functions(file: str) -> tuple[_Function, ...]:
-    """The functions of a source file."""
+    """Return the functions defined in a source file."""
     try:
         tree = ast.parse(Path(file).read_bytes())
-    except (OSError, SyntaxError, ValueError):  # code without a file, as of dataclasses
+    except (OSError, SyntaxError, ValueError):  # generated code, as in dataclasses
         return ()
     found: list[_Function] = []
 

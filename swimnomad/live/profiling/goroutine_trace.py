@@ -1,10 +1,10 @@
 """Records trio's scheduler as an execution trace for `go tool trace`.
 
-A task is a goroutine: created, runnable, running, blocked or ended. The event loop is the only
-processor, which stops while the loop waits for I/O. Worker threads, system calls and garbage
-collection are not recorded.
+Each task appears as a goroutine: created, runnable, running, blocked or ended. The event loop is
+the only "P" in Go's terms, and it stops while the loop waits for I/O. Worker threads, system calls
+and garbage collection are not recorded.
 
-Go's reader checks every transition, and wants a goroutine's starts and wake-ups numbered.
+Go's parser validates every transition and requires sequence numbers on starts and wake-ups.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from swimnomad.nomad.telemetry.go_trace import NO_THREAD, THREAD, GoEvent, GoSta
 from swimnomad.nomad.telemetry.pprof import Stack
 
 TRACE_BYTES_MAX = 8 * 1024 * 1024
-"""Recording ends at this size: other agents take answers of up to 16 MiB."""
+"""Size at which recording stops; other agents accept responses of up to 16 MiB."""
 
 _PROCESSOR = 0
 _PROCESSOR_RUNNING = 1
@@ -33,7 +33,7 @@ _BLOCK_REASONS = (
     ("trio._timeouts.sleep", "sleep"),
     ("trio._threads.", "worker thread"),
 )
-"""By the function that waits; otherwise `sync`. Go's blocking profiles select by these words."""
+"""Block reasons by waiting function (default `sync`), as Go's blocking profiles expect them."""
 
 
 @dataclass(slots=True)
@@ -44,7 +44,7 @@ class _Goroutine:
 
 
 class GoroutineTrace(trio.abc.Instrument):
-    """Records for the length of the block."""
+    """A context manager that records trio's scheduler as a Go execution trace."""
 
     def __init__(self, bytes_max: int = TRACE_BYTES_MAX) -> None:
         self._bytes_max = bytes_max
@@ -55,7 +55,7 @@ class GoroutineTrace(trio.abc.Instrument):
         self._is_full = False
 
     def __enter__(self) -> GoroutineTrace:
-        """Record the tasks that exist, and begin."""
+        """Record the existing tasks and start tracing."""
         self._emit(GoEvent.PROC_STATUS, _PROCESSOR, _PROCESSOR_RUNNING)
         current = trio.lowlevel.current_task()
         for task in all_tasks():
@@ -71,22 +71,21 @@ class GoroutineTrace(trio.abc.Instrument):
         return self
 
     def __exit__(self, *exception: object) -> None:
-        """End."""
         if not self._is_full:
             trio.lowlevel.remove_instrument(self)
 
     def encode(self) -> bytes:
-        """The trace as a file."""
+        """Return the contents of the trace file."""
         return self._writer.encode()
 
     def task_spawned(self, task: Task) -> None:
-        """The running task creates a goroutine."""
+        """Record that the running task created a goroutine."""
         goroutine = self._goroutines[task] = _Goroutine(next(self._ids), GoStatus.RUNNABLE)
         stack = self._writer.stack(await_stack(task))
         self._emit(GoEvent.CREATE, goroutine.id, stack, self._caller_stack())
 
     def task_scheduled(self, task: Task) -> None:
-        """A blocked task is woken, or the running one is about to yield."""
+        """Record that a blocked task was woken, or that the running one is about to yield."""
         goroutine = self._goroutines[task]
         if goroutine.status is GoStatus.WAITING:
             goroutine.sequence += 1
@@ -94,8 +93,8 @@ class GoroutineTrace(trio.abc.Instrument):
         goroutine.status = GoStatus.RUNNABLE
 
     def before_task_step(self, task: Task) -> None:
-        """A task starts to run."""
-        # Trio does not tell which tasks were runnable already when the trace began.
+        """Record that a task starts running."""
+        # Trio does not report which tasks were already runnable when the trace started.
         self.task_scheduled(task)
         goroutine = self._goroutines[task]
         goroutine.status = GoStatus.RUNNING
@@ -108,15 +107,15 @@ class GoroutineTrace(trio.abc.Instrument):
             trio.lowlevel.remove_instrument(self)
 
     def task_exited(self, task: Task) -> None:
-        """The running task ends."""
+        """Record that the running task has ended."""
         del self._goroutines[task]
         self._emit(GoEvent.DESTROY)
 
     def after_task_step(self, task: Task) -> None:
-        """The running task yields or blocks, unless it has ended."""
+        """Record that the running task yielded or blocked, unless it has ended."""
         if (goroutine := self._goroutines.get(task)) is None:
             return
-        ended_ns = time.perf_counter_ns()  # Walking the stack is not the task's time.
+        ended_ns = time.perf_counter_ns()  # Do not charge the stack walk to the task.
         stack = await_stack(task)
         if goroutine.status is GoStatus.RUNNABLE:
             kind, reason = GoEvent.STOP, "yield"
@@ -126,17 +125,17 @@ class GoroutineTrace(trio.abc.Instrument):
         self._writer.event(kind, ended_ns, self._writer.string(reason), self._writer.stack(stack))
 
     def before_io_wait(self, timeout: float) -> None:
-        """The loop goes idle, unless it only polls."""
+        """Record that the event loop goes idle, unless it is only polling."""
         if timeout:
             self._emit(GoEvent.PROC_STOP)
 
     def after_io_wait(self, timeout: float) -> None:
-        """The loop resumes."""
+        """Record that the event loop resumes."""
         if timeout:
             self._emit(GoEvent.PROC_START, _PROCESSOR, next(self._processor_starts))
 
     def _caller_stack(self) -> int:
-        """Who creates or wakes a task. Go's scheduler profile charges the delay to this stack."""
+        """Return the stack that creates or wakes a task, which Go charges the delay to."""
         is_task = trio.lowlevel.in_trio_task()
         outermost = trio.lowlevel.current_task().coro.cr_frame if is_task else None
         # Skips this method, the hook, and trio's dispatch to instruments.

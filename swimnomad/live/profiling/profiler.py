@@ -1,7 +1,7 @@
-"""Looks at this process for `nomad.profiles`: processor time, memory, tasks, threads.
+"""Profiles this process: CPU time, memory, tasks and threads.
 
-What is sampled belongs to the process and not to an agent: of several agents in one process each
-sees them all, and only one at a time can take a profile of processor time, or a trace.
+Profiles cover the whole process. If it runs several agents, each sees all of them, and only one at
+a time can take a CPU profile or a trace.
 """
 
 from __future__ import annotations
@@ -32,9 +32,9 @@ from swimnomad.nomad.interfaces.failures import coded
 from swimnomad.nomad.telemetry.pprof import Activity, CodeFrame, Samples, Stack
 
 SAMPLING_PERIOD = 0.01
-"""Seconds of processor time from sample to sample: those of Go."""
+"""CPU seconds between samples, the same as in Go."""
 STACKS_MAX = 20_000
-"""Different stacks in one profile; further ones are counted together."""
+"""Maximum distinct stacks per profile; any more are merged into one."""
 
 _OTHER_THREADS = (CodeFrame("(other threads)"),)
 _OTHER_STACKS = (CodeFrame("(other stacks)"),)
@@ -43,25 +43,25 @@ _Places = tuple[tuple[CodeType, int], ...]
 
 
 class ProcessProfiler:
-    """The `Profiler` of a live agent."""
+    """The `Profiler` implementation of a live agent."""
 
     async def cpu(self, seconds: float) -> Samples:
-        """Where this process spends processor time; see `Profiler.cpu`."""
+        """Sample where the process spends CPU time for `seconds`."""
         if threading.current_thread() is not threading.main_thread():
-            raise coded(500, "only the main thread can be sampled, and the agent is in another")
+            raise coded(500, "CPU profiling requires the agent to run in the main thread")
         with _exclusive("cpu profiling already in use"), CpuSampler() as sampler:
             await trio.sleep(seconds)
         return sampler.samples()
 
     async def trace(self, seconds: float, *, for_go: bool = False) -> bytes:
-        """What tasks do; see `Profiler.trace`."""
+        """Record an execution trace for `seconds`, as JSON or in Go's format."""
         trace = GoroutineTrace() if for_go else TaskTrace()
         with _exclusive("tracing is already enabled"), trace:
             await trio.sleep(seconds)
         return await trio.to_thread.run_sync(trace.encode)
 
     async def heap(self, seconds: float, *, collect: bool) -> Samples:
-        """Where memory was allocated; see `Profiler.heap`."""
+        """Return a heap profile, grouped by allocating stack."""
         with Allocations() as allocations:
             if allocations.is_new:
                 await trio.sleep(seconds)
@@ -71,7 +71,7 @@ class ProcessProfiler:
         return await trio.to_thread.run_sync(samples_of, snapshot)
 
     def tasks(self) -> Sequence[Activity]:
-        """Every task of the event loop, the root first."""
+        """Return the stack of every trio task, starting with the root task."""
         current, found = trio.lowlevel.current_task(), []
         for task in all_tasks():
             if task is current:
@@ -82,7 +82,7 @@ class ProcessProfiler:
         return found
 
     def threads(self) -> Sequence[Activity]:
-        """Every thread that runs Python, the oldest first."""
+        """Return the stack of every Python thread, oldest first."""
         frames = sys._current_frames()
         return [
             Activity(thread.name, "running", stack_of(frames[thread.ident]))
@@ -96,7 +96,7 @@ _in_use: set[str] = set()
 
 @contextmanager
 def _exclusive(refusal: str) -> Iterator[None]:
-    """Let nobody else in this process do the same meanwhile; `refusal` is what they hear."""
+    """Hold a process-wide lock, failing with the message `refusal` if it is taken."""
     if refusal in _in_use:
         raise coded(500, refusal)
     _in_use.add(refusal)
@@ -107,12 +107,11 @@ def _exclusive(refusal: str) -> Iterator[None]:
 
 
 class CpuSampler:
-    """Notes what the main thread is doing whenever the process has used a little processor time.
+    """A sampling CPU profiler for the main thread.
 
-    The system sends SIGPROF by a timer that stands still while the process sleeps. Python calls the
-    handler in the main thread, as soon as that is between two instructions: after a long call into
-    C only once for all signals that came meanwhile. So a sample counts for the time that the thread
-    has really used since the last one. What other threads used is known in total only.
+    SIGPROF is driven by a timer that counts only CPU time. Python runs the handler in the main
+    thread between bytecodes, so signals that arrive during a long C call are merged. Each sample is
+    therefore weighted by the thread's CPU time since the last one. Other threads only get a total.
     """
 
     def __init__(self) -> None:
@@ -120,7 +119,7 @@ class CpuSampler:
         self._modules: dict[CodeType, str] = {}
 
     def __enter__(self) -> CpuSampler:
-        """Begin; in the main thread only."""
+        """Start sampling. Must be called in the main thread."""
         self._previous = signal.signal(signal.SIGPROF, self._note)
         signal.siginterrupt(signal.SIGPROF, False)
         self._time_ns, self._started = time.time_ns(), time.perf_counter_ns()
@@ -130,17 +129,16 @@ class CpuSampler:
         return self
 
     def __exit__(self, *exception: object) -> None:
-        """End."""
         signal.setitimer(signal.ITIMER_PROF, 0.0)
         self._duration = time.perf_counter_ns() - self._started
         self._process = time.process_time_ns() - self._process
         self._main = time.thread_time_ns() - self._began
-        # A signal may still be under way, and without a handler it would end the process.
+        # A signal may still be pending, and the default action would kill the process.
         is_default = self._previous in (signal.SIG_DFL, None)
         signal.signal(signal.SIGPROF, signal.SIG_IGN if is_default else self._previous)
 
     def samples(self) -> Samples:
-        """What was found between begin and end."""
+        """Return the collected samples."""
         period = int(SAMPLING_PERIOD * 1e9)
         stacks: dict[Stack, tuple[int, int]] = {}
         for places, (count, spent) in self._found.items():

@@ -1,14 +1,13 @@
-"""One alarm clock for all endpoints of a process.
+"""A shared alarm clock for all endpoints in a process.
 
-A trio deadline costs several times what a core needs to handle a timer, and hundreds of endpoints
-in one process have thousands of timers a second. So deadlines are rounded up to a grid, and one
-task sleeps for all of them: it wakes everybody whose moment has come at once. Timers may be late
-by the width of the grid; they are never early.
+A trio deadline costs several times as much as handling a timer in the core, and hundreds of
+endpoints in one process fire thousands of timers a second. So deadlines are rounded up to a grid,
+and one task sleeps for all of them. Timers can be up to one grid step late, but never early.
 
-Some timers can wait, and the clock rations them. If 300 nodes that have just joined all gossip in
-one round of trio's loop, that round takes a second. A ping and its ack need four rounds, so probes
-fail, and the suspicions make more gossip. With a few gossip ticks in each round, gossip takes the
-time that is left, and probes are answered in time.
+Deferrable timers are rationed. If 300 newly joined nodes all gossip in one iteration of trio's
+loop, that iteration takes a second. A ping and its ack need four iterations, so probes fail, and
+the suspicions cause more gossip. With only a few gossip ticks per iteration, gossip uses the spare
+time and probes are answered promptly.
 """
 
 from __future__ import annotations
@@ -21,17 +20,17 @@ from collections.abc import Callable
 import trio
 
 Ring = Callable[[float], None]
-"""Called with the moment that `AlarmClock.set` returned for it."""
+"""An alarm callback, given the tick time that `AlarmClock.set` returned."""
 
 TICK = 0.005
-"""Width of the grid, in seconds: 40 times below the shortest timeout of any profile."""
+"""Grid step in seconds, 1/40 of the shortest timeout in any profile."""
 DEFERRED_PER_ROUND = 8
-"""Deferrable alarms that ring in one round of the loop; after a long round, one."""
+"""Deferrable alarms fired per loop iteration; only one after a slow iteration."""
 LONG_ROUND = 0.03
 
 
 class AlarmClock:
-    """Calls back at the first tick after a moment. Get the one of this trio run by `current`."""
+    """Fires callbacks at the first tick after their deadline. Use `current` to get the instance."""
 
     def __init__(self) -> None:
         self._alarms: list[tuple[float, int, Ring]] = []
@@ -42,7 +41,7 @@ class AlarmClock:
 
     @classmethod
     def current(cls) -> AlarmClock:
-        """The clock of this trio run, started when it is first asked for."""
+        """Return the clock of this trio run, starting it on first use."""
         try:
             return _current.get()
         except LookupError:
@@ -52,22 +51,22 @@ class AlarmClock:
             return clock
 
     def set(self, at: float, ring: Ring) -> float:
-        """Call `ring` once, soon after `at` (trio's clock); return the moment of its tick.
+        """Call `ring` once, soon after trio time `at`, and return the time of that tick.
 
         `ring` must be quick and must not raise.
         """
         tick = math.ceil(at / TICK) * TICK
-        if tick < at:  # rounding of the product
+        if tick < at:  # floating-point rounding
             tick += TICK
         self._sequence += 1
         heapq.heappush(self._alarms, (tick, self._sequence, ring))
         if tick < self._sleeping_until:
-            self._sleeping_until = -math.inf  # one wake-up is enough for all who come now
+            self._sleeping_until = -math.inf  # one wake-up covers all alarms set until then
             self._earlier.set()
         return tick
 
     def set_deferrable(self, at: float, ring: Callable[[], None]) -> None:
-        """As `set`, but later if the process is busy. Those that are due ring in turn."""
+        """Like `set`, but fire later if the process is busy; due alarms fire in order."""
         self.set(at, lambda _: self._deferred.append(ring))
 
     async def _sleep(self) -> None:

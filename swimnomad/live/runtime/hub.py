@@ -1,4 +1,4 @@
-"""Where a core's events go: to listeners at once, to subscribers through bounded buffers."""
+"""Distributes a core's events to synchronous listeners and buffered subscribers."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from swimnomad.protocol.swim.effects import Event
 
 BUFFER_DEFAULT = 1024
 KEPT_MAX = 1000
-"""Past events that a hub remembers; a subscriber's buffer has room for all of them."""
+"""Number of past events that a hub keeps, which all fit in a subscriber's default buffer."""
 
 
 class Subscription:
-    """One subscriber's events, oldest first, each with the wall time of its announcement.
+    """An async iterator over one subscriber's events, each with its wall-clock time.
 
-    When the buffer is full the oldest events are lost, and the next one read is an `EventsLost`.
-    Iteration ends when the hub is closed and everything buffered was read.
+    If the buffer overflows, the oldest events are dropped and the next item is an `EventsLost`.
+    Iteration ends once the hub is closed and the buffer is empty.
     """
 
     def __init__(self, buffer: int) -> None:
@@ -33,11 +33,9 @@ class Subscription:
         self._readers = trio.lowlevel.ParkingLot()
 
     def __aiter__(self) -> AsyncIterator[tuple[float, Event]]:
-        """Itself."""
         return self
 
     async def __anext__(self) -> tuple[float, Event]:
-        """The next event; waits for it."""
         while not self._events and not self._lost:
             if self._is_closed:
                 raise StopAsyncIteration
@@ -48,7 +46,7 @@ class Subscription:
         return self._events.popleft()
 
     def add(self, wall_time: float, event: Event) -> None:
-        """Buffer an event; for the hub."""
+        """Buffer an event. Called by the hub."""
         if len(self._events) >= self._buffer:
             self._events.popleft()
             self._lost += 1
@@ -57,13 +55,13 @@ class Subscription:
         self._readers.unpark_all()
 
     def close(self) -> None:
-        """No more will come; for the hub."""
+        """Mark the end of the events. Called by the hub."""
         self._is_closed = True
         self._readers.unpark_all()
 
 
 class EventHub:
-    """Passes each event on to everyone who asked. Publishing never waits."""
+    """Publishes events to all listeners and subscribers without blocking."""
 
     def __init__(self) -> None:
         self._listeners: list[Callable[[Event], None]] = []
@@ -73,21 +71,20 @@ class EventHub:
         self._kept: deque[tuple[float, Event]] = deque(maxlen=KEPT_MAX)
 
     def keep(self, *kinds: type[Event]) -> None:
-        """Remember the latest events of these kinds for later subscribers."""
+        """Keep the latest events of these kinds for later subscribers."""
         self._kinds = kinds
 
     def listen(self, listener: Callable[[Event], None]) -> None:
-        """Call `listener` for every event, inside the owner's turn: it must be quick."""
+        """Call `listener` synchronously for every event; it must be quick."""
         self._listeners.append(listener)
 
     @contextmanager
     def subscribe(
         self, buffer: int = BUFFER_DEFAULT, *, recent: bool = False
     ) -> Iterator[Subscription]:
-        """Events from now on, at most `buffer` of them waiting to be read.
+        """Subscribe to new events, buffering at most `buffer` of them.
 
-        With `recent` those that were kept come first.
-        After the block what was buffered may still be read; then iteration ends.
+        With `recent`, start with the kept events. Buffered events can still be read after the block.
         """
         subscription = Subscription(buffer)
         for wall_time, event in self._kept if recent else ():
@@ -102,7 +99,7 @@ class EventHub:
             subscription.close()
 
     def publish(self, event: Event) -> None:
-        """Announce an event to everyone."""
+        """Send an event to all listeners and subscribers."""
         for listener in self._listeners:
             listener(event)
         is_kept = isinstance(event, self._kinds)

@@ -1,4 +1,4 @@
-"""The bounded queue between those who read and the one task that owns a core."""
+"""The bounded input queue of the task that owns a core."""
 
 from __future__ import annotations
 
@@ -12,12 +12,11 @@ from swimnomad.live.runtime.alarm import AlarmClock
 
 
 class Inbox:
-    """Inputs on their way to a core, in order of arrival; bounded in items and in bytes.
+    """A FIFO queue of inputs for a core, bounded in both items and bytes.
 
-    Any number of tasks add, one takes. Which way of adding fits depends on what may happen when
-    the queue is full: a datagram is lost (`offer`), a command or a piece of a stream waits
-    (`put`), and what says that a stream is over must come through (`post`; there is at most one
-    of those for each stream, so they are bounded elsewhere).
+    It has many producers and one consumer. When it is full, `offer` drops the input (datagrams),
+    `put` waits (commands and stream data), and `post` adds it anyway (end-of-stream events, which
+    are bounded by the number of streams).
     """
 
     def __init__(self, items_max: int, bytes_max: int) -> None:
@@ -30,16 +29,15 @@ class Inbox:
         self._waiting = trio.lowlevel.ParkingLot()
 
     def __len__(self) -> int:
-        """Inputs waiting."""
         return len(self._items)
 
     @property
     def is_full(self) -> bool:
-        """Whether `offer` would refuse."""
+        """Whether `offer` would reject an input."""
         return len(self._items) >= self._items_max or self._bytes >= self._bytes_max
 
     def offer(self, incoming: Any, size: int) -> bool:  # noqa: ANN401 - each core has its own inputs
-        """Add an input of `size` bytes if there is room; False if there is none."""
+        """Add an input of `size` bytes if there is space, and return whether it was added."""
         if len(self._items) >= self._items_max or self._bytes >= self._bytes_max:
             return False
         self._items.append((incoming, size))
@@ -48,12 +46,12 @@ class Inbox:
         return True
 
     async def put(self, incoming: Any, size: int = 0) -> None:  # noqa: ANN401 - as above
-        """Add an input of `size` bytes; wait for room first. If cancelled, it was not added."""
+        """Add an input of `size` bytes, waiting for space. If cancelled, it was not added."""
         while not self.offer(incoming, size):
             await self._waiting.park()
 
     async def wait_for_room(self) -> None:
-        """Return when the queue is not full; then `post` is as good as `put`."""
+        """Wait until the queue is not full, after which `post` is equivalent to `put`."""
         while self.is_full:
             await self._waiting.park()
 
@@ -63,7 +61,7 @@ class Inbox:
         self.wake()
 
     def take(self) -> Any | None:  # noqa: ANN401 - as above
-        """The oldest input, or None."""
+        """Remove and return the oldest input, or None if the queue is empty."""
         if not self._items:
             return None
         incoming, size = self._items.popleft()
@@ -73,9 +71,9 @@ class Inbox:
         return incoming
 
     async def wait(self, deadline: float) -> None:
-        """Return when there is an input or the clock reads `deadline`; always a checkpoint.
+        """Wait for an input or for `deadline`. This is always a checkpoint.
 
-        May return early, when an alarm set for a deadline that is no longer one goes off.
+        It can return early if an alarm for an obsolete deadline fires.
         """
         if self._items or deadline <= trio.current_time():
             await trio.lowlevel.checkpoint()
@@ -86,23 +84,23 @@ class Inbox:
         await trio.lowlevel.wait_task_rescheduled(self._give_up_waiting)
 
     def hasten(self, deadline: float) -> None:
-        """If somebody is in `wait`, let it return at `deadline` at the latest."""
+        """Make a pending `wait` return no later than `deadline`."""
         if self._taker is not None and deadline < self._alarm_at:
             self._alarm_at = AlarmClock.current().set(deadline, self._ring)
 
     def _ring(self, moment: float) -> None:
         if moment != self._alarm_at:
-            return  # An earlier alarm was set since; this one counts no more.
+            return  # Superseded by an earlier alarm.
         self._alarm_at = math.inf
         self.wake()
 
     def _give_up_waiting(self, _: Any) -> trio.lowlevel.Abort:  # noqa: ANN401 - trio's, unused
-        # From here on trio wakes the task; a second wake-up for it would be an error.
+        # Trio now reschedules the task itself, and waking it twice would be an error.
         self._taker = None
         return trio.lowlevel.Abort.SUCCEEDED
 
     def wake(self) -> None:
-        """If somebody is in `wait`, let it return now."""
+        """Make a pending `wait` return now."""
         if self._taker is not None:
             trio.lowlevel.reschedule(self._taker)
             self._taker = None

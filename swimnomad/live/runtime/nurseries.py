@@ -1,4 +1,4 @@
-"""A nursery for context managers that run tasks behind their user's back."""
+"""A nursery for context managers that run background tasks."""
 
 from __future__ import annotations
 
@@ -10,10 +10,10 @@ import trio
 
 @asynccontextmanager
 async def plain_nursery() -> AsyncIterator[trio.Nursery]:
-    """A nursery that raises a lone exception as it is, not in a group.
+    """Open a nursery that raises a single exception unwrapped instead of in a group.
 
-    That a context manager has a nursery inside is its own business: `except UsageError` around it
-    must work.
+    A context manager's nursery is an implementation detail: `except UsageError` around it must
+    still work.
     """
     try:
         async with trio.open_nursery() as nursery:

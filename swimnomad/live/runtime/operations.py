@@ -1,4 +1,4 @@
-"""Commands that wait for their outcome."""
+"""Tracks the commands whose callers are waiting for an outcome."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from swimnomad.protocol.swim.effects import Event
 
 
 class PendingOperation:
-    """One command on its way."""
+    """A command in progress."""
 
     def __init__(self, number: Operation) -> None:
         self.number = number
@@ -22,11 +22,11 @@ class PendingOperation:
         self._error: UsageError | OperationError | None = None
 
     async def outcome(self) -> Event:
-        """The event that reports how the command ended; waits for it.
+        """Wait for and return the event that completes the command.
 
         Raises:
-            UsageError: The core refused the command.
-            OperationError: The core stopped first.
+            UsageError: If the core rejected the command.
+            OperationError: If the core stopped first.
         """
         await self._settled.wait()
         if self._error is not None:
@@ -35,25 +35,24 @@ class PendingOperation:
         return self._event
 
     def settle(self, event: Event | None, error: UsageError | OperationError | None) -> None:
-        """Wake the caller with one or the other."""
+        """Wake the caller with either an event or an error."""
         self._event, self._error = event, error
         self._settled.set()
 
 
 class Operations:
-    """The commands whose callers wait; numbers start at 1 and are not used again."""
+    """The table of pending commands; numbers start at 1 and are never reused."""
 
     def __init__(self) -> None:
         self._pending: dict[Operation, PendingOperation] = {}
         self._last_number = 0
 
     def __len__(self) -> int:
-        """Commands under way."""
         return len(self._pending)
 
     @contextmanager
     def begin(self) -> Iterator[PendingOperation]:
-        """A fresh number; it is forgotten at the end of the block, settled or not."""
+        """Register a new operation for the duration of the block."""
         self._last_number += 1
         operation = PendingOperation(self._last_number)
         self._pending[operation.number] = operation
@@ -63,13 +62,13 @@ class Operations:
             self._pending.pop(operation.number, None)
 
     def finish(self, number: Operation, event: Event) -> None:
-        """Report an outcome; nothing happens if nobody waits for it."""
+        """Deliver an operation's outcome, if its caller is still waiting."""
         operation = self._pending.pop(number, None)
         if operation is not None:
             operation.settle(event, None)
 
     def refuse(self, number: Operation | None, error: UsageError) -> bool:
-        """Report that the core refused a command; False if nobody waits for it."""
+        """Report that the core rejected a command; return False if no caller is waiting."""
         operation = self._pending.pop(number, None) if number is not None else None
         if operation is None:
             return False
@@ -77,7 +76,7 @@ class Operations:
         return True
 
     def stop(self) -> None:
-        """The core has stopped: callers that still wait cannot know the outcome."""
+        """Fail all pending operations as indeterminate, because the core has stopped."""
         for operation in self._pending.values():
             error = OperationError(
                 "the agent stopped before the outcome was known", may_have_happened=True

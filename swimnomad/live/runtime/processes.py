@@ -1,4 +1,4 @@
-"""Processes of our own: known by PID and start time, so that no other process is ever signalled."""
+"""Child processes, identified by PID and start time so that a reused PID is never signalled."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ _POLL = 0.02
 
 
 class ProcessMark(Value, frozen=True):
-    """One process and no other: its number may be given to another one, but not with this start."""
+    """A unique process identity: PIDs are reused, but not with the same start time."""
 
     pid: int
     start: str
 
 
 def mark_of(pid: int) -> ProcessMark | None:
-    """The mark of a running process; None if there is none of that number (or only its corpse)."""
+    """Return the identity of a running process, or None if it is gone or a zombie."""
     try:
-        # The command's name, in parentheses, may hold anything; the rest follows the last one.
+        # The command name in parentheses can contain anything, so split at the last one.
         fields = Path(f"/proc/{pid}/stat").read_text(encoding="ascii", errors="replace")
     except ProcessLookupError:
         return None
@@ -56,9 +56,9 @@ class OwnProcess:
 
     @classmethod
     def spawn(cls, command: list[str], output: Path) -> OwnProcess:
-        """Start a program in a session of its own, its output appended to a file.
+        """Start a program in a new session, appending its output to a file.
 
-        A session of its own: Ctrl-C in a terminal reaches us alone, and we decide what follows.
+        The new session keeps Ctrl-C from reaching the child directly.
 
         Raises:
             OperationError: If it cannot be started.
@@ -76,12 +76,12 @@ class OwnProcess:
             raise OperationError(
                 f"cannot start {command[0]}: {error}", may_have_happened=False
             ) from None
-        # Until we wait for it the number stays taken, even if it has ended already.
+        # The PID stays reserved until we reap the child, even if it has already exited.
         return cls(mark_of(child.pid) or ProcessMark(child.pid, "ended"), child)
 
     @property
     def is_running(self) -> bool:
-        """Whether it has not ended; a paused one is running."""
+        """Whether the process still exists, paused or not."""
         if self._child is not None:
             return self._child.poll() is None
         return mark_of(self.mark.pid) == self.mark
@@ -92,7 +92,7 @@ class OwnProcess:
         return None if self._child is None else self._child.poll()
 
     def signal(self, number: signal.Signals) -> bool:
-        """Send a signal; False if the process has ended."""
+        """Send a signal; return False if the process has exited."""
         if not self.is_running:
             return False
         try:
@@ -102,7 +102,7 @@ class OwnProcess:
         return True
 
     async def wait(self, seconds: float) -> bool:
-        """Wait for its end for at most so long; whether it came."""
+        """Wait up to `seconds` for the process to exit, and return whether it did."""
         deadline = trio.current_time() + seconds
         while self.is_running:
             if trio.current_time() >= deadline:
@@ -111,13 +111,13 @@ class OwnProcess:
         return True
 
     async def end(self, seconds: float) -> None:
-        """End it: politely, then after `seconds` by force. A paused process is resumed for it."""
+        """Send SIGTERM, resuming the process if paused, and SIGKILL after `seconds`."""
         self.signal(signal.SIGTERM)
         self.signal(signal.SIGCONT)
         if not await self.wait(seconds):
             await self.kill()
 
     async def kill(self) -> None:
-        """End it by force and wait until it is gone."""
+        """Send SIGKILL and wait for the process to exit."""
         self.signal(signal.SIGKILL)
         await self.wait(10.0)

@@ -1,7 +1,7 @@
-"""The output of a program, written without waiting for its reader.
+"""Non-blocking standard output.
 
-A terminal that was stopped with Ctrl-S, a pager, or a log collector that hangs would block an agent
-in the middle of a line, and the other agents would consider it failed.
+Otherwise Ctrl-S in a terminal, a pager or a hung log collector would block the agent mid-line, and
+its peers would mark it failed.
 """
 
 from __future__ import annotations
@@ -15,16 +15,13 @@ from typing import Final, TextIO
 import trio
 
 HELD_BYTES_MAX: Final = 1024 * 1024
-"""Held back for a reader that has stopped; later lines are lost, and counted."""
+"""Maximum bytes buffered for a stalled reader; further lines are dropped and counted."""
 PATIENCE: Final = 1.0
-"""Seconds that a slow reader gets at the end."""
+"""Seconds allowed for a slow reader to catch up at shutdown."""
 
 
 class StdoutWriter:
-    """A text stream that takes everything at once.
-
-    `report_loss` makes a line that says how many were lost.
-    """
+    """A text writer that never blocks; `report_loss` formats the notice about dropped lines."""
 
     def __init__(self, stream: TextIO, report_loss: Callable[[int], str]) -> None:
         self._stream = stream
@@ -33,12 +30,12 @@ class StdoutWriter:
         self._lost = 0
         self._is_held = trio.Event()
         self._descriptor: int | None = None
-        with suppress(OSError, ValueError):  # a stream in memory has none
+        with suppress(OSError, ValueError):  # an in-memory stream has no descriptor
             stream.flush()
             self._descriptor = stream.fileno()
 
     def write(self, text: str) -> None:
-        """Write whole lines, or hold them back. A reader that has gone (`| head`) is no error."""
+        """Write or buffer whole lines. A closed reader (`| head`) is not an error."""
         if self._descriptor is None:
             with suppress(OSError, ValueError):
                 self._stream.write(text)
@@ -56,22 +53,22 @@ class StdoutWriter:
             self._is_held.set()
 
     def flush(self, patience: float = 0.0) -> None:
-        """Write what is held back, as long as the reader takes some within `patience` seconds."""
+        """Write buffered output for as long as the reader makes progress within `patience`."""
         assert self._descriptor is not None
         poll = select.poll()
         poll.register(self._descriptor, select.POLLOUT)
         try:
-            # A pipe that is writable has room for so much, and no more is certain.
+            # A writable pipe is only guaranteed to accept PIPE_BUF bytes.
             while self._held and poll.poll(patience * 1000):
                 written = os.write(self._descriptor, self._held[: select.PIPE_BUF])
                 del self._held[:written]
         except BlockingIOError:
             pass
-        except OSError:  # nobody will read it
+        except OSError:  # the reader is gone
             self._held.clear()
 
     async def serve(self) -> None:
-        """Write what is held back once the reader goes on; runs until cancelled."""
+        """Flush buffered output whenever the reader resumes, until cancelled."""
         while self._descriptor is not None:
             await self._is_held.wait()
             self._is_held = trio.Event()
@@ -80,6 +77,6 @@ class StdoutWriter:
                 self.flush()
 
     def close(self) -> None:
-        """Give the reader a moment to take the rest."""
+        """Give the reader a short time to consume the remaining output."""
         if self._held:
             self.flush(PATIENCE)

@@ -1,4 +1,4 @@
-"""How the wish to stop reaches the task that runs an agent."""
+"""Passes a shutdown request to the task that runs an agent."""
 
 from __future__ import annotations
 
@@ -6,11 +6,11 @@ import trio
 
 
 class StopSwitch:
-    """Remembers the first wish to stop.
+    """A one-shot shutdown request.
 
     Attributes:
         leave: Whether to leave the pool first.
-        status: Exit status of the program if nothing goes wrong on the way.
+        status: The process's exit status if the shutdown succeeds.
     """
 
     def __init__(self) -> None:
@@ -20,15 +20,15 @@ class StopSwitch:
 
     @property
     def is_requested(self) -> bool:
-        """Whether somebody asked."""
+        """Whether a shutdown has been requested."""
         return self._requested.is_set()
 
     def request(self, *, leave: bool, status: int) -> None:
-        """Ask the agent to stop; later wishes change nothing."""
+        """Ask the agent to stop; only the first request has an effect."""
         if not self._requested.is_set():
             self.leave, self.status = leave, status
             self._requested.set()
 
     async def wait(self) -> None:
-        """Return once somebody asked."""
+        """Wait until a shutdown is requested."""
         await self._requested.wait()

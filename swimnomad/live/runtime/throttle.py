@@ -11,21 +11,20 @@ _OTHERS: Final = object()
 
 @dataclass(slots=True)
 class _Silence:
-    """A cause that was logged: not again before `until`; it came `count` times since."""
+    """A cause that is suppressed until `until`, and its occurrences since it was logged."""
 
     until: float
     count: int = 0
 
 
 class Throttle:
-    """Lets each cause through once in an interval and counts the rest.
+    """Allows each cause once per interval and counts the suppressed occurrences.
 
-    Unknown senders may make up causes, so the table is bounded: those that do not fit share one
-    entry.
+    Peers can invent causes, so the table is bounded; causes that do not fit share one entry.
 
     Args:
-        interval: Seconds of silence about a cause.
-        causes_max: Causes that have an entry of their own.
+        interval: Seconds for which a logged cause is suppressed.
+        causes_max: Maximum causes tracked individually.
     """
 
     def __init__(self, interval: float, causes_max: int) -> None:
@@ -34,14 +33,13 @@ class Throttle:
         self._silences: dict[Hashable, _Silence] = {}
 
     def __len__(self) -> int:
-        """Causes in the table."""
         return len(self._silences)
 
     def admit(self, cause: Hashable, now: float) -> int | None:
-        """Whether to log a cause now.
+        """Decide whether to log a cause now.
 
         Returns:
-            How often it came since it was last logged; None if it is not to be logged yet.
+            The number of occurrences suppressed since it was last logged, or None to suppress it.
         """
         silence = self._silences.get(cause)
         if silence is None and len(self._silences) >= self._causes_max:
@@ -57,5 +55,5 @@ class Throttle:
 
 
 def suppressed(count: int) -> str:
-    """The end of a line about a cause that came more often than it was logged."""
+    """Return the log line suffix that reports `count` suppressed occurrences, if any."""
     return f" ({count} more since the last such line)" if count else ""

@@ -1,4 +1,4 @@
-"""A core's timers under a real clock."""
+"""A core's timers on the real clock."""
 
 from __future__ import annotations
 
@@ -13,10 +13,10 @@ _SLACK = 64
 
 
 class TimerHeap:
-    """Deadlines by timer. Setting a timer again replaces it; cancelling an unknown one is fine.
+    """A heap of timer deadlines. Setting a timer again replaces it.
 
-    A replaced or cancelled entry stays in the heap and is recognised by its token when it comes
-    up; the heap is rebuilt when most of it is such leftovers, so it stays in proportion.
+    Replaced and cancelled entries stay in the heap and are skipped by their token. The heap is
+    rebuilt once most of it is stale, which bounds its size.
     """
 
     def __init__(self) -> None:
@@ -25,7 +25,6 @@ class TimerHeap:
         self._last_token = 0
 
     def __len__(self) -> int:
-        """Timers armed."""
         return len(self._tokens)
 
     def set(self, timer: Hashable, at: float) -> None:
@@ -37,16 +36,16 @@ class TimerHeap:
             self._rebuild()
 
     def cancel(self, timer: Hashable) -> None:
-        """Forget `timer`."""
+        """Cancel `timer` if it is set."""
         self._tokens.pop(timer, None)
 
     def clear(self) -> None:
-        """Forget all of them."""
+        """Cancel all timers."""
         self._heap.clear()
         self._tokens.clear()
 
     def next_deadline(self) -> float:
-        """When the next timer is due; infinity if there is none."""
+        """Return the earliest deadline, or infinity if no timer is set."""
         heap, tokens = self._heap, self._tokens
         while heap:
             at, token, timer = heap[0]
@@ -56,9 +55,9 @@ class TimerHeap:
         return math.inf
 
     def pop_due(self, now: float) -> Any | None:  # noqa: ANN401 - each core has its own timers
-        """The earliest timer that is due at `now`, disarmed; None if there is none.
+        """Remove and return the earliest timer due at `now`, or None if there is none.
 
-        Of two timers with one deadline the one that was set first comes first.
+        Timers with the same deadline are returned in the order they were set.
         """
         if self.next_deadline() > now:
             return None
@@ -75,7 +74,7 @@ class LiveTime:
     """A `ProcessTime` on trio's clock.
 
     Args:
-        hasten: Told the deadline of each timer that is set, so that nobody sleeps past it.
+        hasten: Called with each new deadline, so that the owning task does not sleep past it.
     """
 
     def __init__(self, hasten: Callable[[float], None]) -> None:
@@ -86,26 +85,24 @@ class LiveTime:
 
     @property
     def now(self) -> float:
-        """Seconds, monotonic."""
+        """The monotonic time in seconds."""
         return trio.current_time()
 
     def set_timer(self, key: Hashable, at: float, fire: Callable[[], None]) -> None:
-        """See `ProcessTime`."""
         self._actions[key] = fire
         self._timers.set(key, at)
         self._hasten(at)
 
     def cancel_timer(self, key: Hashable) -> None:
-        """See `ProcessTime`."""
         if self._actions.pop(key, None) is not None:
             self._timers.cancel(key)
 
     def set_patience(self, key: Hashable, seconds: float, fire: Callable[[], None]) -> None:
-        """See `ProcessTime`; callers are in the same process."""
+        """Set a caller's timeout, as an ordinary timer since callers share this process."""
         self.set_timer(key, trio.current_time() + seconds, fire)
 
     def fire_due(self, count_max: int) -> None:
-        """Fire the timers that are due by now, at most so many."""
+        """Fire up to `count_max` timers that are due."""
         now = trio.current_time()
         for _ in range(count_max):
             key = self._timers.pop_due(now)
@@ -114,6 +111,6 @@ class LiveTime:
             self._actions.pop(key)()
 
     def clear(self) -> None:
-        """Forget all timers."""
+        """Cancel all timers."""
         self._timers.clear()
         self._actions.clear()

@@ -1,4 +1,4 @@
-"""Files that are there whole or not at all, even if the power fails."""
+"""Atomic file writes that survive a power failure."""
 
 from __future__ import annotations
 
@@ -8,10 +8,10 @@ from pathlib import Path
 
 
 def write_whole(path: Path, data: bytes, mode: int = 0o600) -> None:
-    """Write a file, or replace it, by way of a draft beside it.
+    """Atomically write or replace a file, using a temporary file in the same directory.
 
     Raises:
-        OSError: It cannot be written; what was there still is.
+        OSError: If it cannot be written; the previous contents are kept.
     """
     draft = path.with_name(f"{path.name}.{os.getpid()}.tmp")
     try:
@@ -29,8 +29,8 @@ def write_whole(path: Path, data: bytes, mode: int = 0o600) -> None:
 
 
 def _sync_names(directory: Path) -> None:
-    """Make a new name last, too: a server that lost its identifier would be another one."""
-    with suppress(OSError):  # not every file system can
+    """Sync a directory so that a rename is durable; a server must never lose its node ID."""
+    with suppress(OSError):  # not supported by every file system
         descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
         try:
             os.fsync(descriptor)

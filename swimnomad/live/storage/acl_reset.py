@@ -1,8 +1,8 @@
-"""The file with which an operator who has lost the first management token makes a second one.
+"""The ACL bootstrap reset file, for an operator who has lost the initial management token.
 
-`PUT /v1/acl/bootstrap` is refused once it was done, and names a reset index. An operator who writes
-that number into `server/acl-bootstrap-reset` in the leader's data directory can do it once more.
-The number changes with each bootstrap, so that a file that is left behind allows nothing.
+A second `PUT /v1/acl/bootstrap` is rejected with a reset index. Writing that number to
+`server/acl-bootstrap-reset` in the leader's data directory allows one more bootstrap. The index
+changes with each bootstrap, so a leftover file is harmless.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _INDEX_MAX = 2**64 - 1
 
 
 def reset_index(config: AgentConfig, write_log: Callable[..., None]) -> int:
-    """The number in the file; 0 if there is none."""
+    """Return the index in the reset file, or 0 if the file is missing or invalid."""
     if not config.durable_dir:
         return 0
     path = Path(config.durable_dir) / "server" / RESET_FILE
@@ -35,7 +35,7 @@ def reset_index(config: AgentConfig, write_log: Callable[..., None]) -> int:
         return 0
     found = re.match(r"\s*\+?([0-9]{1,20})(?![0-9])", text)
     if found is None or int(found[1]) > _INDEX_MAX:
-        problem = "found no number; allowed is the reset index that the refusal names"
+        problem = "expected the reset index from the bootstrap error, got no number"
         write_log(
             Level.ERROR, "nomad.acl", "failed to parse bootstrap file", path=path, error=problem
         )

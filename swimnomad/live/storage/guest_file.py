@@ -1,7 +1,7 @@
-"""The file `server/guest`: there as long as a server is a guest of real Nomad servers.
+"""The `server/guest` marker file, which exists while a server is a guest of real Nomad servers.
 
-A guest that starts again must not gossip as a server of their region before it knows whose that is
-by now, or their leader gives it a vote. They may all be down at that moment.
+A restarted guest must not advertise itself as a server of their region until it knows who owns the
+region now, or their leader would make it a voter. They might all be down when it starts.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ FILE: Final = "guest"
 
 
 class GuestFile:
-    """The file of a server; without a data directory nothing is kept.
+    """A server's guest marker; nothing is stored without a data directory.
 
     Args:
-        data_dir: Of the agent; empty if it has none.
-        write_log: Where problems are logged.
+        data_dir: The agent's data directory, or empty if it has none.
+        write_log: Receives warnings and errors.
     """
 
     def __init__(self, data_dir: str, write_log: LogWriter) -> None:
@@ -34,16 +34,16 @@ class GuestFile:
         return self.path is not None and self.path.exists()
 
     def warn(self, region: str) -> None:
-        """Say that only the file still speaks for its being a guest."""
+        """Warn that the marker file is the only remaining evidence that this server is a guest."""
         text = (
             f"region {region} belonged to servers of HashiCorp's Nomad when this server last ran, "
-            "and nobody says whose it is now. If they are gone for good, stop this server, delete "
-            "this file, and start it again"
+            "and its current owner is unknown. If those servers are gone for good, stop this "
+            "server, delete this file, and start it again"
         )
         self._write_log(Level.WARN, "nomad", text, file=str(self.path))
 
     def keep(self, region: str) -> None:
-        """Note that this server is a guest in a region, or with an empty one that it is none."""
+        """Record that this server is a guest in `region`, or clear the marker if it is empty."""
         if self.path is None or self.exists == bool(region):
             return
         try:
@@ -52,7 +52,7 @@ class GuestFile:
             else:
                 self.path.unlink(missing_ok=True)
         except OSError as error:
-            text = "cannot note whose region this is"
+            text = "failed to update the guest marker file"
             self._write_log(
                 Level.ERROR, "nomad", text, file=str(self.path), error=error_text(error)
             )

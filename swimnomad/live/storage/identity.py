@@ -1,4 +1,4 @@
-"""What an agent keeps between runs: the identifiers of a server and of a client, gossip keys.
+"""An agent's persistent identity: server and client IDs, and gossip keys.
 
 Source: nomad v1.0.4, command/agent/agent.go, setupNodeID; client/client.go, nodeID;
 command/agent/keyring.go.
@@ -29,10 +29,10 @@ _KEYS_MAX = 1024
 
 
 def node_id(config: AgentConfig) -> str:
-    """The server's UUID, made on the first start; a new one each time without a data directory.
+    """Return the server's UUID, generated on first start (every start without a data directory).
 
     Raises:
-        UsageError: If the directory cannot be used or the file holds no UUID.
+        UsageError: If the directory is unusable or the file does not contain a UUID.
     """
     if not config.durable_dir:
         return str(uuid.uuid4())
@@ -40,10 +40,10 @@ def node_id(config: AgentConfig) -> str:
 
 
 def client_ids(config: AgentConfig) -> tuple[str, str]:
-    """Identifier and secret of the client's node, kept as `node_id` keeps that of a server.
+    """Return the client node's ID and secret, generating and storing them on first start.
 
     Raises:
-        UsageError: If the directory cannot be used or a file holds no UUID.
+        UsageError: If the directory is unusable or a file does not contain a UUID.
     """
     if not config.durable_dir:
         return str(uuid.uuid4()), str(uuid.uuid4())
@@ -52,13 +52,13 @@ def client_ids(config: AgentConfig) -> tuple[str, str]:
 
 
 def hold_client_dir(config: AgentConfig) -> Callable[[], None]:
-    """Keep other agents from being the same node as long as this one runs.
+    """Lock the client directory, so that no other agent can run as the same node.
 
     Returns:
-        What lets go of the directory.
+        A function that releases the lock.
 
     Raises:
-        UsageError: Another agent runs in it.
+        UsageError: If another agent is using the directory.
     """
     if not config.durable_dir:
         return lambda: None
@@ -78,19 +78,19 @@ def hold_client_dir(config: AgentConfig) -> Callable[[], None]:
 
 
 def keyring_path(config: AgentConfig) -> Path | None:
-    """Where the ring is kept; None without a data directory."""
+    """Return the path of the keyring file, or None without a data directory."""
     return _server_dir(config) / "serf.keyring" if config.durable_dir else None
 
 
 def snapshot_path(config: AgentConfig) -> Path | None:
-    """Where the snapshot of the gossip pool is kept; None without a data directory."""
+    """Return the path of the Serf snapshot, or None without a data directory."""
     if not config.durable_dir:
         return None
     return _made_dir(_server_dir(config) / "serf", 0o755) / "snapshot"
 
 
 def load_keyring(config: AgentConfig, log: LogWriter) -> Keyring | None:
-    """The ring kept in the data directory, else one of `server.encrypt`, which is then kept.
+    """Load the stored keyring, or create and store one from `server.encrypt`.
 
     Returns:
         None if encryption is off.
@@ -107,16 +107,16 @@ def load_keyring(config: AgentConfig, log: LogWriter) -> Keyring | None:
         return None
     ring = _ring_of([config.server.encrypt])
     if path is not None:
-        # One line on the first start, as Nomad writes it; Serf indents what it changes.
+        # Nomad writes the initial file on one line; Serf indents it on later changes.
         _write_private(path, _keys_text(ring.keys).decode())
     return ring
 
 
 def keep_keys(path: Path, keys: Sequence[bytes]) -> str:
-    """Write changed keys as Serf does, a line each, the primary first; mode 0600.
+    """Write the keyring as Serf does: one key per line, primary first, with mode 0600.
 
     Returns:
-        What went wrong; empty if nothing.
+        An error message, or an empty string on success.
     """
     try:
         _write_private(path, msgspec.json.format(_keys_text(keys), indent=2).decode())
@@ -135,7 +135,7 @@ def _read_keyring(path: Path) -> Keyring:
     except (OSError, msgspec.DecodeError) as error:
         raise UsageError(f"cannot read the keyring {path}: {error}") from None
     if not 0 < len(texts) <= _KEYS_MAX:
-        raise UsageError(f"the keyring {path} must hold 1 to {_KEYS_MAX} keys, not {len(texts)}")
+        raise UsageError(f"the keyring {path} must hold 1 to {_KEYS_MAX} keys, got {len(texts)}")
     return _ring_of(texts)
 
 
@@ -150,7 +150,7 @@ def _ring_of(texts: list[str]) -> Keyring:
 
 
 def _kept_uuid(path: Path, mode: int) -> str:
-    """The UUID in a file; a new one, written there, if there is no such file."""
+    """Read the UUID in a file, first creating the file with a new UUID if it is missing."""
     try:
         text = path.read_text(encoding="ascii").strip()
     except FileNotFoundError:
@@ -158,12 +158,12 @@ def _kept_uuid(path: Path, mode: int) -> str:
         _write_private(path, text, mode)
         return text
     except (OSError, UnicodeDecodeError) as error:
-        raise UsageError(f"cannot read the node identifier in {path}: {error}") from None
+        raise UsageError(f"cannot read the node ID in {path}: {error}") from None
     try:
         return str(uuid.UUID(text))
     except ValueError:
         shown = "something else" if path.name == "secret-id" else repr(text[:60])
-        raise UsageError(f"{path} must hold a UUID, not {shown}") from None
+        raise UsageError(f"{path} must hold a UUID, got {shown}") from None
 
 
 def _server_dir(config: AgentConfig) -> Path:

@@ -1,7 +1,7 @@
-"""The file `remembered`: what a server knows of the others' logs, see `raft.memory`.
+"""The `remembered` file, in which a server records the progress of its peers' logs.
 
-It is written often and never synchronised, since older marks only say less. A file that is damaged
-says nothing. The first line is the checksum of the rest.
+It is written often and never synced, because stale marks are still correct, only less informative.
+A corrupt file is ignored. The first line is a checksum of the rest. See `raft.memory`.
 """
 
 from __future__ import annotations
@@ -20,10 +20,10 @@ BYTES_MAX: Final = 1024 * 1024
 
 
 def write_marks(directory: Path, marks: tuple[Mark, ...]) -> None:
-    """Keep marks in place of those before.
+    """Replace the stored marks.
 
     Raises:
-        OSError: That is not possible.
+        OSError: If the file cannot be written.
     """
     body = msgspec.json.encode([(mark.server, mark.index, mark.term) for mark in marks])
     draft = directory / f"{FILE}.new"
@@ -34,22 +34,22 @@ def write_marks(directory: Path, marks: tuple[Mark, ...]) -> None:
 
 
 def forget_marks(directory: Path) -> None:
-    """Remove what was kept.
+    """Delete the stored marks.
 
     Raises:
-        OSError: That is not possible.
+        OSError: If the file cannot be removed.
     """
     (directory / FILE).unlink(missing_ok=True)
 
 
 def read_marks(directory: Path) -> tuple[Mark, ...]:
-    """The marks that were kept; none if there is no file, or none that is whole."""
+    """Return the stored marks, or none if the file is missing or corrupt."""
     try:
         with (directory / FILE).open("rb") as stream:
             checksum, _, body = stream.read(BYTES_MAX).partition(b"\n")
         if int(checksum, 16) != zlib.crc32(body):
             return ()
         found = msgspec.json.decode(body, type=list[tuple[str, int, int]])
-    except (OSError, ValueError):  # msgspec's errors among them
+    except (OSError, ValueError):  # includes msgspec's errors
         return ()
     return tuple(Mark(*mark) for mark in found)

@@ -1,11 +1,11 @@
-"""Where a server keeps what Raft must not forget: log, term, vote and snapshots.
+"""A server's durable Raft state: log, term, vote and snapshots.
 
-On disk they lie in `server/raft` of the data directory: `raft.db` (see `raft_database`, which says
-what is durable when), `snapshots` (see `raft_snapshots`) and `remembered` (see `raft_marks`).
-Without a data directory they are in memory, and a server that stops forgets them.
+It is stored under `server/raft` in the data directory: `raft.db` (`sqlite_log.py`), `snapshots`
+(`snapshots.py`) and `remembered` (`marks.py`). Without a data directory it is kept in memory and is
+lost when the server stops.
 
-Everything here may wait for the disk, so the event loop calls it in a worker thread: changes one
-call at a time, the contents of snapshots beside them.
+All methods can block on the disk, so they are called from worker threads: log changes one at a
+time, and snapshot data concurrently with them.
 """
 
 from __future__ import annotations
@@ -26,44 +26,44 @@ from swimnomad.protocol.raft.stored import Stored
 
 
 class Draft(Protocol):
-    """Contents of a snapshot, put aside."""
+    """A snapshot that is being written and has not been committed yet."""
 
     size: int
 
     def write(self, data: bytes) -> None:
-        """Add bytes; ignored once the draft was thrown away.
+        """Append data; ignored once the draft has been discarded.
 
         Raises:
-            OSError: They cannot be kept.
+            OSError: If the data cannot be stored.
         """
         ...
 
     def discard(self) -> None:
-        """Throw the contents away."""
+        """Discard the draft."""
         ...
 
 
 class DiskStore:
-    """A store in a directory. Methods other than `load` and `close` raise OSError if they fail."""
+    """Raft storage in a directory. Methods other than `load` and `close` raise OSError."""
 
     is_instant = False
-    """Whether nothing here ever waits."""
+    """Whether the methods never block."""
 
     def __init__(self, directory: Path) -> None:
-        """Open what is there, or begin anew.
+        """Open the store, creating it if necessary.
 
         Args:
-            directory: `server/raft` of the data directory; made if it is missing.
+            directory: The `server/raft` directory.
 
         Raises:
-            UsageError: Something cannot be used; names the file and how to recover.
+            UsageError: If the store is unusable. The message names the file and the remedy.
         """
         try:
             directory.mkdir(mode=0o700, parents=True, exist_ok=True)
         except OSError as error:
             raise UsageError(f"cannot create the Raft directory {directory}: {error}") from None
         self._directory = directory
-        self._database = RaftDatabase(directory)  # locked from here on, the snapshots with it
+        self._database = RaftDatabase(directory)  # its lock also protects the snapshots
         try:
             self._files = SnapshotFiles(directory)
             self._newest = self._files.newest()
@@ -72,10 +72,10 @@ class DiskStore:
             raise
 
     def load(self) -> Stored:
-        """What was there when the store was opened; called once, before anything is written.
+        """Return the stored state. Call this once, before any write.
 
         Raises:
-            UsageError: Something is damaged; names the file and how to recover.
+            UsageError: If the data is corrupt. The message names the file and the remedy.
         """
         log = self._database.load()
         head = self._database.head
@@ -85,39 +85,39 @@ class DiskStore:
             stored.check()
         except UsageError as error:
             raise UsageError(
-                f"the Raft state in {self._directory} is not whole: {error}; "
+                f"the Raft state in {self._directory} is incomplete: {error}; "
                 f"{recovery(self._directory)}"
             ) from None
         return stored
 
     def write(self, changes: Sequence[Change]) -> None:
-        """Make changes durable, in their order: all of them or none."""
+        """Apply changes atomically, in order, and make them durable."""
         self._database.write(changes)
 
     def remember(self, marks: tuple[Mark, ...]) -> None:
-        """Keep what is known of the other servers; it need not be durable."""
+        """Store the marks about other servers, without syncing."""
         write_marks(self._directory, marks)
 
     def draft(self) -> Draft:
-        """A place to put a snapshot's contents."""
+        """Create a draft for a new snapshot."""
         return self._files.draft()
 
     def keep(self, draft: Draft, snapshot: Snapshot) -> None:
-        """Make a draft durable as the newest snapshot; `snapshot.size` must be its size."""
-        self._files.keep(draft, snapshot)  # type: ignore[arg-type]  # one of ours
+        """Commit a draft as the latest snapshot; its size must equal `snapshot.size`."""
+        self._files.keep(draft, snapshot)  # type: ignore[arg-type]  # always from `draft`
 
     def open_contents(self, snapshot: Snapshot) -> BinaryIO:
-        """A file whose first `snapshot.size` bytes are the contents."""
+        """Open a snapshot's file, whose first `snapshot.size` bytes are its data."""
         return self._files.open_contents(snapshot)
 
     def close(self) -> None:
-        """Let go of everything."""
+        """Close all files and release the lock."""
         self._files.close()
         self._database.close()
 
 
 class _MemoryDraft:
-    """Contents in memory."""
+    """A snapshot draft held in memory."""
 
     def __init__(self) -> None:
         self._data: bytearray | None = bytearray()
@@ -133,12 +133,12 @@ class _MemoryDraft:
 
     def contents(self) -> bytes:
         if self._data is None:
-            raise OSError("the draft was thrown away")
+            raise OSError("the snapshot draft was discarded")
         return bytes(self._data)
 
 
 class MemoryStore:
-    """A store that forgets everything; the log itself is the node's."""
+    """A non-durable `DiskStore` replacement; the node itself holds the log."""
 
     is_instant = True
 
@@ -146,49 +146,45 @@ class MemoryStore:
         self._newest: tuple[Snapshot, bytes] | None = None
 
     def load(self) -> Stored:
-        """See `DiskStore`."""
         return Stored()
 
     def write(self, changes: Sequence[Change]) -> None:
-        """See `DiskStore`."""
+        """Do nothing."""
 
     def remember(self, marks: tuple[Mark, ...]) -> None:
-        """See `DiskStore`."""
+        """Do nothing."""
 
     def draft(self) -> Draft:
-        """See `DiskStore`."""
         return _MemoryDraft()
 
     def keep(self, draft: Draft, snapshot: Snapshot) -> None:
-        """See `DiskStore`."""
         assert isinstance(draft, _MemoryDraft)
         contents = draft.contents()
         if len(contents) != snapshot.size:
-            raise OSError(f"a snapshot of {len(contents)} bytes, described as {snapshot.size}")
+            raise OSError(f"expected a snapshot of {snapshot.size} bytes, got {len(contents)}")
         self._newest = snapshot, contents
 
     def open_contents(self, snapshot: Snapshot) -> BinaryIO:
-        """See `DiskStore`."""
         if self._newest is None or self._newest[0] != snapshot:
             raise OSError(f"the snapshot at {snapshot.last_index} is not kept any more")
         return io.BytesIO(self._newest[1])
 
     def close(self) -> None:
-        """See `DiskStore`."""
+        """Do nothing."""
 
 
 RaftStore = DiskStore | MemoryStore
 
 
 def raft_directory(data_dir: str) -> Path:
-    """Where a server with this data directory keeps what belongs to Raft."""
+    """Return the Raft directory within a data directory."""
     return Path(data_dir) / "server" / "raft"
 
 
 def open_store(data_dir: str) -> RaftStore:
-    """The store of a server: on disk if it has a data directory.
+    """Open a server's Raft store: on disk if it has a data directory, else in memory.
 
     Raises:
-        UsageError: Something on disk cannot be used; names the file and how to recover.
+        UsageError: If the store is unusable. The message names the file and the remedy.
     """
     return DiskStore(raft_directory(data_dir)) if data_dir else MemoryStore()

@@ -1,17 +1,15 @@
-"""Recovery from a lost quorum by hand: `peers.json` says which servers take part from now on.
+"""Manual recovery from a lost quorum, with the new peer set given in `peers.json`.
 
-When a majority of a region's servers is gone for good, nobody can write, not even that they are
-gone. The operator stops the servers that are left, puts the same `peers.json` beside the Raft log
-of each, and starts them again. The file is read once and removed.
+If a majority of a region's servers is permanently lost, no write can commit, not even their removal.
+The operator stops the remaining servers, puts the same `peers.json` next to each one's Raft log and
+restarts them. The file is read once and then deleted.
 
-Nomad makes a snapshot of everything in the log, which counts as committed from then on. Here the
-configurations in log and snapshot are replaced in place and nothing else changes: the servers that
-are left hold an ordinary election, the one with the newest log wins it, and what was acknowledged
-is in that log if any of them has it. Entries that only some of them hold are settled by Raft, not
-by the order in which the servers start.
+Nomad snapshots the whole log, which makes every entry count as committed. Here only the
+configurations in the log and snapshot are replaced. The remaining servers hold a normal election,
+and the one with the newest log wins, so an acknowledged write survives if any of them has it. Raft,
+not the start order, decides the fate of entries that only some of them have.
 
-All steps lead to the same end if they are repeated, so a crash on the way costs nothing: the file
-is removed last.
+Every step is idempotent and the file is deleted last, so a crash during recovery is harmless.
 
 Source: nomad v1.0.4, nomad/server.go, setupRaft; hashicorp/raft v1.1.3, peersjson.go.
 """
@@ -52,33 +50,33 @@ RECORDS: Final = (
     ' "non_voter": false}]'
 )
 INFO_TEXT: Final = f"""\
-How to recover a region that has lost the majority of its servers for good
+Recovering a region that has permanently lost a majority of its servers
 
-While things go well there is no file peers.json in this directory. It is for the case that no
-leader can be elected any more because too many servers will never come back:
+Normally there is no peers.json file in this directory. Use one only if no leader can be elected
+because too many servers will never come back:
 
-1. Stop all servers of the region that are left.
-2. Put the same peers.json into this directory of each. It lists the servers that are left, with
-   their RPC addresses, and nobody else.
-3. Start them again. Each reads the file, takes the list for the servers of the region, and removes
-   the file. Then they elect a leader, and new servers may join.
+1. Stop all remaining servers in the region.
+2. Put the same peers.json in this directory on each of them. It must list exactly the remaining
+   servers, with their RPC addresses.
+3. Restart them. Each server adopts the list as its Raft configuration and deletes the file. They
+   then elect a leader, and new servers can join.
 
 With raft_protocol 2 or less, which is the default, peers.json is an array of addresses:
 
 {ADDRESSES}
 
-With raft_protocol 3 it is an array of records. The id is what the file server/node-id of the data
-directory holds; non_voter may be left out:
+With raft_protocol 3 it is an array of objects. The id is in the file server/node-id in the data
+directory; non_voter is optional:
 
 {RECORDS}
 
-The servers that are not listed must not be started again with their old data. A peers.json that is
-found where this text is missing is older than the server's first start: it is removed unread.
+Never restart an unlisted server with its old data. If this file is missing, any peers.json predates
+the server's first start and is deleted without being read.
 """
 
 
 class _Record(Value, frozen=True):
-    """A server as it is listed with protocol 3."""
+    """A `peers.json` entry in the protocol 3 format."""
 
     id: str
     address: str
@@ -86,17 +84,16 @@ class _Record(Value, frozen=True):
 
 
 def recover_peers(directory: Path, config: RaftConfig, protocol: int, write_log: LogWriter) -> None:
-    """Do what a `peers.json` asks for, if there is one, before Raft is started.
+    """Apply `peers.json` if it exists. Call this before starting Raft.
 
     Args:
-        directory: `server/raft` of the data directory; made if it is missing.
-        config: Of this server's node.
-        protocol: Version of Raft's protocol, which says how the file is written.
-        write_log: Where log lines go.
+        directory: The `server/raft` directory, created if necessary.
+        config: This server's Raft configuration.
+        protocol: The Raft protocol version, which determines the file format.
+        write_log: Receives log lines.
 
     Raises:
-        UsageError: The file cannot be followed, or the state beside it cannot be used. Nothing has
-            changed, and the file is there still.
+        UsageError: If the file or the Raft state is unusable. Nothing is changed or deleted.
     """
     peers = directory / PEERS
     if _is_first_start(directory):
@@ -110,7 +107,7 @@ def recover_peers(directory: Path, config: RaftConfig, protocol: int, write_log:
     try:
         configuration = read_peers(peers, protocol, config.servers_max)
         _replace_configurations(directory, configuration)
-        # What is gone with the others is given up. A server that had it would never stand.
+        # Entries lost with the other servers are written off; stale marks would block elections.
         forget_marks(directory)
         peers.unlink()
         sync_directory(directory)
@@ -124,7 +121,7 @@ def recover_peers(directory: Path, config: RaftConfig, protocol: int, write_log:
 
 
 def _is_first_start(directory: Path) -> bool:
-    """Whether nothing has explained `peers.json` yet; then it is explained now."""
+    """Create `peers.info` if it is missing, and return whether it was missing."""
     info = directory / INFO
     try:
         if info.exists():
@@ -137,11 +134,11 @@ def _is_first_start(directory: Path) -> bool:
 
 
 def read_peers(path: Path, protocol: int, servers_max: int) -> Configuration:
-    """The servers that a `peers.json` lists.
+    """Parse `peers.json` into a Raft configuration.
 
     Raises:
-        UsageError: It lists none that could take part; says what is wrong and what is allowed.
-        OSError: It cannot be read.
+        UsageError: If the file is invalid. The message shows the expected format.
+        OSError: If the file cannot be read.
     """
     by_uuid = protocol >= UUID_PROTOCOL
     try:
@@ -159,7 +156,7 @@ def read_peers(path: Path, protocol: int, servers_max: int) -> Configuration:
     except (UsageError, DialFailed, msgspec.DecodeError) as error:
         raise UsageError(
             f"recovery failed to parse {PEERS}: {path}: {error}; with raft_protocol {protocol} it"
-            f" must be like {RECORDS if by_uuid else ADDRESSES}"
+            f" must look like {RECORDS if by_uuid else ADDRESSES}"
         ) from None
     return configuration
 
@@ -176,7 +173,7 @@ def _records(data: bytes) -> list[Server]:
 
 
 def _replace_configurations(directory: Path, configuration: Configuration) -> None:
-    """Let log and snapshot say that these servers take part, and did so always."""
+    """Replace every configuration in the log and the snapshot with `configuration`."""
     store = DiskStore(directory)
     try:
         stored = store.load()
@@ -202,7 +199,7 @@ def _replace_configurations(directory: Path, configuration: Configuration) -> No
 
 
 def _from_first_configuration(log: RaftLog) -> Sequence[LogEntry]:
-    """The end of the log, from its first configuration on; nothing if it has none."""
+    """Return the log entries from the first configuration onwards, if there is one."""
     held = log.last_index - log.first_index + 1
     entries = log.entries(log.first_index, held) if held else ()
     for place, entry in enumerate(entries):

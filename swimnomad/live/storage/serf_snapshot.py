@@ -1,8 +1,8 @@
-"""The file in which a server keeps what it knows of the gossip pool, for its next start.
+"""The Serf snapshot file, from which a restarted server rejoins the gossip pool.
 
-It is written by threads: a disk that is slow, full or gone costs records, and never holds up the
-node. Only a leave waits until its line is written, and not for long: a node that was made to leave
-must not rejoin because it was killed before it had finished.
+It is written in worker threads, so a slow, full or missing disk loses records but never blocks the
+node. Only a leave briefly waits for its write: a node that left must not rejoin just because it was
+killed before it had finished.
 
 Source: serf v0.9.5, serf/snapshot.go.
 """
@@ -33,36 +33,36 @@ from swimnomad.protocol.serf.snapshot import LEAVE, PoolSnapshot
 from swimnomad.protocol.swim.effects import Event
 
 WRITE_INTERVAL: Final = 0.5
-"""Seconds from one write to the next."""
+"""Seconds between writes."""
 JOIN_INTERVAL: Final = 0.05
-"""The same if a member has joined: a server that is killed a moment later would not find it."""
+"""Seconds between writes after a join, so that a server killed soon after can still rejoin."""
 REPAIR_INTERVAL: Final = 30.0
-"""Seconds until the next attempt after one that failed."""
+"""Seconds before retrying a failed write."""
 END_MAX: Final = 0.25
-"""Seconds that the last write may take."""
+"""Seconds allowed for the final write at shutdown."""
 LEAVE_MAX: Final = 1.0
-"""Seconds that a leave waits for its line to be on the disk."""
+"""Seconds that a leave waits for its record to be synced."""
 SIZE_MIN: Final = 128 * 1024
 BYTES_PER_NODE: Final = 2 * 128
-"""A file that is larger than both allow is rewritten with only the latest state of each node."""
+"""The file is compacted once it exceeds both `SIZE_MIN` and this many bytes per node."""
 
 _NEWS = (MemberEvent, UserEventReceived, QueryReceived)
 
 
 class SnapshotFile:
-    """A snapshot file, read and then kept up to date.
+    """Reads the Serf snapshot and then keeps it up to date.
 
     Args:
-        path: Of the file, which need not exist; its folder must.
-        log: Where problems are logged.
-        rejoins_after_leave: Whether a node that had left rejoins the members it knew.
+        path: The file, which need not exist; its directory must.
+        log: Receives warnings.
+        rejoins_after_leave: Whether a node that left rejoins the members it knew.
 
     Attributes:
-        note_write: Called for each write, with the name that Serf's metrics have for it
-            (`appendLine`, `compact`), and how many seconds it took.
+        note_write: Called after each write with its Serf metric name (`appendLine` or `compact`)
+            and its duration in seconds.
 
     Raises:
-        UsageError: There is a file, and it cannot be read.
+        UsageError: If the file exists but cannot be read.
     """
 
     def __init__(self, path: Path, log: LogWriter, *, rejoins_after_leave: bool) -> None:
@@ -74,7 +74,7 @@ class SnapshotFile:
         self._leaves = False
         self._has_left = False
         self._turn = trio.Lock()
-        # A write that was given up goes on in its thread, and the next one waits for it.
+        # An abandoned write keeps running in its thread, and the next one must wait for it.
         self._thread = trio.CapacityLimiter(1)
         self._has_news, self._has_joined = trio.Event(), trio.Event()
         try:
@@ -84,18 +84,18 @@ class SnapshotFile:
         self._size = len(data)
         self._is_whole = not data or data.endswith(b"\n")
         text = data.decode("utf-8", "surrogateescape")
-        nonsense = self._pool.read(text, rejoins_after_leave=rejoins_after_leave)
-        if nonsense:
-            first = ascii(nonsense[0][:100])
-            self._tell("lines of the snapshot make no sense", count=len(nonsense), first=first)
+        invalid = self._pool.read(text, rejoins_after_leave=rejoins_after_leave)
+        if invalid:
+            first = ascii(invalid[0][:100])
+            self._warn("ignoring invalid lines in the snapshot", count=len(invalid), first=first)
 
     @property
     def rejoin(self) -> Rejoin:
-        """What the node is to go on with."""
+        """The input that restores the node's previous members and clocks."""
         return self._pool.rejoin()
 
     def note(self, event: Event) -> None:
-        """Perhaps there is something to write; a listener for the hub of the node."""
+        """Schedule a write if the event affects the snapshot. This is a hub listener."""
         if isinstance(event, _NEWS):
             self._has_news.set()
         if isinstance(event, MemberJoined):
@@ -105,7 +105,7 @@ class SnapshotFile:
         """Keep the file up to date with what `serf` knows, until cancelled."""
         try:
             while True:
-                # Clocks also move without an event, as with the intents of others.
+                # Clocks can also advance without an event, for example on other nodes' intents.
                 with trio.move_on_after(WRITE_INTERVAL):
                     await self._has_news.wait()
                 if self._has_news.is_set() or not self._is_whole or self._is_behind(serf):
@@ -125,26 +125,26 @@ class SnapshotFile:
             await self._has_joined.wait()
 
     async def leave(self, serf: SerfNode) -> None:
-        """Record that the node leaves, before anybody hears of it.
+        """Record the node's leave before it is broadcast.
 
-        On return the line is on the disk, or the log says that it is not.
+        On return, either the record is on disk or a warning has been logged.
         """
         self._leaves = True
         with trio.move_on_after(LEAVE_MAX) as waiting:
             await self._write_news(serf, is_synced=True)
         if waiting.cancelled_caught:
             error = f"the disk took longer than {LEAVE_MAX:g} s"
-            self._tell("the leave may be missing in the snapshot", error=error)
+            self._warn("the leave may be missing from the snapshot", error=error)
 
     def _is_behind(self, serf: SerfNode) -> bool:
-        """Whether a clock has moved on since the last write."""
+        """Return whether a Lamport clock has advanced since the last write."""
         ltimes = serf.ltimes
         if self._has_left:
             return ltimes.member > self._pool.ltimes.member
         return any(new > old for new, old in zip(ltimes, self._pool.ltimes, strict=True))
 
     async def _write_news(self, serf: SerfNode, *, is_synced: bool = False) -> None:
-        """Write what has changed, or everything if the file is damaged or too large."""
+        """Append the changes, or rewrite the file if it is damaged or too large."""
         async with self._turn:
             text = self._news(serf)
             if not text and self._is_whole:
@@ -160,8 +160,8 @@ class SnapshotFile:
                 await self._write("compact", partial(write_whole, self._path, data, 0o644))
 
     def _news(self, serf: SerfNode) -> str:
-        """The lines that the file lacks."""
-        if self._has_left:  # What it sees and hears now is worth nothing any more.
+        """Return the lines that have not been written yet."""
+        if self._has_left:  # After a leave, only the member clock still matters.
             return self._pool.update((), Ltimes(serf.ltimes.member))
         text = self._pool.update(serf.members.values(), serf.ltimes)
         if self._leaves:
@@ -172,17 +172,17 @@ class SnapshotFile:
         return text
 
     async def _write(self, what: str, write: Callable[[], None]) -> None:
-        self._is_whole = False  # until the end of the write is known
+        self._is_whole = False  # until the write is known to have completed
         began = trio.current_time()
         try:
             await trio.to_thread.run_sync(write, abandon_on_cancel=True, limiter=self._thread)
             self._is_whole = True
         except OSError as error:
-            self._tell("the snapshot cannot be written", error=error_text(error))
+            self._warn("the snapshot cannot be written", error=error_text(error))
         if self.note_write is not None:
             self.note_write(what, trio.current_time() - began)
 
-    def _tell(self, text: str, **details: object) -> None:
+    def _warn(self, text: str, **details: object) -> None:
         self._log(Level.WARN, "nomad", f"serf: {text}", file=str(self._path), **details)
 
 

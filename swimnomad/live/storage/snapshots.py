@@ -1,8 +1,8 @@
-"""Snapshots of the state machine as files: the contents, then what describes and protects them.
+"""Raft snapshot files: the state machine's data followed by metadata and a checksum.
 
-A file is written under another name, synchronised, given its own, and the directory synchronised:
-what has its name is whole. Behind the contents stand a description (JSON), a checksum of both, and
-the sizes; all of it is checked when a server starts. The two newest are kept.
+A file is written under a temporary name, synced and renamed, and then the directory is synced, so a
+file with its final name is always complete. The trailer has a JSON description, a checksum of data
+and description, and their sizes; all are verified at startup. The two newest snapshots are kept.
 """
 
 from __future__ import annotations
@@ -44,13 +44,13 @@ class _Description(Value, frozen=True):
 
 
 class SnapshotDraft:
-    """Contents put aside: kept as a snapshot later, or thrown away. Not for two threads at once."""
+    """A snapshot file being written, to be committed or discarded. Not thread-safe."""
 
     def __init__(self, path: Path) -> None:
-        """Begin a file.
+        """Create the temporary file.
 
         Raises:
-            OSError: It cannot be written.
+            OSError: If it cannot be created.
         """
         self._path = path
         self._file: BinaryIO | None = path.open("xb")
@@ -59,14 +59,14 @@ class SnapshotDraft:
 
     @property
     def is_open(self) -> bool:
-        """Whether it was neither kept nor thrown away."""
+        """Whether the draft has been neither committed nor discarded."""
         return self._file is not None
 
     def write(self, data: bytes) -> None:
-        """Add bytes; ignored once the draft was thrown away.
+        """Append data; ignored once the draft has been discarded.
 
         Raises:
-            OSError: They cannot be written.
+            OSError: If the data cannot be written.
         """
         for start in range(0, len(data), _SYNC_BYTES):
             if (file := self._file) is None:
@@ -80,13 +80,13 @@ class SnapshotDraft:
                 self._synced = self.size
 
     def finish(self, path: Path, snapshot: Snapshot) -> None:
-        """Describe the contents and make the file durable under its own name.
+        """Write the trailer, sync the file and rename it to `path`.
 
         Raises:
-            OSError: It cannot be written, or the contents are not as long as described.
+            OSError: If writing fails or the data does not have the declared size.
         """
         if self._file is None or self.size != snapshot.size:
-            raise OSError(f"a snapshot of {self.size} bytes where {snapshot.size} were described")
+            raise OSError(f"expected a snapshot of {snapshot.size} bytes, got {self.size}")
         description = msgspec.json.encode(
             _Description(
                 snapshot.last_index,
@@ -106,7 +106,7 @@ class SnapshotDraft:
         sync_directory(path.parent)
 
     def discard(self) -> None:
-        """Throw the contents away."""
+        """Close and delete the temporary file."""
         if self._file is not None:
             file, self._file = self._file, None
             file.close()
@@ -117,13 +117,13 @@ class SnapshotFiles:
     """The snapshots in a server's directory."""
 
     def __init__(self, directory: Path) -> None:
-        """Look at what is there.
+        """Open the snapshot directory and delete leftover drafts.
 
         Args:
-            directory: That of Raft; made already.
+            directory: The existing Raft directory.
 
         Raises:
-            UsageError: The directory cannot be used or holds something foreign.
+            UsageError: If the directory is unusable or contains unknown files.
         """
         self._raft = directory
         self._directory = directory / DIRECTORY
@@ -137,27 +137,27 @@ class SnapshotFiles:
                     path.unlink()
                 elif not _NAME.fullmatch(path.name) and not path.name.startswith("."):
                     raise UsageError(
-                        f"{path} is no snapshot of this program: move it away, or give the server"
+                        f"{path} is not a swimnomad snapshot: move it away, or give the server"
                         " another data_dir"
                     )
         except OSError as error:
             raise UsageError(f"cannot use {self._directory}: {error}") from None
 
     def newest(self) -> Snapshot | None:
-        """The newest snapshot, checked from its first byte to its last; None if there is none.
+        """Verify and return the newest snapshot, or return None if there is none.
 
         Raises:
-            UsageError: It is damaged. An older one is not taken in its place: what lies between
-                may be nowhere else.
+            UsageError: If it is corrupt. There is no fallback to an older one, because the entries
+                in between may no longer exist.
         """
         paths = self._paths()
         return self._read(paths[-1]) if paths else None
 
     def draft(self) -> SnapshotDraft:
-        """A place for contents.
+        """Create a draft for a new snapshot.
 
         Raises:
-            OSError: There is none.
+            OSError: If the file cannot be created.
         """
         name = f"{os.getpid()}-{next(self._numbers)}{_DRAFT_SUFFIX}"
         draft = SnapshotDraft(self._directory / name)
@@ -167,25 +167,25 @@ class SnapshotFiles:
         return draft
 
     def keep(self, draft: SnapshotDraft, snapshot: Snapshot) -> None:
-        """Make a draft durable as `snapshot`, and let go of those it outdates.
+        """Commit a draft as `snapshot` and delete the snapshots that are no longer needed.
 
         Raises:
-            OSError: It is not durable.
+            OSError: If it could not be made durable.
         """
         draft.finish(self._path(snapshot), snapshot)
         for path in self._paths()[:-KEPT]:
             path.unlink(missing_ok=True)
 
     def open_contents(self, snapshot: Snapshot) -> BinaryIO:
-        """A file whose first `snapshot.size` bytes are the contents.
+        """Open a snapshot's file, whose first `snapshot.size` bytes are its data.
 
         Raises:
-            OSError: It is not there any more.
+            OSError: If the snapshot has been deleted.
         """
         return self._path(snapshot).open("rb")
 
     def close(self) -> None:
-        """Throw all drafts away."""
+        """Discard all drafts."""
         for draft in self._drafts:
             draft.discard()
 
@@ -193,7 +193,7 @@ class SnapshotFiles:
         return self._directory / f"{snapshot.last_term}-{snapshot.last_index}.snapshot"
 
     def _paths(self) -> list[Path]:
-        """The files, oldest first."""
+        """Return the snapshot files, oldest first."""
         found = []
         for path in self._directory.iterdir():
             name = _NAME.fullmatch(path.name)
@@ -206,11 +206,11 @@ class SnapshotFiles:
             with path.open("rb") as file:
                 whole = os.fstat(file.fileno()).st_size
                 if whole < _TAIL.size:
-                    self._refuse(path, f"it has {whole} bytes")
+                    self._refuse(path, f"it has only {whole} bytes")
                 file.seek(-_TAIL.size, os.SEEK_END)
                 magic, length, size, digest = _TAIL.unpack(file.read())
                 if magic != _MAGIC or size + length + _TAIL.size != whole:
-                    self._refuse(path, "its end is missing or is not its end")
+                    self._refuse(path, "its trailer is missing or invalid")
                 if length > _DESCRIPTION_BYTES_MAX:
                     self._refuse(path, f"its description has {length} bytes")
                 file.seek(0)

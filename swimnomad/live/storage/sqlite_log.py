@@ -1,21 +1,19 @@
-"""A server's Raft log, term and vote in a SQLite file, with checksums, and what it promised.
+"""A server's Raft log, term and vote in a checksummed SQLite file.
 
-What is durable when. `write` makes all its changes in one transaction and returns when they have
-reached the disk: SQLite appends them to its write-ahead log and synchronises that file
-(`synchronous=FULL`) before the commit counts. So after a crash or a power cut the file holds every
-write that returned, and of one that did not, all or nothing. The write-ahead log is folded into the
-file when it has grown by 4 MiB; SQLite synchronises both around that.
+Durability. `write` applies its changes in one transaction and returns once they are on disk: SQLite
+appends them to its write-ahead log (WAL) and syncs it (`synchronous=FULL`). After a crash or power
+failure, every write that returned is present, and an interrupted one is either complete or absent.
+The WAL is checkpointed each time it has grown by 4 MiB.
 
-A write-ahead log that was cut off or damaged later looks to SQLite like one whose last writes did
-not finish: it would drop them without a word. Therefore every transaction counts up a number, and
-behind each commit that number is put into a small file, the mark, without synchronising it. The
-mark can be older than the log, never newer, however the power fails. A log that is behind its mark
-has lost what was promised to others.
+To SQLite, a WAL that was later truncated or corrupted looks like one with unfinished writes, which
+it silently drops. So each transaction increments a sequence number, and after each commit that
+number is written, without syncing, to a small *mark* file. However power fails, the mark can lag
+the log but never lead it. A log that is behind its mark has lost acknowledged writes.
 
-Every row has a checksum, and one more row says which entries there are. A file that is not ours, or
-is damaged, is not opened: a server does not start on half a log.
+Every row has a checksum, and a head row records the range of entries. A foreign or corrupt file is
+rejected, so a server never starts from a partial log.
 
-The file is created under another name and given its own when it is whole. It is locked while open.
+The file is created under a temporary name and renamed once complete. It is locked while open.
 """
 
 from __future__ import annotations
@@ -46,9 +44,9 @@ FILE: Final = "raft.db"
 MARK: Final = "raft.mark"
 APPLICATION_ID: Final = 0x53774E52
 FORMAT: Final = 1
-"""What a file has to begin with."""
+"""The format version of a newly created file."""
 FORMAT_WITH_RESTORES: Final = 2
-"""Since a restored state went through the log, whose entries earlier versions cannot read."""
+"""The format version once the log has a restore entry, which older versions cannot read."""
 CHECKPOINT_BYTES: Final = 4 * 1024 * 1024
 COMPACTION_BYTES: Final = 1024 * 1024
 """Bytes of compacted entries that one write deletes, in addition to as many as it adds. Heartbeats
@@ -80,9 +78,9 @@ _SCHEMA: Final = f"""
 
 
 class Head(NamedTuple):
-    """The row that stands for the whole: how many writes there were, and what is in the log.
+    """The head row: the write count, term, vote and range of log entries.
 
-    `first` to `last` are the entries held; none if `last` is `first` - 1.
+    The log holds entries `first` to `last`, and is empty if `last` is `first` - 1.
     """
 
     sequence: int = 0
@@ -93,15 +91,15 @@ class Head(NamedTuple):
 
     @property
     def checksum(self) -> int:
-        """Of the other columns."""
+        """The CRC-32 of the other columns."""
         return zlib.crc32(repr(tuple(self)).encode())
 
 
 def recovery(directory: Path) -> str:
-    """What to do about a log that cannot be used, as the end of a sentence."""
+    """Return the recovery advice that ends an error message about an unusable log."""
     return (
-        f"move {directory} away and start the server again, and the others send it everything"
-        " (do not put an older copy back: acknowledged writes would be lost)"
+        f"move {directory} away and restart the server, which will catch up from its peers"
+        " (do not restore an older copy: acknowledged writes would be lost)"
     )
 
 
@@ -109,14 +107,14 @@ class RaftDatabase:
     """The durable log of one server. Methods may be called from any thread, one at a time.
 
     Attributes:
-        head: What is in it.
+        head: The current head row.
     """
 
     def __init__(self, directory: Path) -> None:
-        """Open the log of a server, or make a new one.
+        """Open a server's log, creating it if necessary.
 
         Raises:
-            UsageError: The file cannot be used: foreign, damaged, in use, not readable.
+            UsageError: If the file is foreign, corrupt, in use or unreadable.
         """
         self._directory = directory
         self._path = directory / FILE
@@ -130,7 +128,7 @@ class RaftDatabase:
             mark = self._read_mark()
             if not self._path.exists():
                 if mark:
-                    self._refuse(f"it is missing, but {MARK} says that there were {mark} writes")
+                    self._refuse(f"it is missing, but {MARK} records {mark} writes")
                 self._create()
             self._check_magic()
             self._connection = self._connect()
@@ -144,8 +142,8 @@ class RaftDatabase:
                 ) from None
             if _is_about_the_disk(error):
                 raise UsageError(
-                    f"cannot use the Raft log {self._path}: {error}; the agent must be allowed to"
-                    f" write in {directory}, and there must be room"
+                    f"cannot use the Raft log {self._path}: {error}; check that {directory} is"
+                    " writable by the agent and has free space"
                 ) from None
             self._refuse(str(error))
         except OSError as error:
@@ -161,17 +159,17 @@ class RaftDatabase:
             self._refuse(str(error))
 
     def load(self) -> MemoryLog:
-        """The entries; what the last run left in the write-ahead log is folded in.
+        """Read and verify all entries, then checkpoint the previous run's write-ahead log.
 
         Raises:
-            UsageError: Something in the file is damaged.
+            UsageError: If the file is corrupt.
         """
         head = self.head
         entries: list[LogEntry] = []
         try:
-            (verdict,) = self._connected.execute("PRAGMA quick_check(1)").fetchone()
-            if verdict != "ok":
-                self._refuse(str(verdict).replace("\n", " "))
+            (result,) = self._connected.execute("PRAGMA quick_check(1)").fetchone()
+            if result != "ok":
+                self._refuse(str(result).replace("\n", " "))
             expected = head.first
             for row in self._connected.execute("SELECT * FROM log ORDER BY number"):
                 entries.append(self._entry(row, expected))
@@ -179,17 +177,17 @@ class RaftDatabase:
         except sqlite3.Error as error:
             self._refuse(str(error))
         if expected != head.last + 1:
-            self._refuse(f"it ends with entry {expected - 1}, but should with {head.last}")
-        with suppress(OSError):  # then the first write will tell
+            self._refuse(f"it ends with entry {expected - 1}, expected {head.last}")
+        with suppress(OSError):  # the first write will report the error
             self.checkpoint()
         return MemoryLog(entries, base=head.first - 1)
 
     def write(self, changes: Sequence[Change]) -> None:
-        """Make changes durable, in their order: all of them or none.
+        """Apply changes atomically, in order, and make them durable.
 
         Raises:
-            OSError: They are not durable. Nothing can be written any more: what reached the disk
-                is known only after the file was opened anew.
+            OSError: If the write fails. All later writes then fail too, because the state on disk
+                is unknown until the file is reopened.
         """
         if self._is_broken:
             raise OSError(f"an earlier write to {self._path} failed")
@@ -215,10 +213,10 @@ class RaftDatabase:
             self.checkpoint()
 
     def checkpoint(self) -> None:
-        """Fold the write-ahead log into the file.
+        """Checkpoint the write-ahead log into the main file.
 
         Raises:
-            OSError: That failed, and so will writes.
+            OSError: If that fails; all later writes then fail too.
         """
         try:
             self._connected.execute("PRAGMA wal_checkpoint(TRUNCATE)").fetchone()
@@ -228,7 +226,7 @@ class RaftDatabase:
         self._written = 0
 
     def close(self) -> None:
-        """Close the file; it may be opened again at once."""
+        """Close the file and release its lock."""
         if self._connection is not None:
             with suppress(sqlite3.Error):
                 self._connection.close()
@@ -265,10 +263,10 @@ class RaftDatabase:
             return
         if start[16:20] == _BOLT_MAGIC:
             raise UsageError(
-                f"{self._path} is a log of Nomad's own, which swimnomad cannot read: give the"
+                f"{self._path} was written by HashiCorp's Nomad and swimnomad cannot read it: give the"
                 " server another data_dir"
             )
-        self._refuse("it is no SQLite file")
+        self._refuse("it is not a SQLite file")
 
     def _connect(self) -> sqlite3.Connection:
         connection = sqlite3.connect(
@@ -305,7 +303,7 @@ class RaftDatabase:
             "SELECT sequence, term, voted_for, first, last, checksum FROM state"
         ).fetchall()
         if len(rows) != 1:
-            self._refuse(f"it has {len(rows)} heads")
+            self._refuse(f"it has {len(rows)} head rows, expected 1")
         *columns, checksum = rows[0]
         head = Head(*columns)
         if head.checksum != checksum:
@@ -313,7 +311,7 @@ class RaftDatabase:
         return head
 
     def _read_mark(self) -> int:
-        """How many writes were acknowledged at least; a mark that cannot be read says nothing."""
+        """Return a lower bound on the acknowledged writes; 0 if the mark is missing or corrupt."""
         try:
             data = (self._directory / MARK).read_bytes()
         except FileNotFoundError:
@@ -332,7 +330,7 @@ class RaftDatabase:
     def _entry(self, row: Sequence[object], expected: int) -> LogEntry:
         number, term, kind, data, checksum = row
         if number != expected:
-            self._refuse(f"entry {number} stands where {expected} belongs")
+            self._refuse(f"expected entry {expected}, got entry {number}")
         if not (isinstance(term, int) and isinstance(kind, int) and isinstance(data, bytes)):
             self._refuse(f"entry {expected} cannot be read")
         try:
@@ -347,7 +345,7 @@ class RaftDatabase:
     # --- writing ----------------------------------------------------------------------------------
 
     def _apply(self, connection: sqlite3.Connection, head: Head, change: Change) -> Head:
-        """One change within the transaction; the head after it."""
+        """Apply one change within the transaction and return the new head."""
         match change:
             case PersistTerm(term, voted_for):
                 return head._replace(term=term, voted_for=voted_for or "")
@@ -402,16 +400,16 @@ class RaftDatabase:
         )
 
     def _note(self, sequence: int) -> None:
-        """Put a number into the mark. It only helps to find damage: failing is no failure."""
+        """Write the sequence number to the mark file, ignoring errors since it is only a check."""
         data = _MARK.pack(_MARK_MAGIC, sequence, 0)[:-4]
         with suppress(OSError):
             os.pwrite(self._mark, data + zlib.crc32(data).to_bytes(4, "big"), 0)
 
 
 def _is_about_the_disk(error: sqlite3.Error) -> bool:
-    """Whether a file could not be written, which says nothing against what is in it."""
+    """Return whether an error means that the file is unwritable rather than corrupt."""
     code: int = getattr(error, "sqlite_errorcode", 0)
-    # A file that may be read only is opened, and cannot be locked.
+    # A read-only file can be opened but not locked.
     return code & 0xFF in _WRITE_ERRORS or code == sqlite3.SQLITE_IOERR_LOCK
 
 
@@ -420,7 +418,7 @@ def _checksum(number: int, term: int, kind: int, data: bytes) -> int:
 
 
 def sync_directory(directory: Path) -> None:
-    """Make names in a directory durable."""
+    """Sync a directory, making its entries durable."""
     descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
     try:
         os.fsync(descriptor)

@@ -1,4 +1,4 @@
-"""The disk of a live Raft node, which holds up nobody: worker threads wait for it."""
+"""Non-blocking storage for a live Raft node, with disk I/O in worker threads."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ PIECE_BYTES: Final = 256 * 1024
 
 
 class _Sink:
-    """Contents of a snapshot on their way to the disk. The draft is begun with the first bytes."""
+    """Writes incoming snapshot data to a draft, which is created on the first write."""
 
     def __init__(self, store: RaftStore) -> None:
         self._store = store
@@ -31,10 +31,10 @@ class _Sink:
         self._is_unwanted = False
 
     async def write(self, data: bytes) -> None:
-        """Keep the next bytes.
+        """Store the next chunk.
 
         Raises:
-            OSError: They cannot be kept.
+            OSError: If it cannot be stored.
         """
         if self._is_unwanted:
             return
@@ -52,16 +52,16 @@ class _Sink:
         self._draft.write(data)
 
     def keep(self, snapshot: Snapshot) -> None:
-        """Make the contents durable; may wait for the disk.
+        """Commit the snapshot, blocking on the disk.
 
         Raises:
-            OSError: They are not.
+            OSError: If it could not be made durable.
         """
         draft = self._store.draft() if self._draft is None else self._draft
         self._store.keep(draft, snapshot)
 
     def discard(self) -> None:
-        """They are not wanted."""
+        """Discard the data, once any write in progress has finished."""
         self._is_unwanted = True
         if not self._is_busy:
             self._drop()
@@ -72,7 +72,7 @@ class _Sink:
 
 
 async def in_thread(store: RaftStore, work: Callable[[], T]) -> T:
-    """Do work that may wait for the disk."""
+    """Run a store operation in a worker thread, unless the store never blocks."""
     if store.is_instant:
         await trio.lowlevel.checkpoint()
         return work()
@@ -82,8 +82,8 @@ async def in_thread(store: RaftStore, work: Callable[[], T]) -> T:
 class StoreWorker:
     """A `Storage` that writes to a store in the background.
 
-    Before `run_in` nothing is there to wait in the background, so everything happens at once.
-    With `compute_inline`, so does `work`: a virtual clock would not wait for its thread.
+    Until `run_in` is called, everything runs synchronously. With `compute_inline`, `work` always
+    does, because a virtual clock would not wait for its thread.
     """
 
     def __init__(self, store: RaftStore, *, compute_inline: bool = False) -> None:
@@ -95,30 +95,26 @@ class StoreWorker:
         self._computing = trio.CapacityLimiter(1)
 
     def run_in(self, nursery: trio.Nursery) -> None:
-        """Where writing goes on in the background."""
+        """Set the nursery for background writes."""
         self._nursery = nursery
 
     def write(self, changes: Sequence[Change], then: OnWritten) -> None:
-        """See `Storage`."""
         self._try(partial(self._store.write, changes), then)
 
     def keep(self, ticket: Ticket, snapshot: Snapshot, then: OnWritten) -> None:
-        """See `Storage`."""
         sink = self._sinks.pop(ticket, None) or _Sink(self._store)
         self._try(partial(sink.keep, snapshot), then)
 
     def sink(self, ticket: Ticket) -> _Sink:
-        """Where the contents go that follow a request."""
+        """Create the sink for the snapshot data that follows a request."""
         sink = self._sinks[ticket] = _Sink(self._store)
         return sink
 
     def discard(self, ticket: Ticket) -> None:
-        """See `Storage`."""
         if sink := self._sinks.pop(ticket, None):
             sink.discard()
 
     def save(self, snapshot: Snapshot, contents: bytes, then: OnWritten) -> None:
-        """See `Storage`."""
 
         def keep() -> None:
             draft = self._store.draft()
@@ -132,15 +128,14 @@ class StoreWorker:
         self._try(keep, then)
 
     def contents(self, snapshot: Snapshot) -> bytes:
-        """See `Storage`."""
         with self._store.open_contents(snapshot) as file:
             return file.read(snapshot.size)
 
     async def pieces(self, snapshot: Snapshot) -> AsyncGenerator[bytes, None]:
-        """The contents of a snapshot for another server.
+        """Yield a snapshot's data in chunks, for sending to another server.
 
         Raises:
-            OSError: They cannot be had.
+            OSError: If it cannot be read.
         """
         store, left = self._store, snapshot.size
         with await in_thread(store, partial(store.open_contents, snapshot)) as file:
@@ -152,7 +147,7 @@ class StoreWorker:
                 yield piece
 
     def remember(self, marks: tuple[Mark, ...]) -> None:
-        """See `Storage`; if a write is under way, the newest marks follow it."""
+        """Store the marks in the background; during a write, only the newest are queued."""
         if self._nursery is None:
             return
         is_writing = self._marks is not None
@@ -165,12 +160,12 @@ class StoreWorker:
         while marks is not self._marks:
             marks = self._marks
             assert marks is not None
-            with suppress(OSError):  # they only help; if the disk is full, other writes tell
+            with suppress(OSError):  # marks are optional; other writes report a full disk
                 await in_thread(self._store, partial(self._store.remember, marks))
         self._marks = None
 
     def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
-        """See `Storage`. Tasks run one at a time, because each competes for the GIL."""
+        """Run a computation in a thread, one at a time because each competes for the GIL."""
         if self._compute_inline or self._nursery is None:
             then(task())
         else:
@@ -198,7 +193,6 @@ class StoreWorker:
             self._nursery.start_soon(self._work, attempt, then)
 
     def rest(self, then: Callable[[], None]) -> None:
-        """See `Storage`."""
         if self._nursery is None:
             then()
         else:

@@ -36,8 +36,8 @@ def swimnomad(
         (["up", "--nope"], ["--nope", "--detach", "--base"]),
         (["up", "--raft-protocol", "4"], ["--raft-protocol", "4"]),
         (["up", "extra"], ["extra"]),
-        (["up", "--base", "224.0.0.1"], ["224.0.0.1 is the address of many machines"]),
-        (["up", "--base", "127.255.255.255"], ["is the address of many machines"]),
+        (["up", "--base", "224.0.0.1"], ["224.0.0.1 is a multicast or broadcast address"]),
+        (["up", "--base", "127.255.255.255"], ["is a multicast or broadcast address"]),
         (["down", "extra"], ["extra"]),
         (["start"], ["NAME... is missing"]),
         (["kill"], ["NAME... is missing"]),
@@ -86,7 +86,7 @@ def test_an_address_of_another_machine_is_refused_and_nothing_is_sent_to_it(
     )
     status, events = json.loads(done.stdout.splitlines()[-1])
     assert status == 2
-    assert "this machine does not have the address 192.0.2.7" in done.stderr
+    assert "192.0.2.7 is not an address of this machine" in done.stderr
     assert done.stderr.count("\n") == 1
     assert "socket.bind" in events
     assert set(events) <= {"socket.__new__", "socket.bind"}
@@ -106,7 +106,7 @@ def test_a_home_that_cannot_be_written_to_is_named(
     monkeypatch.setenv("XDG_STATE_HOME", "/proc/nowhere")
     outcome = swimnomad("cluster", "up", "-n", "1", "--base", "127.0.77.9")
     assert (outcome.status, outcome.out) == (1, "")
-    outcome.assert_refusal("cannot write to /proc/nowhere/swimnomad, where clusters are kept")
+    outcome.assert_refusal("cannot write to the cluster state directory /proc/nowhere/swimnomad")
 
 
 def test_the_limit_in_the_help_is_that_of_the_cluster() -> None:

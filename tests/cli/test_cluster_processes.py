@@ -143,7 +143,7 @@ def test_clusters_run_side_by_side(cluster: Commands) -> None:
     cluster.done(f"up -n 2 {one} --detach")
     overlap = cluster.refused("up -n 2 --base 127.0.123.2 --detach")
     assert "127.0.123.2 to 127.0.123.3 overlaps the cluster at 127.0.123.1 to" in overlap
-    assert "a cluster is up already at 127.0.123.1" in cluster.refused(f"up {one}")
+    assert "a cluster is already up at 127.0.123.1" in cluster.refused(f"up {one}")
     cluster.done(f"up -n 1 {other} --detach")
     for words in ("status", "down", "kill s1", "start s1", "logs s1"):
         both = "there are 2 clusters, at 127.0.123.1 (2 agents), 127.0.124.1 (1 agent)"

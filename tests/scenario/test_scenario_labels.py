@@ -268,7 +268,7 @@ def test_a_member_that_went_over_to_another_cluster_is_not_failed_falsely() -> N
 
 
 def test_a_local_cluster_has_a_label_for_each_node_or_none(tmp_path: Path) -> None:
-    with pytest.raises(UsageError, match="2 nodes need as many labels or none, not 1"):
+    with pytest.raises(UsageError, match=r"expected 2 labels .* or none, got 1"):
         LocalCluster._plan(LocalSpec(count=2, labels=("red",)), tmp_path)
 
 

@@ -106,5 +106,5 @@ def test_what_does_not_run_cannot_be_limited() -> None:
     world = quiet_world()
     _, _, b, _ = two_hosts(world)
     b.kill()
-    with pytest.raises(UsageError, match="b does not run"):
+    with pytest.raises(UsageError, match="b is not running"):
         b.limit_cpu(QUOTA, PERIOD)

@@ -200,7 +200,7 @@ def test_a_present_member_in_a_side_list_is_reported() -> None:
     serf_of(cluster, "node-1")._context.table._left["node-2.global"] = None
     world.run_for(0.3)
     assert only(invariants).invariant == "side-lists"
-    assert "node-2.global is alive" in only(invariants).found
+    assert "node-2.global (alive)" in only(invariants).found
 
 
 def test_a_member_in_both_side_lists_is_reported() -> None:
@@ -261,8 +261,8 @@ def overfill_streams(serf: SerfNode) -> None:
     ("overfill", "expected"),
     [
         (overfill_intents, "at most 8 buffered intents"),
-        (overfill_events, "at most 64 bytes of remembered events"),
-        (overfill_streams, "at most 8 streams of others"),
+        (overfill_events, "at most 64 bytes of buffered events"),
+        (overfill_streams, "at most 8 inbound streams"),
     ],
 )
 def test_every_kind_of_limit_is_looked_at(
@@ -440,7 +440,7 @@ def test_a_pool_that_does_not_agree_when_the_bound_is_over_is_reported() -> None
     assert invariants.violations == []
     world.run_for(2.0)
     assert (only(invariants).invariant, only(invariants).node) == ("agreement", "node-2")
-    assert only(invariants).found == "node-2 sees node-3 as not at all"
+    assert only(invariants).found == "node-2 sees node-3 as unknown"
 
 
 def test_agreement_may_be_given_more_time_than_a_death_is_excused() -> None:
@@ -454,15 +454,15 @@ def test_agreement_may_be_given_more_time_than_a_death_is_excused() -> None:
     assert invariants.violations == []
     world.run_until(32.0)
     assert only(invariants).invariant == "agreement"
-    assert "30.0 s after" in only(invariants).expected
+    assert "within 30.0 s" in only(invariants).expected
 
 
 def test_a_dead_node_that_is_held_for_alive_is_a_disagreement() -> None:
     _world, cluster, invariants = pool()
     cluster.kill("node-3")
     assert list(invariants.disagreements()) == [
-        "node-1 sees node-3 as alive, which does not run",
-        "node-2 sees node-3 as alive, which does not run",
+        "node-1 sees node-3 as alive, but it is not running",
+        "node-2 sees node-3 as alive, but it is not running",
     ]
 
 
@@ -509,8 +509,8 @@ def test_nodes_of_different_labels_need_not_agree() -> None:
 def test_a_node_of_another_label_that_is_held_for_alive_is_a_disagreement() -> None:
     _world, _cluster, invariants = move_to_another_label()
     assert list(invariants.disagreements()) == [
-        "node-1 sees node-3 as alive, which has another label",
-        "node-2 sees node-3 as alive, which has another label",
+        "node-1 sees node-3 as alive, but it has a different label",
+        "node-2 sees node-3 as alive, but it has a different label",
     ]
 
 
@@ -519,7 +519,7 @@ def test_nodes_of_one_label_that_do_not_agree_are_reported_beside_those_of_anoth
     world.run_for(BOUND - 5.0)
     serf_of(cluster, "node-1")._context.table.erase("node-2.global")
     world.run_for(10.0)
-    assert only(invariants).found == "node-1 sees node-2 as not at all"
+    assert only(invariants).found == "node-1 sees node-2 as unknown"
 
 
 def test_whoever_declares_a_node_of_another_label_dead_is_right() -> None:

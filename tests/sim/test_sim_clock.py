@@ -65,7 +65,7 @@ def test_rates_that_no_clock_has_are_refused(rate: float) -> None:
 
 @pytest.mark.parametrize("seconds", [1e6, float("nan")])
 def test_jumps_of_more_than_a_day_are_refused(seconds: float) -> None:
-    with pytest.raises(UsageError, match="jumps -86400 to 86400 s"):
+    with pytest.raises(UsageError, match="jump must be -86400 to 86400 s"):
         Clock().jump(seconds, 0.0)
 
 
@@ -120,5 +120,5 @@ def test_a_set_rate_ends_the_drift() -> None:
 def test_drifts_that_cannot_be_are_refused(deviation: float, interval: float) -> None:
     world = World(1)
     a, _, _, _ = two_hosts(world)
-    with pytest.raises(UsageError, match=r"drifts by 0 to 0\.9"):
+    with pytest.raises(UsageError, match=r"drift must be 0 to 0\.9"):
         a.drift_clock(deviation, interval)

@@ -181,7 +181,7 @@ def test_force_leave_turns_a_failed_node_into_a_left_one_everywhere() -> None:
 
 
 def test_an_unknown_node_is_refused() -> None:
-    with pytest.raises(UsageError, match="no node 'node-9'"):
+    with pytest.raises(UsageError, match="unknown node 'node-9'"):
         cluster_of(1).host("node-9")
 
 

@@ -73,9 +73,9 @@ def test_a_converged_cluster_notices_what_happens_to_it() -> None:
 
 def test_only_what_has_a_gossip_layer_can_converge() -> None:
     world = World(1)
-    with pytest.raises(UsageError, match="a Toy has no gossip layer"):
+    with pytest.raises(UsageError, match="Toy has no gossip layer"):
         boot_converged(world, {"a": Toy()})
-    with pytest.raises(UsageError, match="a NoneType has no gossip layer"):
+    with pytest.raises(UsageError, match="NoneType has no gossip layer"):
         converge([world.add_host("b")])
 
 

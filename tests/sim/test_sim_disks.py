@@ -96,7 +96,7 @@ def test_no_disk_is_faster_than_a_healthy_one() -> None:
     disk = new_disk()
     disk.slow(0.5)
     assert disk.write_time() == SYNC_TIME + 0.5
-    with pytest.raises(UsageError, match="slower by 0 seconds or more"):
+    with pytest.raises(UsageError, match="delay must be at least 0 s"):
         disk.slow(-1.0)
 
 

@@ -164,7 +164,7 @@ def test_an_error_in_a_core_names_node_time_and_input() -> None:
     a.give(Command((SetTimer(Alarm(1), 2.0),)))
     with pytest.raises(AssertionError, match="broken") as caught:
         world.run_until(10)
-    assert "node a at 2.0 s, given TimerFired" in caught.value.__notes__[0]
+    assert "node a at 2.0 s, handling TimerFired" in caught.value.__notes__[0]
 
 
 def test_running_while_a_condition_holds_stops_right_after_the_action_that_ends_it() -> None:

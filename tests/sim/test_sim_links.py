@@ -134,7 +134,7 @@ def test_a_fault_at_a_node_limits_its_bandwidth_too() -> None:
 @pytest.mark.parametrize(
     ("link", "text"),
     [
-        (Link(loss=1.5), "loss must be 0 to 1, not 1.5"),
+        (Link(loss=1.5), "loss must be 0 to 1, got 1.5"),
         (Link(mtu=10), "mtu must be 68 to 65575, not 10"),
         (Link(burst=Burst(2.0, 0.0)), r"burst.enter must be 0 to 1, not 2"),
         (Link(bandwidth=Bandwidth(0.0)), r"bandwidth.rate must be 1 to 1e\+12, not 0"),

@@ -151,7 +151,7 @@ def test_what_does_not_run_cannot_starve_nor_can_delays_be_nonsense() -> None:
     world = quiet_world()
     a, _, b, _ = two_hosts(world)
     b.kill()
-    with pytest.raises(UsageError, match="b does not run"):
+    with pytest.raises(UsageError, match="b is not running"):
         b.starve(HALF)
     with pytest.raises(UsageError, match=r"delay\.a must be 0 to 3600"):
         a.starve(Latency("constant", -1.0))

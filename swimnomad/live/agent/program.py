@@ -28,7 +28,7 @@ LEAVE_BUDGET = 5.0
 GC_THRESHOLDS = (20_000, 5, 2_500)
 """A young collection examines at most 120,000 objects, and a full one is very rare."""
 SWITCH_INTERVAL = 0.001
-"""Seconds that a thread waits for the GIL; the event loop does so after every system call."""
+"""The GIL switch interval in seconds; the event loop waits this long after each system call."""
 
 GO_NAMES = {
     signal.SIGINT: "interrupt",

@@ -1,4 +1,4 @@
-"""The least of an HTTP client: asks an agent that may still be starting."""
+"""A minimal HTTP client for polling agents that may still be starting."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ _ANSWER_BYTES_MAX = 16 * 1024 * 1024
 
 
 class NoAnswer(Exception):
-    """The agent gave no answer that makes sense; the text says what happened."""
+    """The agent did not return a usable response."""
 
 
 async def ask(address: Address, path: str, method: str = "GET") -> bytes:
-    """The body of a successful answer.
+    """Send a request and return the body of the response.
 
     Raises:
-        NoAnswer: If there was none: refused, cut off, too long, or not status 200.
+        NoAnswer: If the connection fails, or the response is too long or not a 200.
     """
     request = f"{method} {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n"
     answer = bytearray()
@@ -30,71 +30,71 @@ async def ask(address: Address, path: str, method: str = "GET") -> bytes:
             async for chunk in stream:
                 answer += chunk
                 if len(answer) > _ANSWER_BYTES_MAX:
-                    raise NoAnswer("the answer is too long")
+                    raise NoAnswer("the response is too long")
     except (OSError, trio.BrokenResourceError) as error:
         raise NoAnswer(str(error)) from None
     head, _, body = bytes(answer).partition(b"\r\n\r\n")
     status = head.partition(b"\r\n")[0].split(b" ")
     if len(status) < 2 or status[1] != b"200":
-        raise NoAnswer(f"the answer began with {head[:60]!r}")
+        raise NoAnswer(f"unexpected response {head[:60]!r}")
     return body
 
 
 async def alive_members(http: Address) -> int:
-    """How many members an agent sees alive.
+    """Return the number of members that an agent sees as alive.
 
     Raises:
-        NoAnswer: As `ask`.
+        NoAnswer: If there is no valid response.
     """
     try:
         answer = msgspec.json.decode(await ask(http, "/v1/agent/members"))
         return sum(member["Status"] == "alive" for member in answer["Members"])
     except (msgspec.DecodeError, KeyError, TypeError) as error:
-        raise NoAnswer(f"the answer makes no sense: {error}") from None
+        raise NoAnswer(f"invalid response: {error}") from None
 
 
 async def registration(http: Address, name: str) -> str:
-    """What the servers say of a client agent that has just started: `ready` if all is well.
+    """Return a new client's status according to the servers; `ready` once it is registered.
 
-    Being asked lets the agent send its first heartbeat soon, which it would otherwise do within
-    10 s: it passes the question on to a server, and an answer shows that there is one.
+    The client forwards this query to a server. The reply shows that a server is up, so the client
+    sends its first heartbeat right away instead of within 10 s.
 
     Raises:
-        NoAnswer: As `ask`.
+        NoAnswer: If there is no valid response.
     """
-    # From its last life the servers may still know it as ready.
+    # The servers may still list it as ready from its previous run.
     try:
         stats = msgspec.json.decode(await ask(http, "/v1/agent/self"))["stats"]
         if stats["client"]["heartbeat_ttl"] == "0s":
             return "not registered"
     except (msgspec.DecodeError, KeyError, TypeError) as error:
-        raise NoAnswer(f"the answer makes no sense: {error}") from None
+        raise NoAnswer(f"invalid response: {error}") from None
     return (await node_statuses(http)).get(name, "not registered")
 
 
 async def node_statuses(http: Address, *, stale: bool = False) -> dict[str, str]:
-    """The client nodes of a region: their status by name; of two of a name, the ready one.
+    """Return the status of each client node by name; of duplicate names, a ready one wins.
 
     Args:
-        http: The agent to ask.
-        stale: Any server may answer, also without a leader.
+        http: The agent to query.
+        stale: Allow any server to respond, even without a leader.
 
     Raises:
-        NoAnswer: As `ask`.
+        NoAnswer: If there is no valid response.
     """
     try:
         nodes = msgspec.json.decode(await ask(http, f"/v1/nodes{'?stale' if stale else ''}"))
         pairs = [(node["Name"], node["Status"]) for node in nodes]
     except (msgspec.DecodeError, KeyError, TypeError) as error:
-        raise NoAnswer(f"the answer makes no sense: {error}") from None
+        raise NoAnswer(f"invalid response: {error}") from None
     return dict(sorted(pairs, key=lambda pair: pair[1] == "ready"))
 
 
 async def introduce(http: Address, to: Address) -> None:
-    """Let an agent join another, by its gossip address, and so learn of everybody that one knows.
+    """Make an agent join the gossip address `to`, ignoring errors.
 
-    Of few agents that start together, one or the other misses the news of who came after it, and
-    hears of it only at its next push/pull. Nothing happens if the agent cannot join now.
+    When a few agents start together, some miss the joins of later ones and would otherwise only
+    learn of them at the next push/pull.
     """
     with suppress(NoAnswer):
         await ask(http, f"/v1/agent/join?address={to}", "PUT")

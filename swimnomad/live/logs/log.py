@@ -137,7 +137,7 @@ class LogSubscription:
     def _keep(self, line: bytes) -> None:
         self._lines.append(line)
         self._waiting += len(line)
-        # Wake the reader only when enough is buffered, or a busy log would thrash its readers.
+        # Wake the reader only when enough is buffered, not for every line of a busy log.
         if self._waiting >= self._wanted:
             self._readers.unpark_all()
 
@@ -169,7 +169,7 @@ class LogSubscription:
 class AgentLog:
     """An agent's log, which sends lines to its sinks and subscribers.
 
-    Sinks get lines at `level` or above and must not raise or block. Subscribers set their own level.
+    Sinks get lines at `level` or above and must not raise or block. Subscribers pick a level.
     """
 
     def __init__(self, level: Level = Level.INFO, *sinks: Sink) -> None:

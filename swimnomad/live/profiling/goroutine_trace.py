@@ -24,8 +24,8 @@ from swimnomad.nomad.telemetry.pprof import Stack
 TRACE_BYTES_MAX = 8 * 1024 * 1024
 """Size at which recording stops; other agents accept responses of up to 16 MiB."""
 
-_PROCESSOR = 0
-_PROCESSOR_RUNNING = 1
+_PROC = 0
+_PROC_RUNNING = 1
 _BLOCK_REASONS = (
     ("trio._core._io_", "network"),
     ("trio._channel.MemoryReceiveChannel.", "chan receive"),
@@ -51,12 +51,12 @@ class GoroutineTrace(trio.abc.Instrument):
         self._writer = GoTraceWriter(time.perf_counter_ns())
         self._goroutines: dict[Task, _Goroutine] = {}
         self._ids = itertools.count(1)
-        self._processor_starts = itertools.count(1)
+        self._proc_starts = itertools.count(1)
         self._is_full = False
 
     def __enter__(self) -> GoroutineTrace:
         """Record the existing tasks and start tracing."""
-        self._emit(GoEvent.PROC_STATUS, _PROCESSOR, _PROCESSOR_RUNNING)
+        self._emit(GoEvent.PROC_STATUS, _PROC, _PROC_RUNNING)
         current = trio.lowlevel.current_task()
         for task in all_tasks():
             if task is current:
@@ -132,7 +132,7 @@ class GoroutineTrace(trio.abc.Instrument):
     def after_io_wait(self, timeout: float) -> None:
         """Record that the event loop resumes."""
         if timeout:
-            self._emit(GoEvent.PROC_START, _PROCESSOR, next(self._processor_starts))
+            self._emit(GoEvent.PROC_START, _PROC, next(self._proc_starts))
 
     def _caller_stack(self) -> int:
         """Return the stack that creates or wakes a task, which Go charges the delay to."""

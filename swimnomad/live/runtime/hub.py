@@ -84,7 +84,7 @@ class EventHub:
     ) -> Iterator[Subscription]:
         """Subscribe to new events, buffering at most `buffer` of them.
 
-        With `recent`, start with the kept events. Buffered events can still be read after the block.
+        With `recent`, start with the kept events. The buffer stays readable after the block.
         """
         subscription = Subscription(buffer)
         for wall_time, event in self._kept if recent else ():

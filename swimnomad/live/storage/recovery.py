@@ -1,6 +1,6 @@
 """Manual recovery from a lost quorum, with the new peer set given in `peers.json`.
 
-If a majority of a region's servers is permanently lost, no write can commit, not even their removal.
+If a majority of a region's servers is lost for good, no write can commit, not even their removal.
 The operator stops the remaining servers, puts the same `peers.json` next to each one's Raft log and
 restarts them. The file is read once and then deleted.
 

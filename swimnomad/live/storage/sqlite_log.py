@@ -263,7 +263,7 @@ class RaftDatabase:
             return
         if start[16:20] == _BOLT_MAGIC:
             raise UsageError(
-                f"{self._path} was written by HashiCorp's Nomad and swimnomad cannot read it: give the"
+                f"{self._path} is in Nomad's format, which swimnomad cannot read: give the"
                 " server another data_dir"
             )
         self._refuse("it is not a SQLite file")
@@ -282,7 +282,7 @@ class RaftDatabase:
             (self._format,) = connection.execute("PRAGMA user_version").fetchone()
             if self._format not in (FORMAT, FORMAT_WITH_RESTORES):
                 raise UsageError(
-                    f"{self._path} has format {self._format}, this program reads {FORMAT} and"
+                    f"{self._path} has format {self._format}, expected {FORMAT} or"
                     f" {FORMAT_WITH_RESTORES}: use the program that wrote it, or give the server"
                     " another data_dir"
                 )

@@ -66,7 +66,9 @@ async def test_a_guest_that_starts_again_never_says_so_either(
                     monkeypatch.setattr(OtherProgram, "answer", refuse)
                 async with logged_agent(config) as guest:
                     await until(lambda: "real.global" in guest.agent.core.serf.members)
-                    said = [text for text in guest.texts("nomad") if "nobody says whose" in text]
+                    said = [
+                        text for text in guest.texts("nomad") if "current owner is unknown" in text
+                    ]
                     assert bool(said) != is_answered
                 assert regions == {GUEST_REGION}
 

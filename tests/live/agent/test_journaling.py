@@ -80,7 +80,7 @@ async def test_a_journal_of_encrypted_gossip_is_refused(tmp_path: Path) -> None:
     wanted = journaled("s1", tmp_path / "s1.jsonl")
     key = base64.b64encode(bytes(32)).decode()
     server = msgspec.structs.replace(wanted.server, encrypt=key)
-    with pytest.raises(UsageError, match="journal of encrypted gossip"):
+    with pytest.raises(UsageError, match="combined with gossip encryption"):
         async with open_agent(msgspec.structs.replace(wanted, server=server)):
             pass
 
@@ -101,4 +101,4 @@ async def test_a_full_disk_ends_the_journal_and_not_the_agent() -> None:
     journal = LiveJournal(wanted, core, fresh_seed(), Address("127.0.0.1", 4648), log)
     journal.close()
     journal.step(1.0, object(), [])
-    assert [line.message for line in told] == ["the journal ends here"]
+    assert [line.message for line in told] == ["stopped writing journal"]

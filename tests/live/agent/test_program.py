@@ -166,7 +166,7 @@ async def test_hangup_reloads_the_log_level_and_the_agent_goes_on(tmp_path: Path
     file.write_text('log_level = "WARN"\ndisable_update_check = true\nvault { enabled = true }')
     async with program("--config", str(file)) as agent:
         await agent.until_printed(STARTED)
-        await agent.until_printed("[WARN]  agent: these keys of the configuration have no effect")
+        await agent.until_printed("[WARN]  agent: ignoring configuration keys that have no effect")
         await agent.until_printed('keys="disable_update_check, vault.enabled"\n')
         file.write_text('log_level = "DEBUG"\n')
         agent.signal(signal.SIGHUP)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import random
 
 from swimnomad.base.names import Address, Value
-from swimnomad.live.agent.side_events import tell_of_leaders, tell_of_suspicions
+from swimnomad.live.agent.side_events import publish_leaders, publish_suspicions
 from swimnomad.live.runtime.hub import EventHub
 from swimnomad.nomad.gossip.gossip_view import describe_event
 from swimnomad.protocol.raft.events import BecameLeader, LeaderChanged
@@ -29,7 +29,7 @@ def heard_by(hub: EventHub) -> list[Event]:
 def test_the_end_of_a_suspicion_is_told() -> None:
     swim, hub, remarks = SwimNode(SwimConfig(name="a"), random.Random(1)), EventHub(), list[Value]()
     heard = heard_by(hub)
-    tell_of_suspicions(swim, hub, remarks.append)
+    publish_suspicions(swim, hub, remarks.append)
     swim.handle(Start(Address("127.0.0.1", 4648)), 0.0)
     ip = bytes((127, 0, 0, 2))
     for claim in (
@@ -56,7 +56,7 @@ def test_the_end_of_a_suspicion_is_told() -> None:
 def test_a_change_of_the_leader_is_told_and_nothing_else_of_raft() -> None:
     raft, gossip = EventHub(), EventHub()
     heard = heard_by(gossip)
-    tell_of_leaders(raft, gossip)
+    publish_leaders(raft, gossip)
     for event in (BecameLeader(3), LeaderChanged("127.0.0.2:4647", 3), LeaderChanged(None, 3)):
         raft.publish(event)
     assert [describe_event(event, "a") for event in heard] == [

@@ -104,7 +104,7 @@ async def test_another_command_finds_the_cluster_and_takes_it_down(tmp_path: Pat
     with trio.fail_after(LIMIT):
         cluster = await LocalCluster.up(spec(1), tmp_path)
         try:
-            with pytest.raises(UsageError, match=r"a cluster is up already, with s1 running"):
+            with pytest.raises(UsageError, match=r"a cluster is already up, with s1 running"):
                 await LocalCluster.up(spec(1), tmp_path)
             found = LocalCluster.find(tmp_path)
             assert (await found.status())[0].alive_seen == 1
@@ -157,7 +157,7 @@ def mark_is_gone(directory: Path) -> bool:
 
 async def test_an_unknown_node_is_named_with_those_there_are(tmp_path: Path) -> None:
     cluster = LocalCluster._plan(spec(2), tmp_path)
-    with pytest.raises(UsageError, match="no node is called 's9': there are s1, s2"):
+    with pytest.raises(UsageError, match="unknown node 's9': expected one of s1, s2"):
         await cluster.kill("s9")
 
 
@@ -195,17 +195,17 @@ def test_without_loopback_neighbours_the_ports_are_shifted() -> None:
 
 
 def test_a_base_that_is_no_address_is_refused() -> None:
-    with pytest.raises(UsageError, match="must be an IP address, not 'localhost'"):
+    with pytest.raises(UsageError, match="must be an IP address, got 'localhost'"):
         plan_places("localhost", 3)
 
 
 @pytest.mark.parametrize(
     ("base", "why"),
     [
-        ("192.0.2.7", "this machine does not have the address 192.0.2.7"),
+        ("192.0.2.7", "192.0.2.7 is not an address of this machine"),
         ("2001:db8::7", "2001:db8::7"),  # the reason depends on whether there is any IPv6
-        ("224.0.0.1", "224.0.0.1 is the address of many machines"),
-        ("255.255.255.255", "255.255.255.255 is the address of many machines"),
+        ("224.0.0.1", "224.0.0.1 is a multicast or broadcast address"),
+        ("255.255.255.255", "255.255.255.255 is a multicast or broadcast address"),
     ],
 )
 def test_a_base_that_is_not_ours_is_refused(base: str, why: str) -> None:

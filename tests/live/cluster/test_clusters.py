@@ -52,7 +52,7 @@ def test_with_several_that_have_ended_one_must_be_named(home: Path) -> None:
     with pytest.raises(ClusterRefusal) as caught:
         clusters.find()
     listed = f"{A} (stopped), {B} (stopped)"
-    assert str(caught.value) == f"there are 2 clusters, at {listed}: say which by --base"
+    assert str(caught.value) == f"there are 2 clusters, at {listed}: select one with --base"
 
 
 def test_a_cluster_that_is_just_starting_keeps_its_addresses() -> None:

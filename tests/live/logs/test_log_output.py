@@ -129,7 +129,7 @@ def test_syslog_gets_lines_under_the_name_and_with_the_priorities_of_nomad(
 
 def test_a_system_without_a_log_is_told_from_one_with_a_folder_of_that_name(tmp_path: Path) -> None:
     log = Syslog("LOCAL0", sockets=(str(tmp_path), f"{tmp_path}/none"))
-    with pytest.raises(OSError, match=f"no socket is at {tmp_path} or {tmp_path}/none"):
+    with pytest.raises(OSError, match=f"no syslog socket at {tmp_path} or {tmp_path}/none"):
         log.write(line())
 
 
@@ -183,7 +183,7 @@ def test_a_target_that_hangs_stops_nobody_and_is_told_what_it_missed() -> None:
     output.close()
     assert [each.message for each in target.lines[-3:]] == [
         str(HELD_LINES_MAX - 1),
-        "lines of the log were not written in time and are lost",
+        "dropped log lines because the output was too slow",
         "last",
     ]
     assert target.lines[-2].pairs == {"count": 3}
@@ -208,6 +208,6 @@ async def test_a_log_file_that_cannot_be_written_is_reported_once_in_the_log(
     )
     [file] = files(path.parent)
     *written, last = messages(file)
-    assert last == lines[-1].message == "log output works again"
+    assert last == lines[-1].message == "log output recovered"
     # How many lines came too early is up to the threads.
     assert written == [each.message for each in lines[:-1]][lines[-1].pairs["lost"] :]

@@ -77,7 +77,7 @@ def test_a_server_whose_disk_is_an_older_copy_says_what_it_does_not_do() -> None
     written.log.note(CaughtUp(12))
     (lost, back) = written.take()
     assert lost[0] is Level.WARN
-    assert "lacks entries that it had acknowledged" in lost[1]
+    assert "has lost entries that it acknowledged" in lost[1]
     assert lost[2] == {"acknowledged": 9, "last_index": 4}
     assert back[::2] == (Level.INFO, {"index": 12})
 

@@ -172,7 +172,7 @@ async def test_any_agent_has_a_client_profiled() -> None:
 
 async def test_only_the_main_thread_can_be_sampled() -> None:
     def elsewhere() -> str:
-        with pytest.raises(Exception, match="only the main thread can be sampled") as caught:
+        with pytest.raises(Exception, match="agent to run in the main thread") as caught:
             trio.run(ProcessProfiler().cpu, 1.0)
         return str(caught.value)
 

@@ -258,7 +258,7 @@ async def test_a_snapshot_that_is_not_wanted_is_thrown_away() -> None:
         await sink.write(b"a")
         stream.add([end])
         await sink.write(b"bc")
-        with pytest.raises(OSError, match="thrown away"):
+        with pytest.raises(OSError, match="was discarded"):
             sink.keep(snapshot_of(b"abc"))
 
 

@@ -243,12 +243,12 @@ def change(path: Path, sql: str) -> None:
         ("UPDATE log SET term = 2 WHERE number = 4", "checksum of entry 4"),
         ("UPDATE log SET data = 'text' WHERE number = 4", "entry 4 cannot be read"),
         ("UPDATE log SET term = -1 WHERE number = 4", "checksum of entry 4"),
-        ("DELETE FROM log WHERE number = 4", "entry 5 stands where 4 belongs"),
-        ("DELETE FROM log WHERE number = 10", "ends with entry 9, but should with 10"),
-        ("DELETE FROM log WHERE number = 1", "entry 2 stands where 1 belongs"),
+        ("DELETE FROM log WHERE number = 4", "expected entry 4, got entry 5"),
+        ("DELETE FROM log WHERE number = 10", "ends with entry 9, expected 10"),
+        ("DELETE FROM log WHERE number = 1", "expected entry 1, got entry 2"),
         ("UPDATE state SET term = 2", "checksum of its head"),
         ("UPDATE state SET voted_for = 'x'", "checksum of its head"),
-        ("DELETE FROM state", "it has 0 heads"),
+        ("DELETE FROM state", "it has 0 head rows"),
         ("DROP TABLE log", "no such table"),
     ],
 )
@@ -289,7 +289,7 @@ def test_a_file_that_was_cut_or_overwritten_is_refused(
 
 def test_a_log_of_nomads_own_is_told_as_such(tmp_path: Path) -> None:
     (tmp_path / FILE).write_bytes(bytes(16) + bytes.fromhex("edda0ced") + bytes(5000))
-    assert "a log of Nomad's own" in refused(tmp_path)
+    assert "is in Nomad's format" in refused(tmp_path)
 
 
 def test_a_file_of_another_program_is_told_as_such(tmp_path: Path) -> None:
@@ -339,7 +339,7 @@ def test_a_log_that_cannot_be_written_is_not_called_damaged(tmp_path: Path) -> N
     """Whoever is told of damage throws the log away."""
     filled(tmp_path)
     (tmp_path / f"{FILE}-wal").mkdir()
-    with pytest.raises(UsageError, match="unable to open database file; the agent must be allowed"):
+    with pytest.raises(UsageError, match=r"unable to open database file; check that .* is writable"):
         DiskStore(tmp_path)
 
 
@@ -440,8 +440,8 @@ def test_the_two_newest_snapshots_are_kept(tmp_path: Path) -> None:
     [
         (lambda path: overwrite(path, 100, b"X"), "checksum does not match"),
         (lambda path: overwrite(path, 5010, b"X"), "checksum does not match"),
-        (lambda path: cut(path, path.stat().st_size - 1), "its end is missing"),
-        (lambda path: cut(path, 3000), "its end is missing"),
+        (lambda path: cut(path, path.stat().st_size - 1), "its trailer is missing"),
+        (lambda path: cut(path, 3000), "its trailer is missing"),
         (lambda path: cut(path, 10), "it has 10 bytes"),
         (lambda path: path.rename(path.with_name("3-9.snapshot")), "describes itself as 3-8"),
     ],
@@ -507,7 +507,7 @@ def test_snapshots_that_are_no_files_are_told(tmp_path: Path) -> None:
 def test_what_is_no_snapshot_is_named(tmp_path: Path) -> None:
     with_snapshot(tmp_path)
     (tmp_path / DIRECTORY / "2-8195-1612345678901").mkdir()  # as Nomad names its own
-    assert "2-8195-1612345678901 is no snapshot of this program" in refused(tmp_path)
+    assert "2-8195-1612345678901 is not a swimnomad snapshot" in refused(tmp_path)
 
 
 def test_drafts_of_an_earlier_run_are_cleared_away(tmp_path: Path) -> None:
@@ -577,5 +577,5 @@ def test_the_database_is_closed_when_it_is_refused(tmp_path: Path) -> None:
     filled(tmp_path)
     change(tmp_path, "DELETE FROM state")
     for _ in range(3):
-        with pytest.raises(UsageError, match="0 heads"):
+        with pytest.raises(UsageError, match="0 head rows"):
             RaftDatabase(tmp_path)

@@ -124,7 +124,7 @@ async def test_a_disk_that_does_not_answer_holds_nobody_up(
         assert trio.current_time() - began < 5.0
         monkeypatch.setattr(snapshot_file, "LEAVE_MAX", 0.01)
         await kept.file.leave(kept.node)
-    assert kept.lines[-1].message == "serf: the leave may be missing in the snapshot"
+    assert kept.lines[-1].message == "serf: the leave may be missing from the snapshot"
     answers.set()
 
 
@@ -196,7 +196,7 @@ def test_nonsense_is_told_once_and_what_cannot_be_read_stops_the_start(tmp_path:
     path = tmp_path / "snapshot"
     path.write_bytes(os.urandom(4096).replace(b"#", b"+") + b"\n")
     kept = Kept(path)
-    assert [line.message for line in kept.lines] == ["serf: lines of the snapshot make no sense"]
+    assert [line.message for line in kept.lines] == ["serf: ignoring invalid lines in the snapshot"]
     with pytest.raises(UsageError, match=r"cannot read .*: is a directory"):
         Kept(tmp_path)
 

@@ -117,9 +117,9 @@ def test_only_reconnecting_ends_a_long_partition(reconnect, wrong) -> None:
 
 
 def test_limits_are_named(monkeypatch) -> None:
-    with pytest.raises(UsageError, match="allowed are 2 to 1000000"):
+    with pytest.raises(UsageError, match="expected 2 to 1000000 members"):
         cluster_of(10**9)
-    with pytest.raises(UsageError, match="is 98; the model allows at most 40"):
+    with pytest.raises(UsageError, match="at most 40 in the model, got 98"):
         cluster_of(200, suspicion_mult=100)
     monkeypatch.setattr(limits, "CELLS_MAX", 3 * 50)
     cluster = cluster_of()

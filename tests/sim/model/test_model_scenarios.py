@@ -102,10 +102,14 @@ def test_traffic_is_that_of_the_exact_simulator() -> None:
 @pytest.mark.parametrize(
     ("part", "text", "named"),
     [
-        ("cluster", "nodes: 999999999", "allowed are 2 to 1000000"),
+        ("cluster", "nodes: 999999999", "expected 2 to 1000000 members"),
         ("cluster", "raft: true", "cluster.raft: not possible on model"),
         ("cluster", "overrides: {reap_interval: 1s}", "cluster.overrides.reap_interval: not"),
-        ("cluster", "overrides: {gossip_nodes: 500}", "gossip_nodes is 500"),
+        (
+            "cluster",
+            "overrides: {gossip_nodes: 500}",
+            "gossip_nodes must be at most 100 in the model, got 500",
+        ),
         ("network", "loss: 1%, burst: 3", "network.burst: not"),
         ("network", "latency: {trace: [1ms, 2ms]}", "use shuffled"),
         ("network", "links: {between: [node-1, '*'], loss: 1%}", "between sites, zones or regions"),

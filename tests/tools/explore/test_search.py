@@ -46,7 +46,7 @@ def test_the_revival_by_a_stale_alive_is_found_and_shown_in_a_few_steps(
     assert len(shrunk.scenario.steps) <= STEPS_MAX
     result = run_scenario(load_text(to_yaml(shrunk.scenario)), shrunk.seed)
     assert not result.passed
-    assert "comes back only by a higher incarnation" in result.checks[0].measured
+    assert "to return only with a higher incarnation" in result.checks[0].measured
 
 
 def test_what_was_found_does_not_happen_under_safe_rules(upstream: SearchReport) -> None:

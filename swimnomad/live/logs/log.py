@@ -142,7 +142,7 @@ class LogSubscription:
             self._readers.unpark_all()
 
     async def next_text(self, wanted: int, deadline: float) -> bytes:
-        """Return whole lines once `wanted` bytes are buffered, or whatever is there at `deadline`."""
+        """Return whole lines once `wanted` bytes are buffered, or fewer at `deadline`."""
         await trio.lowlevel.checkpoint()
         self._wanted = wanted
         with trio.move_on_at(deadline):

@@ -444,7 +444,7 @@ def test_a_cluster_too_large_for_one_machine_is_refused_at_load(backend: str) ->
 
 def test_a_cluster_too_large_for_processes_is_a_plain_usage_error() -> None:
     """Nothing is started, and no group of exceptions comes out of the live backend's tasks."""
-    with pytest.raises(UsageError, match="1 to 250 nodes, not 251"):
+    with pytest.raises(UsageError, match="1 to 250 nodes, got 251"):
         run_scenario(load_text(TOO_LARGE), on="live")
 
 

@@ -66,8 +66,8 @@ def test_a_cluster_that_is_just_starting_keeps_its_addresses() -> None:
 @pytest.mark.parametrize(
     ("changes", "why"),
     [
-        ({"count": 0}, "1 to 250 nodes, not 0"),
-        ({"clients": 249, "elects": True}, "1 to 250 nodes, not 2 and 249 clients"),
+        ({"count": 0}, "1 to 250 nodes, got 0"),
+        ({"clients": 249, "elects": True}, "1 to 250 nodes, got 2 and 249 clients"),
         ({"clients": 1}, "clients need servers that elect a leader"),
     ],
 )

@@ -442,7 +442,7 @@ def test_the_two_newest_snapshots_are_kept(tmp_path: Path) -> None:
         (lambda path: overwrite(path, 5010, b"X"), "checksum does not match"),
         (lambda path: cut(path, path.stat().st_size - 1), "its trailer is missing"),
         (lambda path: cut(path, 3000), "its trailer is missing"),
-        (lambda path: cut(path, 10), "it has 10 bytes"),
+        (lambda path: cut(path, 10), "it has only 10 bytes"),
         (lambda path: path.rename(path.with_name("3-9.snapshot")), "describes itself as 3-8"),
     ],
     ids=["contents", "description", "end", "half", "head", "name"],
@@ -533,11 +533,11 @@ def test_a_draft_that_was_thrown_away_takes_no_more_and_is_not_kept(
         draft.discard()
         draft.write(b"def")
         draft.discard()
-        with pytest.raises(OSError, match=r"thrown away|a snapshot of"):
+        with pytest.raises(OSError, match=r"was discarded|a snapshot of"):
             store.keep(draft, Snapshot(1, 1, SERVERS, 1, 3))
         short = store.draft()
         short.write(b"ab")
-        with pytest.raises(OSError, match="a snapshot of 2 bytes"):
+        with pytest.raises(OSError, match="a snapshot of 3 bytes, got 2"):
             store.keep(short, Snapshot(1, 1, SERVERS, 1, 3))
         short.discard()
     finally:

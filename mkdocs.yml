@@ -74,5 +74,4 @@ nav:
       - reference/jobs.md
       - reference/lists.md
       - reference/http-limits.md
-      - reference/conformance.md
       - reference/glossary.md

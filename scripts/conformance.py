@@ -1,4 +1,4 @@
-"""Fill the test column of docs/reference/conformance.md from the tests themselves.
+"""Fill the test column of tests/conformance.md from the tests themselves.
 
 A test that shows a row names it in its docstring's first line: `gossip-17` or `members-8`, several
 separated by commas. `--check` changes nothing and fails if the table is stale,
@@ -14,7 +14,7 @@ from collections import defaultdict
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-TABLE = ROOT / "docs" / "reference" / "conformance.md"
+TABLE = ROOT / "tests" / "conformance.md"
 MARK = re.compile(r"(?<![\w-])[a-z]+(?:-[a-z]+)?-\d+\b")
 ROW = re.compile(r"^\| ([a-z]+(?:-[a-z]+)?-\d+) \| (.*) \| (.*) \|$")
 

@@ -38,7 +38,7 @@ def dead_links(page: Path) -> Iterator[str]:
 
 def missing_files(path: Path) -> Iterator[str]:
     for name in sorted(set(NAMED.findall(path.read_text()))):
-        # docs/reference/conformance.md names tests by their place below tests/.
+        # tests/conformance.md names tests by their place below tests/.
         if not (ROOT / name).exists() and not (ROOT / "tests" / name).exists():
             yield f"{path.relative_to(ROOT)}: no file {name}"
 

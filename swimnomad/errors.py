@@ -1,7 +1,7 @@
-"""The whole exception tree: each class says whose fault it is.
+"""The exception hierarchy, organized by who is at fault.
 
-A peer's fault (`MalformedMessage`) never leaves the core: it becomes an event. A caller's fault
-(`UsageError`) is raised before any state changes. Our own mistakes are `assert`s.
+A peer's error (`MalformedMessage`) never escapes the core; it becomes an event. A caller's error
+(`UsageError`) is raised before any state changes. Internal bugs fail an `assert`.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ DISK_FULL = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 
 
 class SwimnomadError(Exception):
-    """Base of every exception this package raises on purpose."""
+    """Base class of all exceptions that this package raises deliberately."""
 
 
 class MalformedMessage(SwimnomadError):
@@ -23,21 +23,21 @@ class MalformedMessage(SwimnomadError):
 
 
 class UsageError(SwimnomadError):
-    """The caller asked for something impossible; nothing has changed.
+    """A call had invalid arguments or was made in the wrong state. Nothing was changed.
 
-    The text is one sentence that names the thing and what is allowed.
+    The message is one sentence that names the problem and what was expected.
     """
 
 
 class ConfigError(UsageError):
-    """A configuration or scenario file, flag or environment variable is wrong.
+    """A configuration file, scenario file, flag or environment variable is invalid.
 
-    The text names file, line and key where they are known, what was found and what is allowed.
+    The message gives the file, line and key where known, and the expected and actual values.
     """
 
 
 class KeyringError(UsageError):
-    """A key has a wrong length, is unknown, or is the primary and cannot be removed."""
+    """A key has an invalid length, is not installed, or is the primary and cannot be removed."""
 
 
 class OperationError(SwimnomadError):
@@ -53,10 +53,10 @@ class OperationError(SwimnomadError):
         self.may_have_happened = may_have_happened
 
     def __reduce__(self) -> tuple[object, ...]:
-        """Let it travel between processes: `pickle` gives no named arguments."""
+        """Support pickling, which by default would omit the keyword-only argument."""
         return partial(type(self), may_have_happened=self.may_have_happened), self.args
 
 
 def error_text(error: OSError) -> str:
-    """A system error in the words of Go programs, for instance `connection refused`."""
+    """Return an OS error message as Go would print it, for example `connection refused`."""
     return os.strerror(error.errno).lower() if error.errno else str(error)

@@ -1,4 +1,4 @@
-"""Durations as Go writes and reads them: `1h2m3.5s`, `250ms`, `0s`.
+"""Parsing and formatting of Go durations such as `1h2m3.5s`, `250ms` and `0s`.
 
 Source: Go's time package, ParseDuration, Duration.String.
 """
@@ -16,19 +16,19 @@ _UNITS = {
     "ms": 1e-3,
     "us": 1e-6,
     "µs": 1e-6,
-    "\u03bcs": 1e-6,  # the Greek letter, which Go takes as well as the sign above
+    "\u03bcs": 1e-6,  # Greek mu. Go accepts both it and the micro sign above.
     "ns": 1e-9,
 }
 _PART = re.compile("([0-9]+(?:[.][0-9]*)?|[.][0-9]+)(h|ms|m|s|us|µs|\u03bcs|ns)")
 _SECONDS_MAX = 2**63 / 1e9
-"""What fits the 64-bit nanoseconds that Go counts in: about 292 years."""
+"""The longest Go duration (64-bit nanoseconds) in seconds, about 292 years."""
 
 
 def parse_duration(text: str) -> float:
-    """Seconds of a duration: decimal numbers with a unit each, an optional sign, or `0`.
+    """Parse a Go duration into seconds: an optional sign, then numbers with units, or `0`.
 
     Raises:
-        UsageError: If the text is not a duration, or longer than Go can count.
+        UsageError: If the text is not a duration or exceeds Go's range.
     """
     rest = text[1:] if text[:1] in ("+", "-") else text
     if rest == "0":
@@ -40,12 +40,14 @@ def parse_duration(text: str) -> float:
         total += float(part[1]) * _UNITS[part[2]]
         end = part.end()
     if not rest or end != len(rest) or total >= _SECONDS_MAX:
-        raise UsageError(f'{text!r} is not a duration; allowed are "30s", "1.5h", "2m30s"')
+        raise UsageError(
+            f'{text!r} is not a duration; expected a value like "30s", "1.5h" or "2m30s"'
+        )
     return -total if text[0] == "-" else total
 
 
 def duration_text(seconds: float) -> str:
-    """A duration as Go prints it, to the nanosecond."""
+    """Format seconds as a Go duration, with nanosecond precision."""
     nanoseconds = round(seconds * 1e9)
     if nanoseconds == 0:
         return "0s"
@@ -60,10 +62,9 @@ def duration_text(seconds: float) -> str:
 
 
 class Duration(float):
-    """Seconds that show themselves as Go prints a duration."""
+    """A number of seconds that prints as a Go duration."""
 
     def __str__(self) -> str:
-        """As `duration_text`."""
         return duration_text(self)
 
 

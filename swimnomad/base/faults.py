@@ -1,10 +1,9 @@
-"""Faults of a link as plain data and arithmetic: the one vocabulary of simulator and live shim.
+"""Link faults, shared by the simulator and by fault injection in live agents.
 
-A `FaultTable` stands between a node and its network. It is asked about every datagram and stream
-write for a verdict: deliver now, later, twice, damaged or never. It draws from the generator it is
-given, knows no clock, and draws nothing for a fault that is off: a table without probabilities
-leaves the generator untouched, so adding one kind of fault does not move the draws of a run that
-has none of it.
+A `FaultTable` sits between a node and the network. For every UDP packet and TCP write, it decides
+whether the data is delivered, delayed, duplicated, corrupted or dropped. It uses only the random
+generator it is given and never reads a clock. A disabled fault consumes no randomness, so adding a
+new kind of fault does not change seeded runs that do not use it.
 """
 
 from __future__ import annotations
@@ -26,42 +25,42 @@ Transport = Literal["udp", "tcp"]
 Direction = Literal["in", "out", "both"]
 
 FAULTS_MAX = 1024
-"""Faults in one table; a client that adds without removing stops here."""
+"""Maximum number of faults in one table."""
 HOSTS_MAX = 65_536
-"""Remote hosts in one fault."""
+"""Maximum number of remote hosts in one fault."""
 DELAY_MAX = 3600.0
-"""Longest delay, in seconds, that a verdict asks for."""
+"""Maximum delay that a fault can add, in seconds."""
 NAME_LENGTH_MAX = 128
-"""Characters in the name of a fault."""
+"""Maximum length of a fault name, in characters."""
 TRACE_LENGTH_MAX = 1_000_000
-"""Delays in one trace."""
+"""Maximum number of delays in a trace."""
 QUANTILES_MAX = 1000
-"""Shares of one measured distribution."""
+"""Maximum number of quantiles in a measured distribution."""
 LINES_MAX = 65_536
-"""Remote hosts that one fault keeps apart; those beyond share one line."""
+"""Maximum number of hosts with their own link state per fault. Further hosts share one."""
 RETRANSMISSION_TIMEOUT = 0.2
-"""Seconds until TCP retransmits a lost segment, doubled each time: Linux's minimum."""
+"""TCP's initial retransmission timeout in seconds (Linux's minimum). Doubles on each loss."""
 LOSSES_IN_A_ROW_MAX = 5
 MTU_MIN = 68
-"""Bytes of an IP packet that every link carries (RFC 791)."""
+"""The smallest MTU that every link must support, in bytes (RFC 791)."""
 RATE_MAX = 1e12
 
-# What the API's description says of numbers. They are checked by `validate`, in words of its own.
+# These bounds only annotate the API schema. `validate` enforces them with clearer messages.
 Share = Annotated[float, msgspec.Meta(extra_json_schema={"minimum": 0, "maximum": 1})]
 Seconds = Annotated[float, msgspec.Meta(extra_json_schema={"minimum": 0, "maximum": DELAY_MAX})]
 
 HEADER_BYTES_V4 = 28
 HEADER_BYTES_V6 = 48
-"""IP and UDP headers of a datagram."""
+"""Combined size of the IP and UDP headers, in bytes."""
 
 
 class Latency(Value, frozen=True, forbid_unknown_fields=True):
-    """A distribution of one-way delays in seconds; negative draws count as 0.
+    """A distribution of one-way delays in seconds. Negative samples count as 0.
 
-    `constant`: a. `uniform`: a … b. `normal`: mean a, standard deviation b. `lognormal`: median a,
-    sigma b. `pareto`: minimum a, shape b. `trace`: the `values` one after another and again from
-    the first, or each time any of them with `shuffled`. `quantiles`: measured ones; the share
-    `shares[i]` of all delays is at most `values[i]`, and in between they are spread evenly.
+    `constant`: a. `uniform`: from a to b. `normal`: mean a, standard deviation b. `lognormal`:
+    median a, sigma b. `pareto`: minimum a, shape b. `trace`: cycles through `values`, or samples
+    them at random if `shuffled`. `quantiles`: a measured distribution in which the fraction
+    `shares[i]` of delays is at most `values[i]`, with linear interpolation in between.
     """
 
     kind: Literal["constant", "uniform", "normal", "lognormal", "pareto", "trace", "quantiles"] = (
@@ -72,14 +71,14 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
     values: tuple[Seconds, ...] = ()
     shuffled: bool = False
     shares: tuple[Share, ...] | UnsetType = UNSET
-    """Of `quantiles` alone; absent in all others, also in journals."""
+    """Cumulative fractions for `quantiles`. Omitted for other kinds, including in journals."""
 
     def sample(self, rng: random.Random, turn: int = 0) -> float:
-        """Draw one delay: 0 … `DELAY_MAX` seconds.
+        """Sample a delay between 0 and `DELAY_MAX` seconds.
 
         Args:
-            rng: Source of the draw; `constant` and a trace in order draw nothing.
-            turn: How many were drawn before, which is the place in a trace.
+            rng: The random generator. Unused for `constant` and for an unshuffled trace.
+            turn: The number of previous samples, which gives the position in a trace.
         """
         match self.kind:
             case "trace":
@@ -90,7 +89,7 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
             case "uniform":
                 delay = rng.uniform(self.a, self.b)
             case "normal":
-                # Not gauss(): it keeps every second draw for later, outside what a seed shows.
+                # Not gauss(): it caches every second sample, which is hidden generator state.
                 delay = rng.normalvariate(self.a, self.b)
             case "lognormal":
                 delay = self.a * math.exp(rng.normalvariate(0.0, self.b))
@@ -102,15 +101,15 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
 
     @property
     def is_zero(self) -> bool:
-        """Whether every delay that can be drawn is 0."""
+        """Whether the distribution can only produce a delay of 0."""
         if self.kind in ("trace", "quantiles"):
             return not any(self.values)
         return self.a == 0 and (self.b == 0 or self.kind not in ("uniform", "normal"))
 
     def quantile(self, share: float) -> float:
-        """The delay that this share of all does not exceed, in seconds; for `quantiles` alone.
+        """Return the delay in seconds at the given quantile. Valid only for `quantiles`.
 
-        Below the first of `shares` it is that one's delay, above the last one the last one's.
+        Outside the range of `shares`, this returns the first or last value.
         """
         shares, values = self.shares or (), self.values
         place = bisect_right(shares, share)
@@ -124,7 +123,7 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
         """Check the parameters.
 
         Raises:
-            UsageError: Naming the field below `where`, what was found and what is allowed.
+            UsageError: If a field is invalid. The message names it, prefixed with `where`.
         """
         _check_range(f"{where}.a", self.a, 0.0, DELAY_MAX)
         if self.kind not in ("trace", "quantiles") and (self.values or self.shuffled):
@@ -138,7 +137,9 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
                 self._validate_quantiles(where)
             case "constant":
                 if self.b != 0:
-                    raise UsageError(f"{where}.b must be absent when kind is constant: {self.b}")
+                    raise UsageError(
+                        f"{where}.b must be absent when kind is constant, got {self.b}"
+                    )
             case "uniform":
                 _check_range(f"{where}.b", self.b, self.a, DELAY_MAX)
             case "normal":
@@ -154,30 +155,32 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
             raise UsageError(f"{where}.a, b and shuffled must be absent when kind is quantiles")
         if not 2 <= len(shares) <= QUANTILES_MAX or len(shares) != len(self.values):
             found = f"{len(shares)} shares and {len(self.values)} values"
-            raise UsageError(f"{where} must have 2 to {QUANTILES_MAX} of each, not {found}")
+            raise UsageError(f"{where} needs 2 to {QUANTILES_MAX} share-value pairs, got {found}")
         for name, row, most in (("shares", shares, 1.0), ("values", self.values, DELAY_MAX)):
             for place, value in enumerate(row):
                 _check_range(f"{where}.{name}[{place}]", value, 0.0, most)
         for place in range(1, len(shares)):
             if shares[place] <= shares[place - 1] or self.values[place] < self.values[place - 1]:
-                raise UsageError(f"{where}.shares must rise and values must not fall")
+                raise UsageError(f"{where}.shares must increase and values must not decrease")
 
     def _validate_trace(self, where: str) -> None:
         if self.a or self.b:
             raise UsageError(f"{where}.a and b must be absent when kind is trace")
         if not 0 < len(self.values) <= TRACE_LENGTH_MAX:
             count = len(self.values)
-            raise UsageError(f"{where}.values must be 1 to {TRACE_LENGTH_MAX} delays, not {count}")
+            raise UsageError(
+                f"{where}.values must have 1 to {TRACE_LENGTH_MAX} delays, got {count}"
+            )
         for place, value in enumerate(self.values):
             _check_range(f"{where}.values[{place}]", value, 0.0, DELAY_MAX)
 
 
 class Burst(Value, frozen=True, forbid_unknown_fields=True):
-    """Losses in bursts: a line that is good or bad, and changes with each datagram.
+    """Bursty packet loss, modelled as a link that switches between a good and a bad state.
 
-    `enter` and `leave` are the probabilities 0 … 1 to turn bad and to turn good again; `loss` is
-    that of losing a datagram while it is bad, `loss_good` while it is good. The share of lost
-    datagrams is (enter * loss + leave * loss_good) / (enter + leave), a burst lasts 1 / leave.
+    `enter` and `leave` are the per-packet probabilities of entering and leaving the bad state.
+    `loss` is the loss rate in the bad state, and `loss_good` in the good state. The overall loss
+    rate is (enter * loss + leave * loss_good) / (enter + leave). Mean burst length is 1 / leave.
 
     Source: Gilbert 1960; Elliott 1963.
     """
@@ -191,16 +194,16 @@ class Burst(Value, frozen=True, forbid_unknown_fields=True):
         """Check the parameters.
 
         Raises:
-            UsageError: Naming the field below `where`, what was found and what is allowed.
+            UsageError: If a field is invalid. The message names it, prefixed with `where`.
         """
         for field in self.__struct_fields__:
             _check_range(f"{where}.{field}", getattr(self, field), 0.0, 1.0)
 
 
 class Bandwidth(Value, frozen=True, forbid_unknown_fields=True):
-    """A line that passes `rate` bytes a second; what comes faster waits its turn.
+    """A bandwidth limit of `rate` bytes per second. Excess traffic is queued.
 
-    A datagram that would find more than `queue_bytes` waiting before it is lost; TCP only waits.
+    A UDP packet is dropped if more than `queue_bytes` are already queued. TCP is only delayed.
     """
 
     rate: float
@@ -210,14 +213,14 @@ class Bandwidth(Value, frozen=True, forbid_unknown_fields=True):
         """Check the parameters.
 
         Raises:
-            UsageError: Naming the field below `where`, what was found and what is allowed.
+            UsageError: If a field is invalid. The message names it, prefixed with `where`.
         """
         _check_range(f"{where}.rate", self.rate, 1.0, RATE_MAX)
         _check_range(f"{where}.queue_bytes", self.queue_bytes, 0, RATE_MAX)
 
 
 class Line:
-    """What one way between two hosts remembers from packet to packet."""
+    """The state of one direction of a link: burst state, trace position and queue."""
 
     __slots__ = ("_free_at", "_is_bad", "_turn")
 
@@ -227,14 +230,14 @@ class Line:
         self._turn = 0
 
     def loses(self, burst: Burst, rng: random.Random) -> bool:
-        """Whether the next datagram falls into a burst: two draws."""
+        """Advance the burst model and return whether the next packet is lost."""
         change = burst.leave if self._is_bad else burst.enter
         if rng.random() < change:
             self._is_bad = not self._is_bad
         return rng.random() < (burst.loss if self._is_bad else burst.loss_good)
 
     def delay(self, latency: Latency, rng: random.Random) -> float:
-        """Draw the next delay in seconds, in a trace the next one of it."""
+        """Sample the next delay in seconds, advancing the position in a trace."""
         self._turn += 1
         return latency.sample(rng, self._turn - 1)
 
@@ -249,7 +252,7 @@ class Line:
             yield RETRANSMISSION_TIMEOUT * 2**attempt
 
     def wait(self, bandwidth: Bandwidth, size: int, now: float, *, lossless: bool) -> float | None:
-        """Seconds until `size` bytes are through the line, or None if its queue is full."""
+        """Return the seconds needed to queue and send `size` bytes, or None if dropped."""
         waiting = max(self._free_at - now, 0.0)
         if not lossless and waiting * bandwidth.rate > bandwidth.queue_bytes:
             return None
@@ -259,7 +262,7 @@ class Line:
 
 
 def exceeds_mtu(mtu: int, size: int, host: str) -> bool:
-    """Whether a datagram of `size` bytes with `host` does not fit into packets of `mtu`; 0: any."""
+    """Return whether a UDP payload of `size` bytes to `host` exceeds `mtu`. 0 means no limit."""
     return 0 < mtu < size + (HEADER_BYTES_V6 if ":" in host else HEADER_BYTES_V4)
 
 
@@ -267,20 +270,20 @@ def check_mtu(mtu: int) -> None:
     """Check an MTU.
 
     Raises:
-        UsageError: If it is neither 0 nor one that exists.
+        UsageError: If it is neither 0 nor a valid MTU.
     """
     if mtu:
         _check_range("mtu", mtu, MTU_MIN, 65_575)
 
 
 class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
-    """One fault on the traffic between a node and some others, as that node sees it.
+    """A fault on the traffic between a node and its peers, from that node's point of view.
 
-    `hosts`: the remote IP addresses it applies to; empty means all. `direction`: traffic that the
-    node receives (`in`), sends (`out`) or both. `transport`: `udp`, `tcp`, both. Probabilities are
-    0 … 1 for each datagram; TCP knows only `blocked`, `held`, `latency` and `bandwidth`: the kernel
-    hides the rest. With transport `tcp`, `loss` and `burst` delay segments by their
-    retransmissions. `bandwidth` is for simulated worlds; live agents refuse it.
+    `hosts` lists the remote IP addresses affected; empty means all. `direction` selects received
+    traffic (`in`), sent traffic (`out`) or both. `transport` is `udp`, `tcp` or both. Probabilities
+    are per packet, from 0 to 1. TCP is affected only by `blocked`, `held`, `latency` and
+    `bandwidth`, because the kernel hides the rest. With transport `tcp`, `loss` and `burst` add
+    retransmission delays. `bandwidth` works only in the simulator; live agents reject it.
     """
 
     hosts: tuple[str, ...] = ()
@@ -291,29 +294,31 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
     latency: Latency | None = None
     duplicate: Share = 0.0
     reorder: Share = 0.0
-    """Probability of being held back, for 0 … `reorder_delay` seconds, while later ones pass."""
+    """Probability of delaying a packet by up to `reorder_delay` seconds, so others overtake it."""
     corrupt: Share = 0.0
     """Probability that one bit is flipped."""
     reorder_delay: Seconds = 0.05
     burst: Burst | None = None
     bandwidth: Bandwidth | None = None
     mtu: int = 0
-    """Bytes of an IP packet; datagrams that need a longer one are lost. 0: any length passes."""
+    """Maximum IP packet size in bytes. Larger UDP packets are dropped. 0 means no limit."""
     shared: bool = False
-    """Whether all hosts are behind one line, as on an uplink: bursts hit them all, and they share
-    the bandwidth. Otherwise each has a line of its own. In and out are apart in any case."""
+    """Whether all hosts share one link, like an uplink, with common bursts and bandwidth.
+    Otherwise each host has its own. The two directions are always independent."""
     held: bool | UnsetType = UNSET
-    """As `blocked`, but nothing is lost: datagrams wait until the fault is taken away. Absent if
-    false, also in journals."""
+    """Like `blocked`, but packets are held until the fault is removed instead of being dropped.
+    Omitted if false, including in journals."""
 
     def validate(self) -> None:
         """Check every field.
 
         Raises:
-            UsageError: Naming the field, what was found and what is allowed.
+            UsageError: If a field is invalid. The message names it and the valid range.
         """
         if len(self.hosts) > HOSTS_MAX:
-            raise UsageError(f"hosts: at most {HOSTS_MAX} addresses, not {len(self.hosts)}")
+            raise UsageError(
+                f"hosts: expected at most {HOSTS_MAX} addresses, got {len(self.hosts)}"
+            )
         for host in self.hosts:
             try:
                 ip_of_host(host)
@@ -331,11 +336,11 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
 SIMULATED_ONLY: Mapping[str, str] = MappingProxyType(
     {"bandwidth": "a live agent's faults know no clock by which a queue would drain"}
 )
-"""Fields of `LinkFault` that have an effect in simulated worlds alone, and why."""
+"""The `LinkFault` fields that work only in the simulator, each with the reason."""
 
 
 def find_simulated_only(fault: LinkFault) -> dict[str, str]:
-    """What a fault asks for that a live agent would ignore: field to reason."""
+    """Return the fault's fields that a live agent would ignore, each with the reason."""
     return {
         field: reason
         for field, reason in SIMULATED_ONLY.items()
@@ -344,17 +349,17 @@ def find_simulated_only(fault: LinkFault) -> dict[str, str]:
 
 
 class Delivery(Value, frozen=True):
-    """Hand over `data` after `delay` seconds."""
+    """An instruction to deliver `data` after `delay` seconds."""
 
     delay: float
     data: bytes
 
 
 class FaultTable:
-    """The faults in force at one node, by name; combines them into a verdict.
+    """The named faults that are active on one node.
 
-    All faults that match are applied, oldest first: one that blocks or loses ends the matter,
-    delays add up, and a duplicate goes through the later faults by itself.
+    All matching faults apply, oldest first. A block or loss is final, delays add up, and a
+    duplicate passes through the remaining faults independently.
     """
 
     __slots__ = ("_faults", "_known", "_rules", "has_effect")
@@ -364,30 +369,30 @@ class FaultTable:
         self._known: dict[str, _Rule] = {}
         self._rules: dict[tuple[Transport, bool], list[_Rule]] = {}
         self.has_effect = False
-        """Whether any fault concerns any traffic."""
+        """Whether any fault affects any traffic."""
 
     def list_faults(self) -> dict[str, LinkFault]:
-        """Faults in force by name, oldest first; the caller's own copy."""
+        """Return a copy of the active faults by name, oldest first."""
         return dict(self._faults)
 
     def set_fault(self, name: str, fault: LinkFault) -> None:
-        """Add a fault, or replace the one of that name in its place.
+        """Add a fault, or replace the one with the same name while keeping its position.
 
         Raises:
-            UsageError: If the name or a field is not allowed, or the table is full.
+            UsageError: If the name or a field is invalid, or the table is full.
         """
         if not 0 < len(name) <= NAME_LENGTH_MAX:
             raise UsageError(
-                f"a fault's name has 1 to {NAME_LENGTH_MAX} characters: {name[:200]!r}"
+                f"a fault name must have 1 to {NAME_LENGTH_MAX} characters, got {name[:200]!r}"
             )
         fault.validate()
         if name not in self._faults and len(self._faults) >= FAULTS_MAX:
-            raise UsageError(f"at most {FAULTS_MAX} faults at one time")
+            raise UsageError(f"at most {FAULTS_MAX} faults can be active at once")
         self._faults[name] = fault
         self._compile()
 
     def clear_faults(self, name: str | None = None) -> int:
-        """Remove one fault, or all; return how many there were."""
+        """Remove the named fault, or all faults, and return how many were removed."""
         if name is None:
             count = len(self._faults)
             self._faults.clear()
@@ -397,22 +402,22 @@ class FaultTable:
         return count
 
     def applies(self, transport: Transport, inbound: bool) -> bool:
-        """Whether any fault concerns this kind of traffic: False lets a driver take a short cut."""
+        """Return whether any fault affects this traffic. If not, a driver can skip the table."""
         return (transport, inbound) in self._rules
 
     def blocks(self, transport: Transport, inbound: bool, remote: str) -> bool:
-        """Whether no traffic of this kind with `remote` gets through now; draws nothing."""
+        """Return whether this traffic with `remote` is blocked. Consumes no randomness."""
         rules = self._rules.get((transport, inbound))
-        if rules is None:  # mostly, and this is asked for every segment
+        if rules is None:  # Fast path: this is called for every segment.
             return False
         return any(
             (rule.fault.blocked or bool(rule.fault.held)) and rule.matches(remote) for rule in rules
         )
 
     def holds(self, inbound: bool, remote: str) -> bool:
-        """Whether datagrams with `remote` must wait until a fault is gone; draws nothing.
+        """Return whether UDP packets to or from `remote` are being held. Consumes no randomness.
 
-        The driver keeps them, asks again when the faults have changed, and then for a verdict.
+        The driver buffers them and checks again when the faults change.
         """
         rules = self._rules.get(("udp", inbound), ())
         return any(rule.fault.held and rule.matches(remote) for rule in rules)
@@ -426,17 +431,17 @@ class FaultTable:
         rng: random.Random,
         now: float | None = None,
     ) -> tuple[Delivery, ...]:
-        """What becomes of one datagram or stream write: none is a loss, two a duplicate.
+        """Apply the faults to a packet or TCP write: no deliveries is a loss, two a duplicate.
 
-        For TCP, a driver keeps the order of a stream's writes whatever the delays say.
+        For TCP, the driver must keep a stream's writes in order regardless of the delays.
 
         Args:
             transport: `udp` for a datagram, `tcp` for a stream write (or connect, without data).
             inbound: Whether this node receives it.
             remote: IP address of the other side.
             data: The bytes.
-            rng: Source of the draws.
-            now: Seconds on a clock that never goes back; without it there is no bandwidth limit.
+            rng: The random generator.
+            now: Monotonic time in seconds. Without it, bandwidth limits are ignored.
         """
         deliveries = [Delivery(0.0, data)]
         for rule in self._rules.get((transport, inbound), ()):
@@ -464,9 +469,9 @@ class FaultTable:
         return tuple(deliveries)
 
     def _compile(self) -> None:
-        """Sort the faults by the traffic they concern, so that a verdict looks at few."""
+        """Index the faults by transport and direction, so that each packet checks only a few."""
         rules: dict[tuple[Transport, bool], list[_Rule]] = {}
-        # A rule that stays keeps its lines: bursts and queues go on when another rule changes.
+        # Reuse unchanged rules, so that their bursts and queues survive changes to other rules.
         known = self._known
         self._known = {
             name: known[name] if name in known and known[name].fault is fault else _Rule(fault)
@@ -487,7 +492,7 @@ class FaultTable:
 
 
 class _Rule:
-    """A fault with its hosts as a set, each written as addresses of peers are, and its lines."""
+    """A fault prepared for matching, with its normalized host set and its link states."""
 
     __slots__ = ("_hosts", "_lines", "fault")
 
@@ -497,7 +502,7 @@ class _Rule:
         self._lines: dict[tuple[bool, str], Line] = {}
 
     def line(self, inbound: bool, remote: str) -> Line:
-        """The line on which traffic with `remote` comes in or goes out."""
+        """Return the link state for traffic with `remote` in the given direction."""
         is_apart = not self.fault.shared and len(self._lines) < LINES_MAX
         key = (inbound, remote if is_apart or (inbound, remote) in self._lines else "")
         line = self._lines.get(key)
@@ -506,14 +511,15 @@ class _Rule:
         return line
 
     def matches(self, remote: str) -> bool:
-        """Whether the fault concerns traffic with `remote`."""
+        """Return whether the fault applies to traffic with `remote`."""
         return not self._hosts or remote in self._hosts
 
 
 def _apply(
     fault: LinkFault, line: Line, delivery: Delivery, rng: random.Random, now: float | None
 ) -> list[Delivery]:
-    """One fault on one datagram. The order of the draws is part of a seed's meaning: keep it."""
+    """Apply one fault to one UDP packet and return the resulting deliveries."""
+    # Do not reorder the calls to `rng`: that would change the outcome of every seeded run.
     if fault.burst is not None and line.loses(fault.burst, rng):
         return []
     if fault.loss and rng.random() < fault.loss:
@@ -543,7 +549,7 @@ def _delayed(fault: LinkFault, line: Line, delivery: Delivery, rng: random.Rando
 
 
 def _through(fault: LinkFault, line: Line, delivery: Delivery, now: float | None) -> Delivery:
-    """One write of a stream on a line of limited bandwidth: it waits, it is never lost."""
+    """Apply a bandwidth limit to a TCP write, which is delayed but never dropped."""
     if fault.bandwidth is None or now is None:
         return delivery
     wait = line.wait(fault.bandwidth, len(delivery.data), now, lossless=True)
@@ -561,24 +567,24 @@ def _flip_bit(data: bytes, rng: random.Random) -> bytes:
 
 
 def _check_range(field: str, value: float, low: float, high: float) -> None:
-    if not low <= value <= high:  # also refuses NaN
-        raise UsageError(f"{field} must be {low:g} to {high:g}, not {value:g}")
+    if not low <= value <= high:  # Also rejects NaN.
+        raise UsageError(f"{field} must be {low:g} to {high:g}, got {value:g}")
 
 
 def fault_to_json(fault: LinkFault) -> bytes:
-    """A fault as a JSON object with every field, as `fault_from_json` reads it."""
+    """Encode a fault as JSON with all fields, in the format that `fault_from_json` reads."""
     return msgspec.json.encode(fault)
 
 
 def partition_faults(
     first: Mapping[str, str], second: Mapping[str, str], *, one_way: bool = False
 ) -> dict[str, LinkFault]:
-    """The fault for each node that cuts two groups apart; on both sides, so that one is enough.
+    """Return the fault for each node that partitions two groups. Either side alone suffices.
 
     Args:
-        first: Name to IP address of one group.
-        second: The other; no name is in both.
-        one_way: Only what goes from the first to the second is cut.
+        first: The IP addresses of one group, by node name.
+        second: The same for the other group.
+        one_way: Whether to block only traffic from the first group to the second.
 
     Raises:
         UsageError: If a node is in both groups.

@@ -1,4 +1,4 @@
-"""Small types that every room shares: addresses, streams, operations."""
+"""Basic types shared by all packages: values, addresses, streams and operation IDs."""
 
 from __future__ import annotations
 
@@ -12,24 +12,23 @@ from swimnomad.errors import UsageError
 
 PORT_MAX = 65_535
 MEMBERS_CACHED = 16_384
-"""Size of caches with an entry for each member. Members take turns, so in a larger cluster an entry
-is gone before it is needed again."""
+"""Size of per-member caches. Members are visited in rotation, so in a larger cluster each entry is
+evicted before it is reused."""
 
 
 class Value(msgspec.Struct, frozen=True):
-    """Base of messages, inputs, effects and events: immutable, compared and hashed by content.
+    """Base class of messages, inputs, effects and events: immutable and compared by value.
 
-    A msgspec struct and not a frozen dataclass: building one is several times cheaper, and a node
-    builds a handful for every datagram. Those have `gc=False`, which is safe for values that can
-    be no part of a cycle.
+    This is a msgspec struct because it is several times cheaper to construct than a frozen
+    dataclass, and a node creates several per packet. Hot types set `gc=False`, which is safe for
+    values that cannot be part of a reference cycle.
     """
 
 
 class Redacted(Value, frozen=True):
-    """A value with secrets, which are not shown when it is printed: logs and tracebacks do that."""
+    """A value whose `repr` hides secrets, to keep them out of logs and tracebacks."""
 
     def __repr__(self) -> str:
-        """As other values, but for the secrets."""
         fields = (f"{name}={_shown(name, getattr(self, name))}" for name in self.__struct_fields__)
         return f"{type(self).__name__}({', '.join(fields)})"
 
@@ -37,34 +36,33 @@ class Redacted(Value, frozen=True):
 def _shown(name: str, value: object) -> str:
     if isinstance(value, str) and value and name.endswith(SECRET_NAMES):
         return "<redacted>"
-    if isinstance(value, dict):  # settings by their paths, for one
+    if isinstance(value, dict):  # For example, settings keyed by path.
         return "{" + ", ".join(f"{key!r}: {_shown(str(key), value[key])}" for key in value) + "}"
     return repr(value)
 
 
 SECRET_NAMES = ("token", "secret_id", "encrypt")
-"""How the names of secrets end."""
+"""Suffixes of the field names that hold secrets."""
 
 
 class Address(NamedTuple):
-    """Where a datagram or a stream goes.
+    """A network address: host and port.
 
-    `host` is the text of an IP address; only what an agent advertises for HTTP may be a host name.
-    `port` is 0…65,535. An IPv4-mapped IPv6 address is written in its IPv4 form: that is the form
-    sockets take.
+    `host` is an IP address, except that an agent's advertised HTTP address may be a host name.
+    `port` is 0 to 65,535. IPv4-mapped IPv6 addresses use their IPv4 form, which sockets expect.
     """
 
     host: str
     port: int
 
     def __str__(self) -> str:
-        """`host:port`, IPv6 in brackets."""
+        """Format as `host:port`, with IPv6 addresses in brackets."""
         return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
 
 
 @lru_cache(maxsize=MEMBERS_CACHED)
 def host_of_ip(ip: bytes) -> str:
-    """Text of a 4-byte or 16-byte IP address as it stands in a message.
+    """Convert a packed 4-byte or 16-byte IP address to text.
 
     Raises:
         UsageError: If the length is neither 4 nor 16.
@@ -72,14 +70,14 @@ def host_of_ip(ip: bytes) -> str:
     if len(ip) == 4:
         return ".".join(map(str, ip))
     if len(ip) != 16:
-        raise UsageError(f"an IP address has 4 or 16 bytes, not {len(ip)}")
+        raise UsageError(f"an IP address must have 4 or 16 bytes, got {len(ip)}")
     v6 = ipaddress.IPv6Address(ip)
     return str(v6.ipv4_mapped or v6)
 
 
 @lru_cache(maxsize=MEMBERS_CACHED)
 def ip_of_host(host: str) -> bytes:
-    """The 4 or 16 bytes of an IP address given as text.
+    """Convert an IP address from text to its packed 4-byte or 16-byte form.
 
     Raises:
         UsageError: If the text is not an IP address.
@@ -92,12 +90,12 @@ def ip_of_host(host: str) -> bytes:
 
 @lru_cache(maxsize=MEMBERS_CACHED)
 def address_at(ip: bytes, port: int) -> Address:
-    """The address for an IP address and a port as they stand in a message; see `host_of_ip`."""
+    """Return the `Address` for a packed IP address and a port; see `host_of_ip`."""
     return Address(host_of_ip(ip), port)
 
 
 def address_of(name: tuple[str, int] | tuple[str, int, int, int]) -> Address:
-    """An address as the socket module gives it; IPv4-mapped ones in their IPv4 form."""
+    """Convert a socket address tuple to an `Address`, unmapping IPv4-mapped addresses."""
     host = name[0]
     if host.startswith("::ffff:") and "." in host:
         host = host[7:]
@@ -105,10 +103,10 @@ def address_of(name: tuple[str, int] | tuple[str, int, int, int]) -> Address:
 
 
 class Stream(Value, frozen=True):
-    """Names one TCP connection of a node for as long as it lasts.
+    """The ID of one of a node's TCP connections.
 
-    `inbound` ones are numbered by the driver that accepted them, the others by the core that asked
-    for them; numbers are not used again while a node lives.
+    The driver numbers inbound connections, and the core numbers outbound ones. A node never reuses
+    a number.
     """
 
     inbound: bool
@@ -116,4 +114,4 @@ class Stream(Value, frozen=True):
 
 
 Operation = int
-"""Number that a caller gives to a command; the event that reports its outcome carries it."""
+"""A caller-chosen command ID, which is repeated in the event that reports the outcome."""

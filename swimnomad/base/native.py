@@ -1,6 +1,6 @@
-"""Finds the optional modules in C, which are built where there is a compiler.
+"""Loads the optional C extensions, which are built if a compiler is available.
 
-Each does exactly what a function or a class in Python does, in less time; tests compare the two.
+Each is a faster equivalent of a Python implementation, and tests compare the two.
 """
 
 from __future__ import annotations
@@ -10,7 +10,7 @@ from typing import Any
 
 
 def find_native(module: str, name: str) -> Any:  # noqa: ANN401 - callers name the type
-    """What has this name in a module of this package that is written in C; None if not built."""
+    """Return `name` from one of this package's C extensions, or None if it was not built."""
     try:
         return getattr(import_module(f"swimnomad.{module}"), name)
     except ImportError:

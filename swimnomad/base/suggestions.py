@@ -1,4 +1,4 @@
-"""Suggestions for words that nobody knows: `did you mean …?`."""
+"""Spelling suggestions ("did you mean …?") for error messages."""
 
 from __future__ import annotations
 
@@ -6,15 +6,14 @@ import difflib
 from collections.abc import Iterable
 
 WORD_LENGTH_MAX = 200
-"""Characters of a word that is compared: a search through a megabyte would take minutes."""
+"""Maximum number of characters compared. Fuzzy matching a megabyte would take minutes."""
 
 
 def did_you_mean(word: str, known: Iterable[str]) -> str:
-    """`; did you mean 'kill'?`, to stand at the end of a refusal; empty if nothing is close.
+    """Return an error suffix such as `; did you mean 'kill'?`, or "" if nothing is close.
 
-    Letter case, `-` and `_` make no difference: `Probe-Interval` is close to `probe_interval`.
-    Names that differ in their numbers alone are names of different things: for `node-9`, `node-1`
-    is no better spelling.
+    Case, `-` and `_` are ignored, so `Probe-Interval` matches `probe_interval`. Names that differ
+    only in their digits refer to different things, so `node-1` is not suggested for `node-9`.
     """
     if len(word) > WORD_LENGTH_MAX:
         return ""
@@ -24,7 +23,7 @@ def did_you_mean(word: str, known: Iterable[str]) -> str:
 
 
 def choices(found: str, known: Iterable[str], otherwise: str = "none") -> str:
-    """What is allowed in place of a word, the closest one last; `otherwise` if there is nothing."""
+    """Return the valid choices (or `otherwise` if none), followed by any spelling suggestion."""
     known = list(known)
     return f"{', '.join(known) or otherwise}{did_you_mean(found, known)}"
 

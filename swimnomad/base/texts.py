@@ -1,4 +1,4 @@
-"""Text files as people save them: configuration, scenarios, traces of delays."""
+"""Reads user-supplied text files, whatever their encoding and line endings."""
 
 from __future__ import annotations
 
@@ -12,13 +12,12 @@ SAVE_AS = "save the file as UTF-8"
 
 
 def decode_text(data: bytes, source: object) -> str:
-    r"""The text of a file: UTF-8, or UTF-16 if it begins with the mark of that.
+    r"""Decode a file as UTF-8, or as UTF-16 if it has a byte order mark, with `\n` line endings.
 
-    PowerShell's `>` writes UTF-16, and so does the Editor of Windows if asked for "Unicode".
-    Lines end with `\n` in what is returned.
+    PowerShell's `>` writes UTF-16, as does Notepad when saving as "Unicode".
 
     Raises:
-        UsageError: If it is neither; names `source`, the line and what is allowed.
+        UsageError: If decoding fails. The message names `source` and the line.
     """
     is_wide = data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
     encoding, name = ("utf-16", "UTF-16") if is_wide else ("utf-8-sig", "UTF-8")
@@ -27,23 +26,23 @@ def decode_text(data: bytes, source: object) -> str:
     except UnicodeDecodeError as error:
         line = plain_lines(data[: error.start].decode(encoding, "ignore")).count("\n") + 1
         found = data[error.start : error.end][:4].hex()
-        problem = f"found bytes that are no text in {name} ({found}); {SAVE_AS}"
+        problem = f"invalid {name} bytes ({found}); {SAVE_AS}"
         raise UsageError(f"{source}:{line}: {problem}") from None
-    if "\0" in text:  # every second byte of English text in UTF-16
+    if "\0" in text:  # Probably UTF-16 without a byte order mark.
         line = text.count("\n", 0, text.index("\0")) + 1
-        raise UsageError(f"{source}:{line}: found NUL characters, which no text has; {SAVE_AS}")
+        raise UsageError(f"{source}:{line}: the file contains NUL characters; {SAVE_AS}")
     return text
 
 
 def plain_lines(text: str) -> str:
-    r"""The same text with `\n` at the end of lines that end with `\r\n` or `\r`."""
+    r"""Convert `\r\n` and `\r` line endings to `\n`."""
     return text.replace("\r\n", "\n").replace("\r", "\n") if "\r" in text else text
 
 
 def printable(text: str, keep: str = "") -> str:
-    r"""The same text with control characters as escapes, `\x1b`: a terminal obeys them.
+    r"""Escape control characters (as in `\x1b`), so that a terminal does not interpret them.
 
-    Those in `keep` stay.
+    Characters in `keep` are left unchanged.
     """
     if text.isprintable():
         return text
@@ -53,20 +52,20 @@ def printable(text: str, keep: str = "") -> str:
 
 
 def read_text(path: Path, bytes_max: int) -> str:
-    """The text of a file that is no longer than this; see `decode_text`.
+    """Read a text file of at most `bytes_max` bytes; see `decode_text`.
 
     Raises:
-        UsageError: If it is no such file; names it, what was found and what is allowed.
+        UsageError: If the path is not a readable text file or the file is too large.
     """
     note_input(path)
     try:
-        if path.exists() and not path.is_file():  # a pipe might never end
-            raise UsageError(f"{path}: found something else; allowed is a file of text")
+        if path.exists() and not path.is_file():  # Reading a pipe could block forever.
+            raise UsageError(f"{path}: not a regular file; expected a text file")
         with path.open("rb") as file:
             data = file.read(bytes_max + 1)
         if len(data) > bytes_max:
-            raise UsageError(f"{path}: found more bytes than the {bytes_max} allowed")
+            raise UsageError(f"{path}: the file exceeds the limit of {bytes_max} bytes")
         return decode_text(data, path)
-    except (OSError, ValueError) as error:  # ValueError: such a name no file can have
+    except (OSError, ValueError) as error:  # ValueError: the path is invalid.
         found = getattr(error, "strerror", None) or error
-        raise UsageError(f"{path}: {found}; allowed is a file that can be read") from None
+        raise UsageError(f"{path}: cannot read the file: {found}") from None

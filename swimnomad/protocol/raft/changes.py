@@ -1,9 +1,9 @@
-"""Changes of the configuration: one server at a time, each an entry of the log.
+"""Membership changes, made one server at a time through log entries.
 
-Majorities before and after such a change share a server, so two leaders of one term cannot both be
-elected. That fails if two changes overlap: then two leaders could each change the set by one server
-and have majorities without a common one. So a change is refused while another is not committed, and
-before the leader has committed an entry of its own term.
+The majorities before and after such a change overlap, so two leaders cannot be elected in one term.
+Concurrent changes would break this: two leaders could each change one server and end up with
+disjoint majorities. A change is therefore rejected while another is uncommitted, and until the
+leader has committed an entry in its own term.
 
 Source: Ongaro 2014, §4.1; D. Ongaro: "bug in single-server membership changes" (raft-dev, 2015).
 """
@@ -34,7 +34,7 @@ HAS_STATE = "bootstrap only works on new clusters"
 
 
 class Changes:
-    """Membership changes of a leader, and the first configuration of all."""
+    """Handles membership changes and bootstrapping."""
 
     def __init__(self, context: RaftContext, replication: Followers, proposals: Proposals) -> None:
         self._context = context
@@ -42,7 +42,7 @@ class Changes:
         self._proposals = proposals
 
     def start(self, command: AddServer | RemoveServer | PromoteServer) -> None:
-        """Append the changed configuration, or report why not."""
+        """Append the new configuration to the log, or fail the operation."""
         match command:
             case AddServer(operation, server, deadline):
                 self._change(operation, deadline, lambda known: with_server(known, server))

@@ -1,4 +1,4 @@
-"""Moves the commit index. Committed entries are handed out to be applied, and announced."""
+"""Advances the commit index and passes committed entries to the state machine."""
 
 from __future__ import annotations
 
@@ -9,18 +9,18 @@ from swimnomad.protocol.raft.proposals import Proposals
 
 
 class Commits:
-    """The one place that moves the commit index over entries of the log."""
+    """The only component that advances the commit index over log entries."""
 
     def __init__(self, context: RaftContext, proposals: Proposals) -> None:
         self._context = context
         self._proposals = proposals
 
     def advance(self, index: int) -> None:
-        """Entries up to `index`, which the log holds, are committed."""
+        """Commit and apply the entries up to `index`, which must be in the log."""
         context = self._context
         assert index <= context.log.last_index
-        # Nothing is applied before it is durable here as well. Otherwise a restart could find a
-        # state with entries that its own log lacks.
+        # Persist before applying. Otherwise a restart could find state machine changes whose
+        # entries are missing from the log.
         context.write_entries()
         while context.commit_index < index:
             first = context.commit_index + 1

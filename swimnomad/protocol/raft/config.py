@@ -1,8 +1,8 @@
-"""Settings of one Raft node: Nomad's timings, and a limit for everything that grows.
+"""Raft node settings: Nomad's timings, and limits on everything that can grow.
 
-The timings depend on each other. Heartbeats must be much more frequent than election timeouts, or
-healthy leaders are deposed. The lease must not be longer than the heartbeat timeout, or an old
-leader still believes that it leads when the next one is elected.
+The timings are interdependent. Heartbeats must be much more frequent than election timeouts, or
+healthy leaders are deposed. The lease must not exceed the heartbeat timeout, or an old leader could
+still consider itself leader after the next one is elected.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ MULTIPLIER_MAX = 10
 
 
 class RaftConfig(Value, frozen=True):
-    """Settings of the core. Durations are seconds.
+    """Raft settings. Durations are in seconds.
 
     Source: hashicorp/raft v1.1.3, config.go.
     """
@@ -24,67 +24,67 @@ class RaftConfig(Value, frozen=True):
     address: ServerAddress
 
     heartbeat_timeout: float = 1.0
-    """A follower that hears no leader for one to two times this long stands for election.
+    """Leader silence after which a follower starts an election, randomized up to double.
 
-    For this long after it heard a leader, it votes for no other server.
+    A follower also refuses to vote for this long after hearing from a leader.
     """
     election_timeout: float = 1.0
-    """A candidate tries again after one to two times this long."""
+    """Time after which a candidate starts a new election, randomized up to double."""
     leader_lease: float = 0.5
-    """A leader that has not heard a quorum for this long steps down."""
+    """Time without contact from a quorum after which a leader steps down."""
     commit_interval: float = 0.05
-    """Followers hear of a commit within one to two times this long, if nothing else is sent."""
+    """Delay before idle followers are sent a new commit index, randomized up to double."""
     retry_backoff: float = 0.01
-    """First pause after a failed replication; doubles with each further failure."""
+    """Initial delay after a replication failure. It doubles with each further failure."""
     retry_backoff_max: float = 1.0
     snapshot_interval: float = 120.0
-    """A node checks every one to two times this long whether a snapshot is due."""
+    """Interval between checks for whether a snapshot is due, randomized up to double."""
     snapshot_threshold: int = 8192
-    """Entries since the last snapshot that make another due."""
+    """Number of new entries that triggers a snapshot."""
     trailing_entries: int = 10_240
-    """Entries kept behind a snapshot. A follower that is a little late gets these; without them it
-    would need the whole state."""
+    """Number of entries kept after a snapshot, so that a slightly lagging follower can catch up
+    without a full snapshot transfer."""
     pre_vote: bool = True
-    """Whether a server asks for support before it begins an election, see `elections`."""
+    """Whether to run a pre-vote before each election; see `elections`."""
 
     append_entries_max: int = 64
-    """Entries in one message."""
+    """Maximum number of entries per message."""
     append_bytes_max: int = 1_048_576
-    """Data in one message; a single entry may be larger."""
+    """Maximum bytes of entry data per message. A single entry may exceed it."""
     appends_in_flight_max: int = 128
-    """Unanswered messages with entries to one follower."""
+    """Maximum number of unanswered appends per follower."""
     heartbeats_in_flight_max: int = 16
-    """Unanswered heartbeats to one follower; the oldest is forgotten for the next."""
+    """Maximum number of unanswered heartbeats per follower. The oldest is dropped first."""
     proposals_max: int = 4096
-    """Writes and membership changes that wait; the next is refused."""
+    """Maximum number of pending writes and membership changes."""
     reads_max: int = 4096
-    """Reads that wait; the next is refused."""
+    """Maximum number of pending reads."""
     entry_bytes_max: int = 8_388_608
-    """Data of one entry, proposed or received."""
+    """Maximum size of a proposed or received entry, in bytes."""
     received_entries_max: int = 1024
-    """Entries accepted in one message."""
+    """Maximum number of entries accepted in one message."""
     snapshot_bytes_max: int = 1_073_741_824
-    """Size of a snapshot accepted."""
+    """Maximum size of a received snapshot, in bytes."""
     servers_max: int = 64
-    """Servers of a configuration."""
+    """Maximum number of servers in a configuration."""
     introduced_max: int = 4096
-    """Addresses kept of an `Introduce`, and as many foreign ones."""
+    """Maximum number of addresses kept from an `Introduce`, for local and foreign servers each."""
     apply_entries_max: int = 256
-    """Entries handed over in one `Apply`."""
+    """Maximum number of entries in one `Apply` effect."""
 
     def validate(self) -> None:
         """Check every field.
 
         Raises:
-            UsageError: Naming the field, what was found and what is allowed.
+            UsageError: If a field is invalid. The message names it and the valid range.
         """
         for name in ("id", "address"):
             text = getattr(self, name)
             if not 0 < len(text) <= TEXT_BYTES_MAX:
-                raise UsageError(f"{name} must have 1 to {TEXT_BYTES_MAX} characters: {text!r}")
+                raise UsageError(f"{name} must have 1 to {TEXT_BYTES_MAX} characters, got {text!r}")
         for name in DURATIONS:
             if not getattr(self, name) > 0:
-                raise UsageError(f"{name} must be above 0, not {getattr(self, name)}")
+                raise UsageError(f"{name} must be greater than 0, got {getattr(self, name)}")
         if self.leader_lease > self.heartbeat_timeout:
             # Otherwise another leader could be elected while this one still trusts its lease.
             raise UsageError(
@@ -95,7 +95,7 @@ class RaftConfig(Value, frozen=True):
             least = 0 if name == "trailing_entries" else 1
             value = getattr(self, name)
             if value < least:
-                raise UsageError(f"{name} must be at least {least}, not {value}")
+                raise UsageError(f"{name} must be at least {least}, got {value}")
 
 
 DURATIONS = (
@@ -121,11 +121,11 @@ NOMAD_TIMINGS = {
     "commit_interval": 0.05,
     "retry_backoff_max": 1.0,
 }
-"""What `raft_multiplier` stretches, at multiplier 1."""
+"""The timings that `raft_multiplier` scales, at a multiplier of 1."""
 
 
 def timings(multiplier: float = 1.0) -> dict[str, float]:
-    """The timings of Nomad at a `raft_multiplier`, as fields of `RaftConfig`.
+    """Return Nomad's timings for a `raft_multiplier`, as `RaftConfig` fields.
 
     Raises:
         UsageError: If the multiplier is not above 0 and at most 10. Nomad takes 1 to 10; smaller
@@ -133,6 +133,6 @@ def timings(multiplier: float = 1.0) -> dict[str, float]:
     """
     if not 0 < multiplier <= MULTIPLIER_MAX:
         raise UsageError(
-            f"raft multiplier must be above 0 and at most {MULTIPLIER_MAX}, not {multiplier}"
+            f"raft multiplier must be above 0 and at most {MULTIPLIER_MAX}, got {multiplier}"
         )
     return {name: seconds * multiplier for name, seconds in NOMAD_TIMINGS.items()}

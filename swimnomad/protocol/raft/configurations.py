@@ -1,9 +1,8 @@
-"""The configurations in the log: the one in force and those that are committed.
+"""Tracks the latest and the committed cluster configurations in the log.
 
-A configuration is in force as soon as it is in the log, committed or not (Ongaro 2014, §4.1). If
-its entry is taken out again, the one before is in force. Waiting for the commit would not work: the
-new majority is needed to commit it. A follower may have several that it does not know to be
-committed, because it hears of commits late.
+A configuration takes effect as soon as it is appended, committed or not (Ongaro 2014, §4.1), since
+committing it requires the new majority. If its entry is truncated, the previous configuration
+applies again. A follower learns of commits late, so it may hold several uncommitted configurations.
 """
 
 from __future__ import annotations
@@ -15,19 +14,19 @@ from swimnomad.protocol.raft.servers import Configuration, Server, ServerAddress
 from swimnomad.protocol.raft.snapshot import Snapshot
 
 _SCAN_ENTRIES = 512
-"""Entries read at a time while the log is looked through at the start."""
+"""Batch size for scanning the log at startup."""
 
 
 class Configurations:
     """The newest committed configuration and those after it.
 
     Attributes:
-        latest: The configuration in force.
-        latest_index: Where it stands in the log; 0 if there is none.
+        latest: The configuration in effect.
+        latest_index: Its log index, or 0 if there is none.
         voters: Its voters.
-        quorum: How many of them are a majority.
-        is_voter: Whether the own server is one.
-        may_stand: Whether the own server may lead: it is a voter, or its removal is not committed.
+        quorum: The number of voters that form a majority.
+        is_voter: Whether the local server is a voter.
+        may_stand: Whether the local server is a voter or its removal is not yet committed.
     """
 
     __slots__ = (
@@ -59,17 +58,17 @@ class Configurations:
         self.voters = self.latest.voters
         self.quorum = self.latest.quorum
         self.is_voter = self.latest.is_voter(self._own)
-        # A removed server may have the only log that contains its removal. If it could not lead,
-        # nobody could commit that entry (Ongaro 2014, §4.2.2).
+        # A removed server may hold the only copy of its own removal entry. Unless it can become
+        # leader, no server could commit that entry (Ongaro 2014, §4.2.2).
         self.may_stand = any(known.is_voter(self._own) for _, known in self._history)
 
     def reset(self, snapshot: Snapshot) -> None:
-        """Begin with the configuration of a snapshot."""
+        """Reset the history to the configuration in a snapshot."""
         self._history = [(snapshot.configuration_index, snapshot.configuration)]
         self._refresh()
 
     def scan(self, log: RaftLog, after: int) -> None:
-        """Add those that stand in the log behind entry `after`."""
+        """Load the configurations that appear in the log after index `after`."""
         first = max(log.first_index, after + 1)
         while first <= log.last_index:
             entries = log.entries(first, _SCAN_ENTRIES)
@@ -77,7 +76,7 @@ class Configurations:
             first += len(entries)
 
     def note(self, entries: Iterable[LogEntry]) -> bool:
-        """Take entries into account that were appended; whether one is a configuration."""
+        """Record any configurations among newly appended entries; return whether there were any."""
         found = False
         for entry in entries:
             if entry.kind is EntryKind.CONFIGURATION and entry.configuration is not None:
@@ -88,7 +87,7 @@ class Configurations:
         return found
 
     def truncate(self, first: int) -> bool:
-        """Take out those at `first` and behind; whether there were any."""
+        """Drop configurations at index `first` or later, and return whether there were any."""
         before = len(self._history)
         while len(self._history) > 1 and self._history[-1][0] >= first:
             self._history.pop()
@@ -98,7 +97,7 @@ class Configurations:
         return True
 
     def commit(self, index: int) -> list[tuple[int, Configuration]]:
-        """Entries up to `index` are committed: those configurations that are so by now."""
+        """Return the configurations that become committed when the commit index reaches `index`."""
         if len(self._history) < 2 or self._history[1][0] > index:
             return []
         committed: list[tuple[int, Configuration]] = []
@@ -109,7 +108,7 @@ class Configurations:
         return committed
 
     def at(self, index: int) -> tuple[int, Configuration]:
-        """The one in force at a committed `index`, with its own."""
+        """Return the log index and value of the configuration in effect at a committed `index`."""
         return max(
             (item for item in self._history if item[0] <= index),
             key=lambda item: item[0],
@@ -118,9 +117,9 @@ class Configurations:
 
     @property
     def is_changing(self) -> bool:
-        """Whether the one in force may still be taken back."""
+        """Whether the latest configuration is still uncommitted."""
         return len(self._history) > 1
 
     def knows(self, address: ServerAddress) -> bool:
-        """Whether a server of this address is in the committed configuration or one after."""
+        """Return whether the address is in the committed configuration or a later one."""
         return any(known.by_address(address) is not None for _, known in self._history)

@@ -1,12 +1,12 @@
-"""The state that the parts of a node share, and the effects that they ask for.
+"""State shared by the components of a Raft node, and the effects they request.
 
-A part does no I/O and reads no clock: it looks at `now`, changes the shared state, and asks for
-effects through the methods here.
+Components do no I/O and never read a clock. They read `now`, update the shared state and request
+effects.
 
-Two kinds of writes are delayed until something depends on them, since each synchronisation of a
-disk takes milliseconds: a new term and the vote in it are written once, and so are the entries of
-several proposals. Every method that sends something to a peer writes the term first. A server that
-forgot after a crash that it had voted could vote twice in one term, and two leaders would win.
+An fsync takes milliseconds, so writes are deferred until something depends on them: a new term is
+written together with its vote, and the entries of several proposals are batched. Every method that
+sends to a peer persists the term first. A server that forgot its vote in a crash could otherwise
+vote twice in one term and elect two leaders.
 """
 
 from __future__ import annotations
@@ -44,21 +44,21 @@ from swimnomad.protocol.raft.stored import Stored
 from swimnomad.protocol.raft.timers import Timer
 
 REASON_CHARS_MAX = 400
-"""A reason may quote what a peer sent; logs must not grow with it."""
+"""Maximum length of a rejection reason, which may quote peer input and ends up in logs."""
 
 
 class Outgoing:
-    """A request of ours that waits for its answer.
+    """An outgoing request that is awaiting its reply.
 
     Attributes:
         to: The receiver.
         kind: Class of the request.
         term: Our term when it was sent.
-        previous: Of entries: the index before them; of a snapshot: its last index.
-        last: Index that the receiver has reached if it says yes.
-        at: When it was sent.
-        round: Of heartbeats: the round they belong to.
-        commit: Of entries: the receiver learns that those up to here are committed.
+        previous: The index preceding the entries, or the last index of a snapshot.
+        last: The receiver's match index if the request succeeds.
+        at: When the request was sent.
+        round: The round number of a heartbeat.
+        commit: The commit index that an append conveys to the receiver.
     """
 
     __slots__ = ("at", "commit", "kind", "last", "previous", "round", "term", "to")
@@ -80,17 +80,17 @@ class RaftContext:
     """The shared state of one node.
 
     Attributes:
-        now: The node's clock (seconds) while an input is handled.
-        effects: Asked for so far while an input is handled.
-        term: The current term; durable, or made so before anybody hears of it.
-        voted_for: The candidate that got our vote in it.
-        state: Follower, candidate or leader; only `elections` changes it.
-        aside: Why this server takes no part at the moment; empty if it does.
+        now: The node's clock in seconds while an input is being handled.
+        effects: Effects requested so far for the current input.
+        term: The current term. It is persisted before any peer learns of it.
+        voted_for: The candidate we voted for in the current term.
+        state: Follower, candidate or leader. Only `elections` changes it.
+        aside: Why this server is currently not participating, or "" if it is.
         leader: The leader of the current term, if known.
-        last_contact: When we heard the leader last; None: never yet.
-        commit_index: All up to here is committed and was handed out to be applied.
-        term_start: As leader: index of the noop entry of our term.
-        in_flight: Our requests that wait for an answer, by number.
+        last_contact: When we last heard from the leader, or None if never.
+        commit_index: The highest index committed and passed to the state machine.
+        term_start: On a leader, the index of the no-op entry that opened its term.
+        in_flight: Outgoing requests awaiting a reply, by request number.
     """
 
     def __init__(self, config: RaftConfig, rng: random.Random, stored: Stored) -> None:
@@ -121,49 +121,41 @@ class RaftContext:
     # --- effects ----------------------------------------------------------------------------------
 
     def emit(self, event: Event) -> None:
-        """Announce an event."""
         self.effects.append(Emit(event))
 
     def fail(self, operation: Operation, text: str, *, may_have_happened: bool = False) -> None:
-        """Announce that a command failed."""
+        """Emit `OperationFailed` for a command."""
         self.emit(OperationFailed(operation, text, may_have_happened))
 
     def set_timer(self, timer: Timer, at: float) -> None:
-        """Arm a timer."""
         self._timers[timer] = None
         self.effects.append(SetTimer(timer, at))
 
     def cancel_timer(self, timer: Timer) -> None:
-        """Disarm a timer."""
         if timer in self._timers:
             del self._timers[timer]
             self.effects.append(CancelTimer(timer))
 
     def cancel_timers(self) -> None:
-        """Disarm all."""
         for timer in list(self._timers):
             self.cancel_timer(timer)
 
     def is_armed(self, timer: Timer) -> bool:
-        """Whether a timer is armed."""
         return timer in self._timers
 
     def note_fired(self, timer: Timer) -> None:
-        """The timer has fired and is armed no more."""
+        """Record that a timer has fired and is no longer set."""
         self._timers.pop(timer, None)
 
     def stretch(self, seconds: float) -> float:
-        """One to two times as long, at random.
-
-        Servers with equal timeouts would all stand at the same moment, split the votes, and repeat
-        that.
-        """
+        """Return a random duration between `seconds` and twice that."""
+        # With equal timeouts, servers would start elections together and keep splitting the vote.
         return seconds * (1.0 + self.rng.random())
 
     def send(
         self, to: ServerAddress, request: Request, previous: int = 0, last: int = 0
     ) -> tuple[int, Outgoing]:
-        """Ask a peer; the number of the request and what we note of it."""
+        """Send a request to a peer and return its number and its tracking record."""
         self.write_term()
         self._number += 1
         outgoing = Outgoing(to, request, self.term, self.now, previous, last)
@@ -172,44 +164,43 @@ class RaftContext:
         return self._number, outgoing
 
     def answer(self, ticket: Ticket, reply: Reply) -> None:
-        """Answer a peer."""
+        """Reply to a peer's request, persisting the term first."""
         self.write_term()
         self.effects.append(Answer(ticket, reply))
 
     def refuse(self, sender: str, request: Request, reason: str) -> None:
-        """Announce and count a request that is not carried out."""
+        """Count a rejected request and emit `RequestRefused`."""
         kind = type(request).__name__
         self.count(f"refused.{kind}")
         self.emit(RequestRefused(sender[:REASON_CHARS_MAX], kind, reason[:REASON_CHARS_MAX]))
 
     def reject(self, ticket: Ticket, sender: str, request: Request, reason: str) -> None:
-        """Refuse a request that no correct peer sends. The answer does not contain our term."""
+        """Reject a request that no correct peer would send, without revealing our term."""
         self.refuse(sender, request, reason)
         self.answer(ticket, Refusal(reason[:REASON_CHARS_MAX]))
 
     def count(self, counter: str, by: int = 1) -> None:
-        """Add to a counter."""
         self.counters[counter] = self.counters.get(counter, 0) + by
 
     # --- what is to become durable ----------------------------------------------------------------
 
     def set_term(self, term: int, voted_for: ServerAddress | None) -> None:
-        """Change term or vote; written before anything else is said."""
+        """Set the term and vote. They are persisted before the next message is sent."""
         assert term >= self.term
         if (term, voted_for) != (self.term, self.voted_for):
-            # Entries that wait belong to the old term, so they are written before the new one.
+            # Unwritten entries belong to the old term, so persist them before the new term.
             self.write_entries()
             self.term, self.voted_for = term, voted_for
             self._is_term_unwritten = True
 
     def write_term(self) -> None:
-        """Ask for term and vote to be made durable, if they changed."""
+        """Persist the term and vote if they have changed."""
         if self._is_term_unwritten:
             self._is_term_unwritten = False
             self.effects.append(PersistTerm(self.term, self.voted_for))
 
     def append(self, entries: list[LogEntry]) -> None:
-        """Append to the log; written by `write_entries`."""
+        """Append entries to the log. `write_entries` persists them later."""
         self.log.append(entries)
         self._unwritten += entries
         if self.configurations.note(entries):
@@ -218,25 +209,25 @@ class RaftContext:
     def append_own(
         self, kind: EntryKind, data: bytes = b"", configuration: Configuration | None = None
     ) -> int:
-        """As leader: append one entry of our term; its index."""
+        """Append an entry in the current term as leader, and return its index."""
         index = self.log.last_index + 1
         self.append([LogEntry(index, self.term, kind, data, configuration)])
         return index
 
     def write_entries(self) -> None:
-        """Ask for the appended entries to be made durable."""
+        """Persist the entries appended since the last write."""
         if self._unwritten:
             entries, self._unwritten = tuple(self._unwritten), []
             self.write_term()
             self.effects.append(PersistEntries(entries))
 
     def drop_unwritten(self) -> None:
-        """Storage has failed: forget what was not written yet."""
+        """Discard pending writes after a storage failure."""
         self._is_term_unwritten = False
         self._unwritten.clear()
 
     def truncate(self, first: int) -> None:
-        """Take the entries from `first` on out of the log, here and on disk."""
+        """Remove the entries from index `first` onwards, in memory and on disk."""
         assert first > self.commit_index, f"entry {first} is committed"
         self.write_entries()
         self.log.truncate(first)
@@ -245,7 +236,7 @@ class RaftContext:
             self._emit_configuration()
 
     def compact(self, last: int) -> None:
-        """Take the entries up to `last` out of the log, here and on disk."""
+        """Remove the entries up to index `last`, in memory and on disk."""
         self.write_entries()
         self.log.compact(last)
         self.effects.append(PersistCompaction(last))
@@ -257,7 +248,7 @@ class RaftContext:
     # --- reading ----------------------------------------------------------------------------------
 
     def term_at(self, index: int) -> int | None:
-        """Term of the entry at `index`, also of the last in the snapshot; None if not held."""
+        """Return the term at `index` from the log or the snapshot boundary, or None if unknown."""
         if index == 0:
             return 0
         term = self.log.term_at(index)
@@ -274,7 +265,7 @@ class RaftContext:
 
     @property
     def hears_leader(self) -> bool:
-        """Whether there is a leader that a voter must not help to depose."""
+        """Whether a leader was heard from recently enough that votes must be withheld."""
         if self.state is State.LEADER:
             return True
         return (
@@ -284,7 +275,7 @@ class RaftContext:
         )
 
     def set_leader(self, leader: ServerAddress | None, *, is_new_term: bool = False) -> None:
-        """Note who leads."""
+        """Record the current leader."""
         if leader != self.leader or (is_new_term and leader is not None):
             self.leader = leader
             self.emit(LeaderChanged(leader, self.term))

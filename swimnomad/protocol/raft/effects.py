@@ -1,13 +1,13 @@
-"""Effects: what the core asks its driver to do. Their order is binding.
+"""Effects: the actions that the Raft core asks its driver to perform, strictly in order.
 
-The effects of all inputs form one stream. When the driver comes to a `Persist…`, nothing behind it
-may happen until that is durable, not even effects of later inputs. The driver may go on feeding
-inputs meanwhile, and may write several of them with one synchronisation. The safety of Raft depends
-on this rule alone: an acknowledgement, a vote or an applied entry always stands behind the write
-that it relies on. So there is no input "it is durable", which a driver could send too early.
+The effects of all inputs form a single stream. Each `Persist*` effect is a barrier: no later
+effect, even from a later input, may run until the write is durable. Meanwhile the driver may keep
+feeding inputs, and may batch several writes into one fsync. Raft's safety rests on this rule alone,
+because every acknowledgement, vote and applied entry follows the write it depends on. There is no
+"write finished" input that a driver could send too early.
 
-Effects before a `Persist…` need not wait. So a leader sends entries to the others while it writes
-them itself (Ongaro 2014, §10.2.1).
+Effects before a `Persist*` need not wait, so a leader replicates entries in parallel with its own
+write (Ongaro 2014, §10.2.1).
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from swimnomad.protocol.raft.timers import Timer
 
 
 class Event(Value, frozen=True):
-    """Base of everything the core announces."""
+    """Base class of the events that the Raft core emits."""
 
 
 class Send(Value, frozen=True):
-    """Ask a peer; `ReplyReceived` or `RequestFailed` with this number ends it.
+    """Send a request to a peer. The driver reports `ReplyReceived` or `RequestFailed`.
 
-    With `InstallSnapshot` go the contents of that snapshot; if the driver has them no more, it
-    reports the request as lost. Requests to one peer should arrive in order but need not.
+    For `InstallSnapshot`, the driver also sends the snapshot data, or reports the request as lost
+    if it no longer has the data. Requests to one peer should arrive in order, but need not.
     """
 
     to: ServerAddress
@@ -45,51 +45,51 @@ class Answer(Value, frozen=True):
 
 
 class SetTimer(Value, frozen=True):
-    """Feed `TimerFired(timer)` at `at` (seconds, the node's clock). Replaces the same timer."""
+    """Deliver `TimerFired(timer)` at time `at` on the node's clock. Replaces an equal timer."""
 
     timer: Timer
     at: float
 
 
 class CancelTimer(Value, frozen=True):
-    """Forget the timer; cancelling an unknown one is fine."""
+    """Cancel the timer. Cancelling an unknown timer has no effect."""
 
     timer: Timer
 
 
 class PersistTerm(Value, frozen=True):
-    """Make the term durable, and the candidate that got our vote in it (None: no one yet)."""
+    """Persist the current term and the candidate voted for in it, if any."""
 
     term: int
     voted_for: ServerAddress | None
 
 
 class PersistEntries(Value, frozen=True):
-    """Append entries to the durable log, in which they follow the last."""
+    """Append entries to the end of the durable log."""
 
     entries: tuple[LogEntry, ...]
 
 
 class PersistTruncation(Value, frozen=True):
-    """Take the entries from `first` on out of the durable log."""
+    """Delete the entries from index `first` onwards from the durable log."""
 
     first: int
 
 
 class PersistCompaction(Value, frozen=True):
-    """Take the entries up to `last` out of the durable log; it may end before `last`.
+    """Delete the entries up to index `last` from the durable log, which may end earlier.
 
-    Needs no synchronisation of its own: entries that come back after a crash do no harm.
+    This needs no fsync of its own, because entries that reappear after a crash are harmless.
     """
 
     last: int
 
 
 class PersistSnapshot(Value, frozen=True):
-    """Make the contents received with `ticket` durable as the newest snapshot.
+    """Persist the data received with `ticket` as the latest snapshot.
 
-    `Restore` follows, and what has to happen to the log. A crash before that finds a log that ends
-    before the snapshot, or disagrees with it; `Start` clears it up.
+    `Restore` and the log changes follow. A crash in between leaves a log that ends before the
+    snapshot or conflicts with it, which `Start` repairs.
     """
 
     ticket: Ticket
@@ -97,10 +97,10 @@ class PersistSnapshot(Value, frozen=True):
 
 
 class ReceiveSnapshot(Value, frozen=True):
-    """Take the contents that follow this request, `snapshot.size` bytes, and put them aside.
+    """Read the `snapshot.size` bytes of data that follow this request into temporary storage.
 
-    `SnapshotReceived` or `SnapshotNotReceived` follows. A driver that gets the `Answer` without
-    this effect drops the contents.
+    The driver reports `SnapshotReceived` or `SnapshotNotReceived`. If it gets an `Answer` without
+    this effect, it discards the data.
     """
 
     ticket: Ticket
@@ -108,44 +108,44 @@ class ReceiveSnapshot(Value, frozen=True):
 
 
 class DiscardSnapshot(Value, frozen=True):
-    """The contents put aside for this ticket are not wanted (any more)."""
+    """Discard the snapshot data received for this ticket."""
 
     ticket: Ticket
 
 
 class Apply(Value, frozen=True):
-    """Entries are committed: apply them in this order. Only commands change the state."""
+    """Apply committed entries in order. Only command entries change the state machine."""
 
     entries: tuple[LogEntry, ...]
 
 
 class Restore(Value, frozen=True):
-    """Replace the state machine by the newest snapshot, which is this."""
+    """Restore the state machine from this snapshot, which is the latest."""
 
     snapshot: Snapshot
 
 
 class TakeSnapshot(Value, frozen=True):
-    """Make a snapshot of the state machine as it is when this effect's turn comes.
+    """Snapshot the state machine as of this point in the effect stream.
 
-    Then it is at `snapshot.last_index` exactly. Writing may take its time; `SnapshotTaken` or
-    `SnapshotFailed` follows.
+    At that point it is exactly at `snapshot.last_index`. Writing may be asynchronous, and ends with
+    `SnapshotTaken` or `SnapshotFailed`.
     """
 
     snapshot: Snapshot
 
 
 class Remember(Value, frozen=True):
-    """Keep what is known of the others, for `Stored`, in place of what was kept before.
+    """Replace the stored marks, which are passed back in `Stored` on the next start.
 
-    It need not be durable, and nothing waits for it: older marks only say less.
+    The write need not be durable and nothing waits for it, because stale marks are still correct.
     """
 
     marks: tuple[Mark, ...]
 
 
 class Emit(Value, frozen=True):
-    """Announce an event."""
+    """Publish an event."""
 
     event: Event
 
@@ -154,7 +154,7 @@ Change = PersistTerm | PersistEntries | PersistTruncation | PersistCompaction
 """Changes that storage writes in one transaction."""
 
 Persist = Change | PersistSnapshot
-"""Effects that everything behind them waits for."""
+"""Effects that act as barriers: later effects wait until they are durable."""
 
 Effect = (
     Send
@@ -170,4 +170,4 @@ Effect = (
     | Remember
     | Emit
 )
-"""Everything the core may ask for."""
+"""Union of all effects that the Raft core can request."""

@@ -1,11 +1,11 @@
-"""Elections: the only file that moves a node from one state to another.
+"""Leader election. This is the only module that changes a node's state.
 
-The head of `node` shows the states. Raft's promise is one leader a term. It holds because each
-server votes once a term and a leader needs a majority; votes are made durable before they are sent.
+See `node` for the state diagram. Raft guarantees at most one leader per term, because each server
+votes once per term, a leader needs a majority, and votes are persisted before they are sent.
 
-A server that was cut off hears no leader, and each of its attempts would raise the term. When it
-came back, its higher term would depose a healthy leader. So a server first asks whether it would be
-elected (pre-vote), which changes no term, and voters that hear a leader say no.
+A partitioned server hears no leader, and each election it started would raise its term. On its
+return, that higher term would depose a healthy leader. A server therefore first runs a pre-vote,
+which changes no terms and is denied by voters that still hear from a leader.
 
 Source: Ongaro 2014, §3.4, §4.2.3, §9.6.
 """
@@ -42,7 +42,7 @@ from swimnomad.protocol.raft.timers import ElectionTimeout
 LEGAL: Mapping[State, frozenset[State]] = MappingProxyType(
     {
         State.FOLLOWER: frozenset(
-            # A single voter, and one that a leader hands over to, skip the pre-vote.
+            # A sole voter and the target of a leadership transfer skip the pre-vote.
             {State.FOLLOWER, State.PRE_CANDIDATE, State.CANDIDATE, State.STOPPED}
         ),
         State.PRE_CANDIDATE: frozenset(
@@ -55,7 +55,7 @@ LEGAL: Mapping[State, frozenset[State]] = MappingProxyType(
         State.STOPPED: frozenset(),
     }
 )
-"""Which state may follow which."""
+"""The legal state transitions."""
 
 NO_PEERS = "no known peers"
 NOT_STABLE = "not part of stable configuration"
@@ -70,7 +70,7 @@ class Elections:
     Attributes:
         on_elected: Called when this node has become leader.
         on_deposed: Called when it is no longer leader.
-        on_leader: Called when it begins to follow a leader.
+        on_leader: Called when it starts following a leader.
     """
 
     def __init__(self, context: RaftContext, memory: Memory) -> None:
@@ -92,12 +92,12 @@ class Elections:
         context.state = state
 
     def adopt_term(self, term: int, reason: str) -> None:
-        """A peer has a newer term: become follower in it, of a leader still unknown."""
+        """Become a follower in a peer's newer term, with no known leader."""
         assert term > self._context.term
         self._to_follower(term, None, reason)
 
     def follow(self, term: int, leader: ServerAddress) -> None:
-        """Follow the leader of a term that is not older than ours."""
+        """Follow the leader of `term`, which must be at least the current term."""
         context = self._context
         context.last_contact = self._patient_since = context.now
         if context.state is State.FOLLOWER and (term, leader) == (context.term, context.leader):
@@ -106,7 +106,7 @@ class Elections:
         self.on_leader(leader)
 
     def step_down(self, reason: str) -> None:
-        """As leader: follow, in the same term."""
+        """Give up leadership and become a follower in the same term."""
         self._to_follower(self._context.term, None, reason)
 
     def _to_follower(self, term: int, leader: ServerAddress | None, reason: str) -> None:
@@ -128,14 +128,14 @@ class Elections:
         context.set_leader(leader, is_new_term=is_new_term)
 
     def stop(self) -> None:
-        """End for good."""
+        """Enter the final `STOPPED` state."""
         self._move(State.STOPPED)
         self._votes.clear()
         self._votes_if_unanimous.clear()
         self._context.in_flight.clear()
 
     def wait_for_leader(self) -> None:
-        """As a follower: stand for election unless a leader is heard in time."""
+        """Start the election timer, which triggers an election unless a leader makes contact."""
         context = self._context
         self._patient_since = context.now
         self._patience = context.stretch(context.config.heartbeat_timeout)
@@ -144,11 +144,11 @@ class Elections:
     # --- standing ---------------------------------------------------------------------------------
 
     def on_timeout(self) -> None:
-        """Begin an election if no leader was heard, or if the last one had no winner."""
+        """Start an election if the leader has been silent or the last election had no winner."""
         context = self._context
         if context.state is State.LEADER:
             return
-        # Messages of the leader do not move the timer, since there are many. It checks here.
+        # Leader messages are too frequent to reset the timer each time, so check here instead.
         due = self._patient_since + self._patience
         if context.state is State.FOLLOWER and due > context.now:
             context.set_timer(ElectionTimeout(), due)
@@ -172,7 +172,7 @@ class Elections:
 
     @property
     def _obstacle(self) -> str:
-        """Why a voter must not stand; empty if it may."""
+        """Return why this voter must not start an election, or "" if it may."""
         if self._context.aside or not self._memory.has_lost:
             return self._context.aside
         return INCOMPLETE if self._memory.copied is None else COPIED_LOG
@@ -194,10 +194,10 @@ class Elections:
         if context.config.pre_vote and not is_alone:
             self._ask(State.PRE_CANDIDATE)
         else:
-            self._stand(is_transfer=False)
+            self._campaign(is_transfer=False)
 
-    def _stand(self, *, is_transfer: bool) -> None:
-        """A new term, and our vote for ourselves."""
+    def _campaign(self, *, is_transfer: bool) -> None:
+        """Become a candidate: increment the term and vote for ourselves."""
         context = self._context
         context.set_leader(None)
         context.set_term(context.term + 1, context.config.address)
@@ -226,11 +226,11 @@ class Elections:
 
     @property
     def _has_majority(self) -> bool:
-        """Whether enough voters agree: a quorum, or all of them if some may have lost entries."""
+        """Return whether the election is won. Conditional votes count only if it is unanimous."""
         known, votes, partial = self._context.configurations, self._votes, self._votes_if_unanimous
         granted = agreeing = 0
         for server in known.voters:
-            # Ourselves by id: our entry may have a newer address than the one that we use.
+            # Match ourselves by ID, because our entry may have a newer address than ours.
             if server.id == self._context.config.id:
                 granted += not self._memory.has_lost
                 agreeing += 1
@@ -244,20 +244,20 @@ class Elections:
         if not self._has_majority:
             return
         if context.state is State.PRE_CANDIDATE:
-            self._stand(is_transfer=False)
+            self._campaign(is_transfer=False)
             return
         self._move(State.LEADER)
         self._votes.clear()
         self._votes_if_unanimous.clear()
         context.in_flight.clear()
         context.cancel_timer(ElectionTimeout())
-        context.write_term()  # An only voter has sent nothing yet, so its vote is not written.
+        context.write_term()  # A sole voter has sent nothing, so its vote is still unwritten.
         context.emit(BecameLeader(context.term))
         context.set_leader(context.config.address)
         self.on_elected()
 
     def on_vote_reply(self, sent: Outgoing, reply: PreVoteReply | RequestVoteReply) -> None:
-        """Count a voter's answer. Answers with newer terms do not come here."""
+        """Count a vote or pre-vote reply. Replies with a newer term are handled by the caller."""
         asked = PreVote if self._context.state is State.PRE_CANDIDATE else RequestVote
         if sent.kind is not asked or sent.term != self._context.term:
             return
@@ -268,7 +268,7 @@ class Elections:
             self._count()
 
     def on_vote_failure(self, sent: Outgoing, failure: Failure, reason: str) -> None:
-        """A voter does not answer. One that does not know pre-votes counts as agreeing."""
+        """Handle a failed vote request. A peer without pre-vote support counts as granting it."""
         if failure is not Failure.UNSUPPORTED:
             self._context.emit(VoteFailed(sent.to, self._context.term, reason))
         elif self._context.state is State.PRE_CANDIDATE and sent.kind is PreVote:
@@ -281,10 +281,10 @@ class Elections:
     # --- voting -----------------------------------------------------------------------------------
 
     def _missing_in_log(self, request: PreVote | RequestVote) -> str:
-        """What a candidate's log lacks for our vote; empty if it reaches as far as ours.
+        """Return why a candidate's log is too stale for our vote, or "" if it is up to date.
 
-        This keeps acknowledged writes. Each is in the logs of a majority, and every leader was
-        elected by a majority, so some voter had it and would have refused a shorter log.
+        This check preserves acknowledged writes. Each is stored on a majority and each leader is
+        elected by a majority, so at least one voter has the write and rejects a log without it.
         """
         context, acknowledged = self._context, self._memory.acknowledged
         own = (context.last_term, context.log.last_index)
@@ -297,7 +297,7 @@ class Elections:
         return f"{ends}, but this server had acknowledged entry {index} of term {term}"
 
     def on_pre_vote(self, ticket: Ticket, request: PreVote) -> None:
-        """Answer a pre-vote. Nothing changes here."""
+        """Answer a pre-vote request without changing any state."""
         context = self._context
         self._memory.meet(request.candidate)
         reason = ""
@@ -312,11 +312,11 @@ class Elections:
         context.answer(ticket, PreVoteReply(context.term, not reason))
 
     def on_vote_request(self, ticket: Ticket, request: RequestVote) -> None:
-        """A candidate asks for our vote."""
+        """Grant or deny a candidate's request for our vote."""
         context = self._context
         candidate = request.candidate
         self._memory.meet(candidate)
-        # Otherwise any server that does not hear the leader could depose it.
+        # Stay loyal to a live leader, or any server that lost contact could depose it.
         keeps = context.hears_leader and context.leader != candidate and not request.is_transfer
         if keeps or request.term < context.term:
             reason = f"{context.leader} leads" if keeps else f"the term here is {context.term}"
@@ -339,7 +339,7 @@ class Elections:
         context.answer(ticket, reply)
 
     def on_timeout_now(self, ticket: Ticket, request: TimeoutNow, source: str) -> None:
-        """The leader hands over to us. The message does not name its sender."""
+        """Start an election immediately, as the target of a leadership transfer."""
         context = self._context
         if context.state is not State.FOLLOWER or context.leader is None:
             reason = "nobody leads who could hand over"
@@ -347,7 +347,7 @@ class Elections:
             reason = "this server is not a voter"
         else:
             context.answer(ticket, TimeoutNowReply())
-            self._stand(is_transfer=True)
+            self._campaign(is_transfer=True)
             return
         context.refuse(source, request, reason)
         context.answer(ticket, Refusal(reason))

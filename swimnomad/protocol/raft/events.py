@@ -1,4 +1,4 @@
-"""Events that the core announces."""
+"""Events that the Raft core emits."""
 
 from __future__ import annotations
 
@@ -8,43 +8,43 @@ from swimnomad.protocol.raft.servers import Configuration, ServerAddress
 
 
 class BecameLeader(Event, frozen=True):
-    """This node leads `term`. It may not have applied yet what earlier leaders committed.
+    """This node became leader of `term`, but may not have applied all earlier entries yet.
 
-    Propose a barrier, or read an index, to be sure that it has.
+    Propose a barrier or request a read index to wait until it has.
     """
 
     term: int
 
 
 class LostLeadership(Event, frozen=True):
-    """This node no longer leads; `reason` is text for people."""
+    """This node is no longer the leader. `reason` is a human-readable explanation."""
 
     term: int
     reason: str
 
 
 class LeaderChanged(Event, frozen=True):
-    """The leader as far as this node knows; None: none is heard."""
+    """The leader known to this node changed. None means that there is no known leader."""
 
     leader: ServerAddress | None
     term: int
 
 
 class ElectionStarted(Event, frozen=True):
-    """This node asks for votes in `term`, or (`is_pre_vote`) whether it would get them."""
+    """This node started an election for `term`, or a pre-vote if `is_pre_vote` is true."""
 
     term: int
     is_pre_vote: bool
 
 
 class ElectionAborted(Event, frozen=True):
-    """No leader is heard, and this node may not stand for election; `reason` says why."""
+    """The election timer expired, but this node may not start an election for `reason`."""
 
     reason: str
 
 
 class VoteFailed(Event, frozen=True):
-    """A voter did not answer a request for its vote in `term`, or a pre-vote."""
+    """A voter did not answer a vote or pre-vote request for `term`."""
 
     voter: ServerAddress
     term: int
@@ -52,9 +52,10 @@ class VoteFailed(Event, frozen=True):
 
 
 class EntriesLost(Event, frozen=True):
-    """This node had acknowledged entries that it does not hold; its log ends earlier.
+    """This node's log is missing entries that it had acknowledged.
 
-    Its disk is an older copy, or was emptied. `memory` says what it must not do until `CaughtUp`.
+    Its disk was wiped or restored from an old copy. See `memory` for the restrictions that apply
+    until `CaughtUp`.
     """
 
     acknowledged_index: int
@@ -62,13 +63,13 @@ class EntriesLost(Event, frozen=True):
 
 
 class CaughtUp(Event, frozen=True):
-    """After `EntriesLost`, or with a copied log: this node has all that is committed by `index`."""
+    """A node with a damaged or copied log now has all entries committed up to `index`."""
 
     index: int
 
 
 class VoteDenied(Event, frozen=True):
-    """A candidate (or one that asks before it becomes one) does not get this node's vote."""
+    """This node denied a candidate's vote or pre-vote request."""
 
     candidate: ServerAddress
     term: int
@@ -76,7 +77,7 @@ class VoteDenied(Event, frozen=True):
 
 
 class ConfigurationChanged(Event, frozen=True):
-    """A configuration is in force here, or (`is_committed`) can no longer be taken back."""
+    """A configuration took effect on this node, or was committed if `is_committed` is true."""
 
     configuration: Configuration
     index: int
@@ -84,17 +85,17 @@ class ConfigurationChanged(Event, frozen=True):
 
 
 class ProposalDone(Event, frozen=True):
-    """A write or membership change is committed and was applied (`Apply` came before)."""
+    """A write or membership change was committed and applied. Follows its `Apply` effect."""
 
     operation: Operation
     index: int
 
 
 class StateReplaced(Event, frozen=True):
-    """A saved state has taken the place of this server's, at `index` of the log.
+    """A restore replaced this server's state machine at log index `index`.
 
-    Announced by drivers: what entries mean is not for the core. A leader has to begin its duties
-    anew.
+    Drivers emit this, because the core does not interpret entries. A leader must then restart its
+    background tasks.
     """
 
     index: int
@@ -108,17 +109,16 @@ class ReadReady(Event, frozen=True):
 
 
 class TransferDone(Event, frozen=True):
-    """Leadership went to `leader`."""
+    """Leadership was transferred to `leader`."""
 
     operation: Operation
     leader: ServerAddress
 
 
 class OperationFailed(Event, frozen=True):
-    """A command was not carried out, or its outcome is unknown.
+    """A command failed, or its outcome is unknown.
 
-    `may_have_happened` False: it certainly has not happened and never will by this command. Callers
-    may then repeat it without doing it twice.
+    If `may_have_happened` is false, the command definitely had no effect and is safe to retry.
     """
 
     operation: Operation
@@ -127,9 +127,9 @@ class OperationFailed(Event, frozen=True):
 
 
 class RequestRefused(Event, frozen=True):
-    """A peer's request was refused; nothing has changed.
+    """A peer's request was rejected without changing any state.
 
-    `sender` is the server that the request names, `request` its kind.
+    `sender` is the server named in the request, and `request` is the request type.
     """
 
     sender: str
@@ -138,29 +138,30 @@ class RequestRefused(Event, frozen=True):
 
 
 class ReplyRefused(Event, frozen=True):
-    """A peer's answer is impossible; it counts as a failed request."""
+    """A peer's reply was invalid and is treated as a failed request."""
 
     sender: ServerAddress
     reason: str
 
 
 class PeerFailed(Event, frozen=True):
-    """Leader: replication to a server fails, first time after it worked."""
+    """Replication from this leader to a server started failing."""
 
     address: ServerAddress
     reason: str
 
 
 class PeerRecovered(Event, frozen=True):
-    """Leader: replication to a server works again."""
+    """Replication from this leader to a server has recovered."""
 
     address: ServerAddress
 
 
 class PeerForgot(Event, frozen=True):
-    """Leader: a server no longer has entries that it acknowledged; its disk was emptied.
+    """A follower no longer has entries that it acknowledged, because its disk was wiped.
 
-    It is sent everything again. Such a server breaks the promise that Raft relies on, see `memory`.
+    The leader resends everything. Such a server violates Raft's durability assumption; see
+    `memory`.
     """
 
     address: ServerAddress
@@ -168,6 +169,6 @@ class PeerForgot(Event, frozen=True):
 
 
 class NodeStopped(Event, frozen=True):
-    """The node has ended for good."""
+    """The node has stopped permanently."""
 
     reason: str

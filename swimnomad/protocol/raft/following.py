@@ -1,15 +1,15 @@
-"""A follower's side of replication: check the leader, compare the logs, append what is new.
+"""The follower's side of replication: verify the leader, match the logs, append new entries.
 
-Each message names the entry before its own ones. If the follower has that entry with the same term,
-both logs are equal up to it, because a leader creates one entry for each index and never changes
-it. So one comparison is enough for the whole log before it.
+Each message identifies the entry preceding its own entries. If the follower has that entry with the
+same term, the logs are identical up to it, because a leader creates one entry per index and never
+changes it. One comparison therefore covers the whole prefix.
 
-Where the logs differ, the follower names the place to go on from: behind its last entry, or before
-the first entry of the term that does not fit. So the leader skips a whole term at once and not
-entry by entry. HashiCorp's leaders understand that as well.
+On a mismatch, the follower suggests where to resume: after its last entry, or before the first
+entry of the conflicting term. The leader can then back up a whole term at a time instead of one
+entry. hashicorp/raft leaders understand this hint too.
 
-The commit index is believed up to the last entry that this message contains or compares.
-HashiCorp's raft believes it up to the last entry in the log, which may be one that the leader is
+The commit index advances only as far as the last entry that the message contains or matches.
+hashicorp/raft advances it up to the end of the log, which may include entries that the leader is
 about to replace.
 
 Source: Ongaro 2014, §3.5, §3.8.
@@ -27,13 +27,13 @@ from swimnomad.protocol.raft.messages import AppendEntries, AppendEntriesReply, 
 from swimnomad.protocol.raft.stats import State
 
 STEPS_BACK_MAX = 4096
-"""Entries looked at to find where a term begins."""
+"""Maximum number of entries scanned to find the start of a term."""
 
 
 def problem_with_leader(
     context: RaftContext, request: AppendEntries | InstallSnapshot
 ) -> str | None:
-    """Why this cannot be the leader of its term, as one term has one leader."""
+    """Return why the sender cannot be the leader of its term, or None if it can."""
     if request.term != context.term:
         return None
     if context.state is State.LEADER:
@@ -44,7 +44,7 @@ def problem_with_leader(
 
 
 class Follower:
-    """Handles messages of leaders."""
+    """Handles appends and heartbeats from the leader."""
 
     def __init__(
         self, context: RaftContext, elections: Elections, commits: Commits, memory: Memory
@@ -79,7 +79,7 @@ class Follower:
         commit = min(request.commit_index, vouched)
         if commit > context.commit_index:
             self._commits.advance(commit)
-        # Before an entry of its own term is committed, a new leader may not know all that is.
+        # A new leader's commit index may be stale until it commits an entry in its own term.
         if commit == request.commit_index and context.term_at(commit) == context.term:
             self._memory.on_up_to_date()
 
@@ -92,7 +92,7 @@ class Follower:
         context.answer(ticket, reply)
 
     def _mismatch(self, request: AppendEntries) -> int | None:
-        """The entry behind which the leader should go on; None if the logs agree."""
+        """Return the index after which the leader should retry, or None if the logs match."""
         context = self._context
         previous = request.previous_index
         if previous <= context.commit_index:
@@ -110,10 +110,10 @@ class Follower:
         return hint
 
     def _take(self, entries: tuple[LogEntry, ...]) -> None:
-        """Append new entries, after removing those that contradict them.
+        """Append new entries, first truncating any that conflict with them.
 
-        Only a contradiction removes anything. An old message, delivered late, may end before our
-        log does; to cut the log there would lose acknowledged entries.
+        Only a conflict truncates the log. A delayed message may end before our log does, and
+        truncating there would lose acknowledged entries.
         """
         context = self._context
         if not entries:
@@ -127,7 +127,7 @@ class Follower:
                 context.append(list(entries[place:]))
                 return
             held = context.log.term_at(entry.index)
-            # Not held: compacted, so committed.
+            # An entry missing from the log was compacted, so it is committed and must match.
             if held is not None and held != entry.term:
                 context.truncate(entry.index)
                 context.append(list(entries[place:]))

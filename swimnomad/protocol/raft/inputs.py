@@ -1,4 +1,4 @@
-"""Inputs of the core: facts in the past tense, commands in the imperative.
+"""Inputs to the Raft core. Facts are named in the past tense, commands in the imperative.
 
 A command carries an operation number; exactly one event with that number reports its outcome
 (`ProposalDone`, `ReadReady`, `TransferDone` or `OperationFailed`), unless the driver stops first.
@@ -18,19 +18,19 @@ from swimnomad.protocol.raft.timers import Timer
 
 
 class Start(Value, frozen=True):
-    """Begin; must be the first input and comes once."""
+    """Start the node. Must be sent exactly once, as the first input."""
 
 
 class Ticket(Value, frozen=True):
-    """Names one request that arrived, until it is answered. The driver numbers them."""
+    """A driver-assigned ID for an incoming request, valid until the request is answered."""
 
     number: int
 
 
 class RequestReceived(Value, frozen=True):
-    """A peer's request; `Answer` follows with the same ticket, at once or later.
+    """A request arrived from a peer. The core replies with an `Answer` for the same ticket.
 
-    `source` describes the connection, for events only. The request itself names its sender.
+    `source` describes the connection and is used only in events. The request names its own sender.
     """
 
     ticket: Ticket
@@ -39,29 +39,29 @@ class RequestReceived(Value, frozen=True):
 
 
 class ReplyReceived(Value, frozen=True):
-    """The answer to `Send` of this number."""
+    """A reply arrived for the `Send` with this number."""
 
     number: int
     reply: Reply
 
 
 class Failure(enum.Enum):
-    """Why a request has no answer."""
+    """The reason a request got no reply."""
 
     UNREACHABLE = "unreachable"
-    """It was certainly not delivered."""
+    """The request was definitely not delivered."""
     LOST = "lost"
-    """It may have been."""
+    """The request may have been delivered."""
     UNSUPPORTED = "unsupported"
-    """The peer does not know this kind of request."""
+    """The peer does not support this request type."""
     REFUSED = "refused"
     """The peer answered with an error (a `Refusal`)."""
 
 
 class RequestFailed(Value, frozen=True):
-    """`Send` of this number will have no answer. `reason` is text for people.
+    """The `Send` with this number will get no reply. `reason` is a human-readable explanation.
 
-    Every `Send` ends in this or in `ReplyReceived`, once.
+    Every `Send` results in exactly one `RequestFailed` or `ReplyReceived`.
     """
 
     number: int
@@ -70,13 +70,13 @@ class RequestFailed(Value, frozen=True):
 
 
 class TimerFired(Value, frozen=True):
-    """A deadline set by `SetTimer` has come. May be late; never early, twice or lost."""
+    """A timer set by `SetTimer` expired. Delivered exactly once, possibly late but never early."""
 
     timer: Timer
 
 
 class Propose(Value, frozen=True):
-    """Append an entry, one of `PROPOSED`, and report when it is committed and applied."""
+    """Append an entry of a kind in `PROPOSED`, and report when it is committed and applied."""
 
     operation: Operation
     data: bytes
@@ -85,16 +85,16 @@ class Propose(Value, frozen=True):
 
 
 class ReadIndex(Value, frozen=True):
-    """Report when the state machine is at least as new as this moment, see `reads`."""
+    """Report when the state machine reflects all writes committed so far; see `reads`."""
 
     operation: Operation
     deadline: float
 
 
 class AddServer(Value, frozen=True):
-    """Add a server with its suffrage, or give a known one another address.
+    """Add a server as a voter or nonvoter, or update the address of an existing server.
 
-    Reported by `ProposalDone`, at once if nothing has to change.
+    Emits `ProposalDone`, immediately if nothing needs to change.
     """
 
     operation: Operation
@@ -111,10 +111,10 @@ class RemoveServer(Value, frozen=True):
 
 
 class PromoteServer(Value, frozen=True):
-    """Make a nonvoter a voter.
+    """Promote a nonvoter to a voter.
 
-    The caller must know that it has caught up: a voter without the log cannot help to commit, and
-    could stop a small region.
+    The caller must ensure that the server has caught up. A lagging voter cannot help commit entries
+    and could stall a small cluster.
     """
 
     operation: Operation
@@ -123,9 +123,9 @@ class PromoteServer(Value, frozen=True):
 
 
 class TransferLeadership(Value, frozen=True):
-    """Hand leadership to `target`; None: to the voter whose log is longest.
+    """Transfer leadership to `target`, or to the most up-to-date voter if it is None.
 
-    Reported within the election timeout. Writes are refused meanwhile.
+    The outcome is reported within the election timeout. Writes are rejected in the meantime.
     """
 
     operation: Operation
@@ -133,20 +133,20 @@ class TransferLeadership(Value, frozen=True):
 
 
 class Bootstrap(Value, frozen=True):
-    """Write the first configuration; only on a server that has no state at all."""
+    """Write the initial configuration. Valid only on a server with no existing state."""
 
     operation: Operation
     configuration: Configuration
 
 
 class Introduce(Value, frozen=True):
-    """Accept requests from these addresses, besides the servers of the configuration.
+    """Accept requests from these addresses, in addition to the servers in the configuration.
 
-    A server that was away while the configuration changed may not know its leader, and would refuse
-    it for ever. An agent gives all servers of its region that gossip knows.
+    A server that was down during a configuration change may not know the current leader and would
+    reject it forever. An agent therefore introduces all servers of its region known through gossip.
 
-    Requests from `foreign` addresses, servers of other regions, are always refused. A server
-    without configuration accepts all others, and its address may have belonged to a peer of theirs.
+    Requests from `foreign` addresses (servers of other regions) are always rejected. A server with
+    no configuration accepts any other sender, and its address may once have belonged to their peer.
     """
 
     addresses: frozenset[ServerAddress]
@@ -154,10 +154,10 @@ class Introduce(Value, frozen=True):
 
 
 class StandAside(Value, frozen=True):
-    """Take no part from now on: neither vote, nor stand, nor follow. Another server has our id.
+    """Stop voting, campaigning and following, because another server has our ID.
 
-    `reason` is the answer to requests. `is_copy`: our log is known to be a copy of that server's;
-    `memory` says what this one must not do even after `TakePart`.
+    Requests are rejected with `reason`. `is_copy` means that our log is a copy of that server's, in
+    which case the restrictions in `memory` still apply after `TakePart`.
     """
 
     reason: str
@@ -165,46 +165,46 @@ class StandAside(Value, frozen=True):
 
 
 class TakePart(Value, frozen=True):
-    """No other server is known to have our id: end of `StandAside`."""
+    """Resume participation after `StandAside`, now that the ID conflict is resolved."""
 
 
 class SnapshotTaken(Value, frozen=True):
-    """The snapshot asked for by `TakeSnapshot` is durable; `size` is filled in."""
+    """The snapshot requested by `TakeSnapshot` is durable, and its `size` is now set."""
 
     snapshot: Snapshot
 
 
 class SnapshotFailed(Value, frozen=True):
-    """The snapshot asked for by `TakeSnapshot` was not made."""
+    """The snapshot requested by `TakeSnapshot` could not be written."""
 
     reason: str
 
 
 class SnapshotReceived(Value, frozen=True):
-    """The contents asked for by `ReceiveSnapshot` are complete and put aside."""
+    """The data requested by `ReceiveSnapshot` is complete and in temporary storage."""
 
     ticket: Ticket
 
 
 class SnapshotNotReceived(Value, frozen=True):
-    """The contents asked for by `ReceiveSnapshot` did not arrive or cannot be kept."""
+    """The data requested by `ReceiveSnapshot` did not arrive or could not be stored."""
 
     ticket: Ticket
     reason: str
 
 
 class StorageFailed(Value, frozen=True):
-    """Something could not be made durable: the node stops for good.
+    """A durable write failed, so the node stops permanently.
 
-    Effects behind the failed write must not be carried out any more. If outcomes of operations are
-    among them, the driver reports those as unknown.
+    The driver must drop all effects after the failed write, and report the outcome of any
+    operations among them as unknown.
     """
 
     reason: str
 
 
 class Shutdown(Value, frozen=True):
-    """Stop at once: cancel every timer, fail every operation, answer no request."""
+    """Stop immediately: cancel all timers, fail all operations and ignore further requests."""
 
 
 RaftInput = (
@@ -230,4 +230,4 @@ RaftInput = (
     | StorageFailed
     | Shutdown
 )
-"""Everything `RaftNode.handle` takes."""
+"""Union of all inputs that `RaftNode.handle` accepts."""

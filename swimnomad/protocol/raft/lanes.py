@@ -1,8 +1,8 @@
-"""Connections and time limits of requests, for both drivers.
+"""Connection assignment and timeouts for Raft requests, shared by both drivers.
 
-Each server gets one connection for entries and one for heartbeats. A heartbeat that waited behind a
-megabyte of entries could come too late, and followers would depose a busy leader. Votes, snapshots
-and the rest go alone over an idle connection, of which a few are kept.
+Each peer gets one connection for appends and one for heartbeats. A heartbeat queued behind a
+megabyte of entries could arrive too late, and followers would depose a busy leader. Votes,
+snapshots and other requests each use a connection from a small idle pool.
 
 Source: hashicorp/raft v1.1.3, net_transport.go.
 """
@@ -21,35 +21,35 @@ from swimnomad.protocol.raft.messages import (
 )
 
 IO_TIMEOUT: Final = 10.0
-"""Seconds for the answer to a request; a snapshot gets as much for every `SNAPSHOT_SCALE`."""
+"""Request timeout in seconds. A snapshot gets this much per `SNAPSHOT_SCALE` bytes."""
 IDLE_TIMEOUT: Final = 120.0
-"""Seconds that a connection without requests is kept."""
+"""Seconds after which an idle connection is closed."""
 IDLE_CONNECTIONS: Final = 3
-"""Connections to one server kept for requests that go alone."""
+"""Maximum number of pooled idle connections per server."""
 OURS: Final = (PreVote, Recall)
-"""Requests that not every server knows."""
+"""Request types that are our own extensions, which some servers do not support."""
 HANG_UPS_MAX: Final = 2
-"""A server that hangs up on one of `OURS` on so many fresh connections does not know it."""
+"""Hang-ups on fresh connections after which a request type counts as unsupported by a peer."""
 SNAPSHOT_SCALE: Final = 256 * 1024
-"""Bytes of a snapshot that may take as long as one request."""
+"""Bytes of snapshot data allowed per request timeout."""
 
 
 class Lane(Enum):
-    """A connection for one kind of request."""
+    """A connection dedicated to one kind of request."""
 
     ENTRIES = auto()
     HEARTBEATS = auto()
 
 
 def lane_of(request: Request) -> Lane | None:
-    """The lane that a request takes; None: it goes alone."""
+    """Return the dedicated lane for a request, or None if it uses a pooled connection."""
     if not isinstance(request, AppendEntries):
         return None
     return Lane.HEARTBEATS if request.entries is None else Lane.ENTRIES
 
 
 def answer_time(request: Request, io_timeout: float = IO_TIMEOUT) -> float:
-    """Seconds that the answer to a request may take."""
+    """Return the timeout for a request in seconds."""
     if isinstance(request, InstallSnapshot):
         return io_timeout * max(request.snapshot.size / SNAPSHOT_SCALE, 1.0)
     return io_timeout

@@ -1,12 +1,12 @@
-"""The regular work of a leader: heartbeats, lease, commits, stepping down.
+"""The leader's periodic work: heartbeats, lease checks, commits and stepping down.
 
-An entry of an earlier term is not committed when a majority has it: another server could still win
-and replace it. An entry of the leader's own term cannot be replaced, and commits all before it. So
-every leader begins with an empty entry (Ongaro 2014, §3.6.2).
+An entry from an earlier term is not committed just because a majority has it: another server could
+still be elected and overwrite it. A replicated entry from the leader's own term is safe, and
+commits everything before it. Every leader therefore starts with a no-op (Ongaro 2014, §3.6.2).
 
-A leader that is cut off from the majority learns nothing of its successor. It steps down by itself
-when the lease ends, so that its clients ask elsewhere. A leader that removed itself from the
-configuration leads until that is committed, without counting itself, and then steps down (§4.2.2).
+A leader partitioned from the majority never hears of its successor. It steps down when its lease
+expires, so that clients try elsewhere. A leader that removes itself keeps leading, without counting
+itself, until the change is committed (§4.2.2).
 """
 
 from __future__ import annotations
@@ -25,12 +25,12 @@ from swimnomad.protocol.raft.transfer import LeadershipTransfer
 
 HEARTBEATS_PER_TIMEOUT = 10
 LEASE_CHECK_MIN = 0.01
-"""Least seconds between two checks of the lease."""
+"""Minimum interval between lease checks, in seconds."""
 _COMMIT_TICK = CommitTick()
 
 
 class LeaderRole:
-    """The duties of a leader, from its election to its end."""
+    """Runs the leader's tasks from its election until it steps down."""
 
     def __init__(
         self,
@@ -53,7 +53,7 @@ class LeaderRole:
         self._memory = memory
 
     def begin(self) -> None:
-        """We were elected: send heartbeats, and write the first entry of the term."""
+        """Take over as leader: send heartbeats and append the first entry of the term."""
         context = self._context
         self._replication.begin()
         self._memory.begin()
@@ -62,7 +62,7 @@ class LeaderRole:
         context.set_timer(LeaseCheck(), context.now + context.config.leader_lease)
 
     def end(self, _reason: str) -> None:
-        """We no longer lead. Writes go on waiting: the next leader may commit them."""
+        """Stop leading. Pending writes keep waiting, because the next leader may commit them."""
         context = self._context
         for timer in (HeartbeatTick(), LeaseCheck(), CommitTick()):
             context.cancel_timer(timer)
@@ -82,7 +82,7 @@ class LeaderRole:
         context.set_timer(HeartbeatTick(), context.now + context.stretch(interval))
 
     def on_lease_check(self) -> None:
-        """Step down if a quorum was not heard for the length of the lease."""
+        """Step down if no quorum has responded within the lease."""
         context = self._context
         if context.state is not State.LEADER:
             return
@@ -105,9 +105,9 @@ class LeaderRole:
             context.set_timer(_COMMIT_TICK, context.now + interval)
 
     def work(self) -> None:
-        """After every input: send, write, commit, answer reads."""
+        """Replicate, persist, commit and complete reads. Called after every input."""
         context = self._context
-        # Before our own write, so that all servers write at the same time.
+        # Send before our own write, so that all servers write in parallel.
         self._replication.send_all()
         self._transfer.advance()
         context.write_entries()
@@ -128,6 +128,6 @@ class LeaderRole:
     def _step_down_if_removed(self) -> None:
         known = self._context.configurations
         if not known.is_changing and not known.is_voter:
-            # The others learn of the commit from their next leader, which must have the entry.
+            # If this is lost, the next leader must have the entry and will commit it.
             self._replication.send_commit()
             self._elections.step_down("this server is no voter any more")

@@ -1,7 +1,7 @@
-"""The replicated log: its entries, the interface that the core needs, and a log in memory.
+"""The replicated log: its entries, its interface, and an in-memory implementation.
 
-A log shows every change at once. It becomes durable by effects: for every change the core asks for
-the matching `Persist…`, in the same order.
+Changes are visible immediately. The core makes them durable by emitting a matching `Persist*`
+effect for each, in the same order.
 """
 
 from __future__ import annotations
@@ -21,21 +21,21 @@ ENTRY_OVERHEAD_BYTES = 64
 
 
 class EntryKind(enum.IntEnum):
-    """What an entry is; the numbers are those on the wire (2 and 3 are not used any more)."""
+    """The type of a log entry. The values match the wire format; 2 and 3 are obsolete."""
 
     COMMAND = 0
-    """For the state machine."""
+    """A command for the state machine."""
     NOOP = 1
-    """The first entry of every leader: with it, all that came before is committed."""
+    """The first entry of each term. Committing it commits all earlier entries."""
     BARRIER = 4
-    """Changes nothing either. When it is applied, everything before it is."""
+    """An empty entry used to wait until all earlier entries are applied."""
     CONFIGURATION = 5
     RESTORE = 83
-    """A piece of a state that is to replace the present one. Not in HashiCorp's raft."""
+    """A chunk of a state being restored. Not part of hashicorp/raft."""
 
 
 class LogEntry(Value, frozen=True, gc=False):
-    """One entry. `configuration` is set for its kind only, and then `data` is empty."""
+    """A log entry. Configuration entries have `configuration` set and empty `data`."""
 
     index: int
     term: int
@@ -45,43 +45,43 @@ class LogEntry(Value, frozen=True, gc=False):
 
 
 class RaftLog(Protocol):
-    """What the core asks of a log. Indexes are consecutive; the first entry ever has index 1."""
+    """The log interface that the core uses. Indexes are consecutive and start at 1."""
 
     @property
     def first_index(self) -> int:
-        """Index of the oldest entry held; `last_index` + 1 if none is."""
+        """Index of the oldest entry, or `last_index` + 1 if the log is empty."""
 
     @property
     def last_index(self) -> int:
-        """Index of the newest entry; if none is held, of the last that was compacted, or 0."""
+        """Index of the newest entry. For an empty log, the last compacted index or 0."""
 
     def term_at(self, index: int) -> int | None:
-        """Term of an entry; None if it is not held."""
+        """Return the term of an entry, or None if it is not in the log."""
 
     def entries(
         self, first: int, count_max: int, bytes_max: int | None = None
     ) -> Sequence[LogEntry]:
-        """Entries from `first` on, which is held: at least one, and as many as the limits allow.
+        """Return entries from index `first`, which must exist, up to the limits but at least one.
 
-        `bytes_max` counts data and `ENTRY_OVERHEAD_BYTES` for each.
+        Each entry counts as its data plus `ENTRY_OVERHEAD_BYTES` towards `bytes_max`.
         """
 
     def append(self, entries: Sequence[LogEntry]) -> None:
-        """Add entries; the first has index `last_index` + 1."""
+        """Append entries. The first must have index `last_index` + 1."""
 
     def truncate(self, first: int) -> None:
-        """Forget the entries from `first` on."""
+        """Delete the entries from index `first` onwards."""
 
     def compact(self, last: int) -> None:
-        """Forget the entries up to `last`; if the log ends before, it goes on after `last`."""
+        """Delete the entries up to index `last`. A shorter log resumes at `last` + 1."""
 
 
 class MemoryLog:
-    """A log in memory.
+    """An in-memory `RaftLog`.
 
     Args:
-        entries: What it holds, with consecutive indexes.
-        base: Index before the first entry; by default as the entries say, or 0.
+        entries: The initial entries, with consecutive indexes.
+        base: The index before the first entry. Defaults to what `entries` implies, or 0.
     """
 
     __slots__ = ("_base", "_entries")
@@ -94,23 +94,19 @@ class MemoryLog:
 
     @property
     def first_index(self) -> int:
-        """See `RaftLog`."""
         return self._base + 1
 
     @property
     def last_index(self) -> int:
-        """See `RaftLog`."""
         return self._base + len(self._entries)
 
     def term_at(self, index: int) -> int | None:
-        """See `RaftLog`."""
         place = index - self._base - 1
         return self._entries[place].term if 0 <= place < len(self._entries) else None
 
     def entries(
         self, first: int, count_max: int, bytes_max: int | None = None
     ) -> Sequence[LogEntry]:
-        """See `RaftLog`."""
         place = first - self._base - 1
         assert 0 <= place < len(self._entries), f"no entry {first}"
         found = self._entries[place : place + count_max]
@@ -122,16 +118,13 @@ class MemoryLog:
         return found
 
     def append(self, entries: Sequence[LogEntry]) -> None:
-        """See `RaftLog`."""
         assert not entries or entries[0].index == self.last_index + 1
         self._entries += entries
 
     def truncate(self, first: int) -> None:
-        """See `RaftLog`."""
         del self._entries[max(first - self._base - 1, 0) :]
 
     def compact(self, last: int) -> None:
-        """See `RaftLog`."""
         if last > self._base:
             del self._entries[: last - self._base]
             self._base = last

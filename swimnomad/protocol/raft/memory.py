@@ -1,28 +1,26 @@
-"""What servers remember of each other, to notice one whose disk has lost entries.
+"""Detects servers that have lost acknowledged entries, using what their peers remember.
 
-Raft is safe as long as every server keeps what it has acknowledged. A server that comes back with
-an older copy of its disk, or with an empty one, does not: with its vote a candidate could win that
-lacks acknowledged writes. Its own disk cannot tell, but the others can:
+Raft is safe only if every server keeps what it has acknowledged. A server that restarts with an
+empty disk or an old copy could help elect a candidate that lacks acknowledged writes. It cannot
+detect this from its own disk, but its peers can:
 
-* A leader knows which committed entries every server has acknowledged. These are its *marks*, and
-  it tells them to all servers about once in a heartbeat timeout, if they have changed.
-* A server that starts asks the others for their marks (`Recall`). If one names an entry that it
-  does not hold, it has lost entries.
-* Until a leader has brought it up to date, such a server does not stand for election. It votes as
-  if it still held all that it is known to have acknowledged: for no candidate whose log ends
-  before that.
-* Even then its vote counts only *if all voters vote for the same candidate*. Then every other
-  server that holds an acknowledged write has accepted the candidate's log, so nothing is lost.
-  Refusing every vote would be no safer, and would leave a region of two without a leader for ever.
-* Every restarted server votes in this way until those it asked have answered, or a heartbeat
-  timeout has passed. So a healthy region elects a leader at once after all its servers restarted.
+* The leader knows which committed entries each server has acknowledged. It sends these *marks* to
+  all servers when they change, at most once per heartbeat timeout.
+* A starting server asks its peers for their marks (`Recall`). If its own mark refers to an entry it
+  does not have, it has lost entries.
+* Such a server does not start elections until a leader has brought it up to date. It votes as if it
+  still had everything up to its mark, so it rejects candidates whose logs end earlier.
+* Even then, its vote counts only *if the election is unanimous*. In that case every other server
+  that holds an acknowledged write has accepted the candidate's log, so nothing is lost. Refusing to
+  vote would be no safer, and would leave a two-server region without a leader forever.
+* Every restarted server votes this way until its peers have answered or a heartbeat timeout has
+  passed. A healthy region can therefore elect a leader immediately after a full restart.
 
-Marks are on disk as well, so that they outlive a restart of all servers at once. Nothing waits for
-that write, because a mark is never wrong, only old.
+Marks are also stored on disk, so that they survive a restart of all servers. Nothing waits for that
+write, because a stale mark is still correct.
 
-A server that found another one running with its id has a copy of that one's log (`distrust_log`).
-It counts as one that has lost entries, also after restarts, because the other has gone on
-meanwhile.
+A server that finds another running with its ID has a copy of that server's log (`distrust_log`).
+The original has moved on since, so the copy is treated as having lost entries, even after restarts.
 
 Servers of earlier versions close the connection on `Recall`. They cannot take part in a restore
 either.
@@ -43,23 +41,23 @@ from swimnomad.protocol.raft.servers import ServerAddress, ServerId
 from swimnomad.protocol.raft.stats import State
 
 COPIED: Final[ServerId] = ""
-"""Server of a special mark on disk, one entry behind the end of a log that is a copy."""
+"""Server ID of the special on-disk mark that flags a copied log, set one past its end."""
 
 
 class Memory:
-    """The marks that this server knows, and what they say about itself.
+    """Tracks the marks of all servers and checks the local log against its own mark.
 
     Args:
         context: The shared state of the node.
-        replication: The followers, while this node leads.
+        replication: The followers, while this node is the leader.
         marks: The marks that were on disk.
         recalls: Whether to exchange marks. Without them, a server trusts its own log.
 
     Attributes:
         has_lost: Whether this server lacks entries that it had acknowledged.
-        copied: The mark of a log that is a copy of another server's; None for any other.
-        settled_index: Entries up to here include all that was committed before this server began;
-            0 while that is not known.
+        copied: The mark flagging the log as a copy of another server's, or None.
+        settled_index: An index that covers everything committed before this server started,
+            or 0 if not yet known.
     """
 
     def __init__(
@@ -87,10 +85,10 @@ class Memory:
 
     @property
     def is_sure(self) -> bool:
-        """Whether this server has all that it acknowledged, as far as is known."""
+        """Whether this server is believed to still have every entry it acknowledged."""
         if self._is_settled or self.has_lost:
             return not self.has_lost
-        # An empty server has nobody to ask until a peer contacts it.
+        # A server with no state knows no peers to ask until one contacts it.
         is_waiting = bool(self._awaited) and self._context.now < self._awaited_until
         return bool(self._asked) and not is_waiting
 
@@ -103,7 +101,7 @@ class Memory:
     # --- asking -----------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Compare the log with the marks on disk, then ask the others."""
+        """Check the log against the marks on disk, then ask the peers for theirs."""
         if not self._context.log.last_index:
             # The log was removed but not the marks: this may be the start of a new region.
             self.copied = None
@@ -114,7 +112,7 @@ class Memory:
         self.ask()
 
     def ask(self) -> None:
-        """Ask the servers that were not asked yet, unless a leader has been heard."""
+        """Request marks from servers not yet asked, unless a leader has made contact."""
         context = self._context
         if self._is_settled:
             return
@@ -125,7 +123,7 @@ class Memory:
                 self._ask(address)
 
     def meet(self, candidate: ServerAddress) -> None:
-        """A candidate asks for a vote. If no other server is known, ask it for its marks."""
+        """Request marks from a candidate if no other server is known."""
         if not self._is_settled and not self._asked:
             self._ask(candidate)
 
@@ -142,22 +140,22 @@ class Memory:
         self._context.send(to, Recall(self._context.config.address, marks))
 
     def on_reply(self, sender: ServerAddress, reply: RecallReply) -> None:
-        """Take over the marks in an answer."""
+        """Merge the marks from a peer's reply."""
         self._able[sender] = True
         self._awaited.discard(sender)
         self._learn(reply.marks)
 
     def on_failure(self, sender: ServerAddress, failure: Failure) -> None:
-        """A server did not answer: wait for it no longer."""
+        """Stop waiting for a server that did not answer."""
         self._awaited.discard(sender)
         if failure is Failure.UNSUPPORTED:
             self._able[sender] = False
 
     def on_recall(self, ticket: Ticket, request: Recall, *, is_stranger: bool) -> None:
-        """Answer with our marks, and take over those in the request.
+        """Reply with our marks and merge those in the request.
 
-        Strangers get an answer too: a server that comes back at a new address must learn what it
-        had acknowledged. But their marks are not believed.
+        Unknown senders also get a reply, because a server that returns at a new address must learn
+        what it had acknowledged. Their marks are ignored.
         """
         if not is_stranger:
             self._able[request.server] = True
@@ -184,7 +182,7 @@ class Memory:
         self._context.effects.append(Remember((*self._marks.values(), *copied)))
 
     def _forget_strangers(self) -> None:
-        """Make room: servers come and go."""
+        """Drop the marks of servers that are no longer in the configuration."""
         by_id = self._context.configurations.latest.by_id
         self._marks = {name: mark for name, mark in self._marks.items() if by_id(name) is not None}
 
@@ -193,15 +191,15 @@ class Memory:
         context = self._context
         if self._is_settled or self.has_lost:
             return
-        # Compared like logs in elections: one that reaches as far has every committed entry before.
+        # Compare as in an election: a log this up to date has all earlier committed entries.
         last = context.log.last_index
         if (mark.term, mark.index) > (context.last_term, last):
             self.has_lost = True
-            if mark.server != COPIED:  # how much a copy lacks is not known
+            if mark.server != COPIED:  # We do not know how much a copy is missing.
                 context.emit(EntriesLost(mark.index, last))
 
     def distrust_log(self) -> None:
-        """Our log is a copy of another server's, which runs and goes on without this one."""
+        """Flag the local log as a copy of the log of another running server."""
         context = self._context
         self._is_settled, self.settled_index = False, 0
         self.copied = Mark(COPIED, context.log.last_index + 1, max(context.last_term, 1))
@@ -209,11 +207,11 @@ class Memory:
         self._compare(self.copied)
 
     def on_up_to_date(self) -> None:
-        """This server has all that is committed by now, or leads itself."""
+        """Record that this server has all committed entries or has become the leader."""
         if not self._is_settled:
             self._is_settled = True
             self._awaited.clear()
-            # A new leader holds all that is committed, and does not know yet how much that is.
+            # A new leader has every committed entry, but does not know the commit index yet.
             leads, context = self._context.state is State.LEADER, self._context
             self.settled_index = context.log.last_index if leads else context.commit_index
         if self.copied is not None:
@@ -226,7 +224,7 @@ class Memory:
     # --- leading ----------------------------------------------------------------------------------
 
     def _own_marks(self) -> tuple[Mark, ...]:
-        """Which committed entries every server has acknowledged to this leader."""
+        """Return marks for the committed entries that each server has acknowledged to us."""
         context = self._context
         commit = context.commit_index
         reached = [(context.config.id, commit)]
@@ -239,7 +237,7 @@ class Memory:
         return tuple(marks)
 
     def begin(self) -> None:
-        """This server leads: find out which followers know `Recall`."""
+        """Find out which followers support `Recall`. Called on becoming leader."""
         self._told, self._told_at = (), self._context.now
         self.on_up_to_date()
         for peer in self._replication:
@@ -247,7 +245,7 @@ class Memory:
                 self._send(peer.server.address, ())
 
     def send_marks(self) -> None:
-        """As leader: send the marks to all followers, at most once a heartbeat timeout."""
+        """Send the marks to all followers, at most once per heartbeat timeout."""
         context = self._context
         if not self._recalls or context.now < self._told_at + context.config.heartbeat_timeout:
             return
@@ -263,7 +261,7 @@ class Memory:
 
     @property
     def restore_problem(self) -> str | None:
-        """Why the entries of a restore cannot be written now; None if they can."""
+        """Return why a restore cannot be written now, or None if it can."""
         for peer in self._replication:
             address = peer.server.address
             if self._able.get(address) is False:

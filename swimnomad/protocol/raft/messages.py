@@ -1,8 +1,8 @@
-"""Requests and replies between servers: those of HashiCorp's raft, which Nomad has on port 4647.
+"""Raft requests and replies, matching the hashicorp/raft RPCs that Nomad serves on port 4647.
 
-The fields are HashiCorp's with our names. The codec adds `ProtocolVersion` and `Peers`, and encodes
-configurations. The contents of a snapshot follow their request, see `ReceiveSnapshot`. `PreVote`
-and `Recall` are our own; servers of Nomad 1.0.4 do not know them.
+The fields are HashiCorp's, renamed. The codec adds `ProtocolVersion` and `Peers`, and encodes
+configurations. Snapshot data follows its request; see `ReceiveSnapshot`. `PreVote` and `Recall` are
+our own extensions, which Nomad 1.0.4 does not support.
 
 Source: hashicorp/raft v1.1.3, commands.go.
 """
@@ -16,10 +16,10 @@ from swimnomad.protocol.raft.snapshot import Snapshot
 
 
 class AppendEntries(Value, frozen=True):
-    """A leader's claim to lead `term`, and entries to follow the one at `previous_index`.
+    """The leader's request to append entries after `previous_index`.
 
-    With `entries` None it is a heartbeat, in which `previous_…` and `commit_index` are 0 and mean
-    nothing. With an empty tuple it only compares the logs and carries the commit index.
+    If `entries` is None, this is a heartbeat, and `previous_*` and `commit_index` are unused. With
+    an empty tuple, it only checks that the logs match and carries the commit index.
     """
 
     term: int
@@ -31,11 +31,11 @@ class AppendEntries(Value, frozen=True):
 
 
 class AppendEntriesReply(Value, frozen=True):
-    """Whether the follower has the entries now, or heard the heartbeat.
+    """A follower's reply to an append or a heartbeat.
 
-    If not, `last_index` is where the leader may try next: behind the follower's last entry, or
-    earlier if that one cannot fit. `retry_at_once` (NoRetryBackoff) says that the logs differ and
-    the leader need not wait.
+    On failure, `last_index` hints where the leader should retry: the follower's last entry, or
+    earlier if that one conflicts. `retry_at_once` (NoRetryBackoff) means that the logs differ and
+    no backoff is needed.
     """
 
     term: int
@@ -45,9 +45,9 @@ class AppendEntriesReply(Value, frozen=True):
 
 
 class RequestVote(Value, frozen=True):
-    """A candidate asks for a vote in `term`; its log ends with `last_index` of `last_term`.
+    """A candidate's request for a vote in `term`, with the index and term of its last entry.
 
-    `is_transfer`: the leader hands over, so voters answer although they hear a leader.
+    `is_transfer` marks a leadership transfer, so voters may grant it despite having a live leader.
     """
 
     term: int
@@ -58,10 +58,10 @@ class RequestVote(Value, frozen=True):
 
 
 class RequestVoteReply(Value, frozen=True):
-    """The vote. `term` is the voter's, after the request.
+    """A voter's reply to `RequestVote`. `term` is its term after handling the request.
 
-    `if_unanimous`: the vote counts only if all voters vote for this candidate. Servers vote so that
-    may have lost entries; see `memory`.
+    With `if_unanimous`, the vote counts only if all voters choose this candidate. Servers that may
+    have lost entries set it; see `memory`.
     """
 
     term: int
@@ -70,7 +70,7 @@ class RequestVoteReply(Value, frozen=True):
 
 
 class PreVote(Value, frozen=True):
-    """Asks for a vote in `term` without changing any term or vote. Not in HashiCorp's raft."""
+    """A trial vote request for `term` that changes no state. Not part of hashicorp/raft."""
 
     term: int
     candidate: ServerAddress
@@ -79,7 +79,7 @@ class PreVote(Value, frozen=True):
 
 
 class PreVoteReply(Value, frozen=True):
-    """Whether the server would vote so. `term` is its present one."""
+    """The reply to `PreVote`: whether the server would grant its vote, and its current term."""
 
     term: int
     granted: bool
@@ -94,22 +94,22 @@ class InstallSnapshot(Value, frozen=True):
 
 
 class InstallSnapshotReply(Value, frozen=True):
-    """Whether the follower has what the snapshot contains."""
+    """The reply to `InstallSnapshot`: whether the follower now has the snapshot's state."""
 
     term: int
     success: bool
 
 
 class TimeoutNow(Value, frozen=True):
-    """The leader hands over: stand for election at once. Names neither sender nor term."""
+    """The leader's request to start an election immediately. Carries no sender or term."""
 
 
 class TimeoutNowReply(Value, frozen=True):
-    """The server stands."""
+    """Confirmation that the server has started an election."""
 
 
 class Mark(Value, frozen=True):
-    """A server had acknowledged all entries up to this one, which is committed."""
+    """The last committed entry that a server is known to have acknowledged."""
 
     server: ServerId
     index: int
@@ -117,22 +117,22 @@ class Mark(Value, frozen=True):
 
 
 class Recall(Value, frozen=True):
-    """Asks for a server's marks; `marks` are the sender's. Not in HashiCorp's raft."""
+    """A request for a server's marks, carrying the sender's own. Not part of hashicorp/raft."""
 
     server: ServerAddress
     marks: tuple[Mark, ...] = ()
 
 
 class RecallReply(Value, frozen=True):
-    """The marks that a server knows."""
+    """The reply to `Recall`, with all marks that the server knows."""
 
     marks: tuple[Mark, ...] = ()
 
 
 class Refusal(Value, frozen=True):
-    """The request is not carried out, and nothing is said about term or log.
+    """An error reply that reveals nothing about the server's term or log.
 
-    On the wire it is the error string before an empty answer.
+    On the wire, this is an error string followed by an empty reply.
     """
 
     text: str

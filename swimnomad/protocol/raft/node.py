@@ -1,63 +1,62 @@
-"""The Raft node: passes each input to the part that it concerns and returns the effects.
+"""The Raft node, which dispatches each input to a component and returns the effects.
 
-Servers keep equal copies of a log. One of them, the leader, adds entries and sends them to the
-others. An entry is committed when a majority has it, and then each server applies it to its state.
-If the leader fails, the others elect a server that has all committed entries.
+Servers keep identical copies of a log. One of them, the leader, appends entries and replicates them
+to the others. An entry is committed once a majority has it, and each server then applies it to its
+state machine. If the leader fails, the others elect a server that has all committed entries.
 
-States, and what moves a node from one to another (only `elections` does):
+State transitions, all of which are made by `elections`:
 
     FOLLOWER ──leader silent──▶ PRE_CANDIDATE ──quorum would vote──▶ CANDIDATE ──quorum──▶ LEADER
         │                            ▲ │                              ▲ │ │                  │
-        └──told to stand, only voter─│─│──────────────────────────────┘ │ │                  │
-                                     └─│──────nobody won in time────────┘ │                  │
+        └──transfer, or sole voter───│─│──────────────────────────────┘ │ │                  │
+                                     └─│───────election timeout─────────┘ │                  │
         ◀──────────newer term, or a leader of this one────────────────────┘                  │
         ◀──────────newer term, no quorum heard for the lease, removed────────────────────────┘
     any ──storage failed, shutdown──▶ STOPPED
 
-The term only rises. A server votes once a term, and term and vote are durable before any message
-contains them. An entry is durable before it is acknowledged. A leader counts its own copy at once,
-because all that follows from the count stands behind the write in the stream of effects.
+The term only increases. A server votes once per term, and persists its term and vote before sending
+them. An entry is durable before it is acknowledged. A leader counts its own copy immediately,
+because every consequence of that count comes after the write in the effect stream.
 
-What can race, and why it does no harm:
+Possible races, and why they are harmless:
 
-* Answers with later terms. Every request has a number and is remembered with its term. A change of
-  state forgets them all, so late answers find nothing.
-* Appends with appends. Messages may be late, repeated or out of order. A follower removes only
-  entries that contradict new ones, and an old message of the same term contradicts nothing. A
-  leader takes a success for the entries of that very message, and a failure only for a message that
-  it still waits for.
-* Timers with their reasons. Each checks the state when it fires.
-* A snapshot with its leader. Its contents arrive long after the request, which is checked again.
-* Writes with a change of leader. `proposals` reports the outcome when it is known.
-* A new configuration with its commit. It is in force at once and can be taken back; meanwhile no
-  other change begins.
+* Replies and term changes. Every request is tracked by number, with its term. A state change clears
+  them all, so late replies match nothing.
+* Concurrent appends. Messages may be delayed, duplicated or reordered. A follower removes only
+  conflicting entries, and an old message from the same term conflicts with nothing. A leader
+  credits a success only to that message's entries, and ignores failures it no longer waits for.
+* Obsolete timers. Each timer checks the state when it fires.
+* Snapshots and leader changes. The data arrives long after the request, which is checked again.
+* Writes and leader changes. `proposals` reports the outcome once it is known.
+* Configurations and their commits. A configuration takes effect immediately and can be rolled back.
+  No other change starts in the meantime.
 
 Differences from the Raft thesis:
 
-* Requests are those of HashiCorp's raft: heartbeats contain nothing of the log, and a follower's
-  refusal may name the place to go on from.
-* A vote is withheld while a leader was heard within the *shortest* election timeout (§4.2.3 and
-  §9.6).
-* "Accept requests from servers that are not in the configuration" (§4.1) is limited. A sender must
-  be in the newest committed configuration or a later one, lead our term, or be introduced
-  (`Introduce`). The driver must introduce the servers that it knows. Otherwise a server that missed
-  several changes refuses its leader.
-* A voter that lost its log, or the end of it, is sent the log again. Its vote counts for less until
-  then, see `memory`.
+* The RPCs are those of hashicorp/raft: heartbeats carry no log information, and a follower's
+  rejection may hint where to resume.
+* A vote is withheld if a leader was heard within the *minimum* election timeout (§4.2.3, §9.6).
+* "Accept requests from servers that are not in the configuration" (§4.1) is restricted. A sender
+  must be in the latest committed configuration or a later one, be the leader of our term, or be
+  listed by `Introduce`. The driver must introduce the servers it knows, or a server that missed
+  several changes rejects its leader.
+* A voter that lost all or part of its log is sent it again. Until then its vote is conditional; see
+  `memory`.
 
-Differences from HashiCorp's raft in Nomad 1.0.4:
+Differences from hashicorp/raft in Nomad 1.0.4:
 
-* Pre-vote. A peer that does not support it counts as agreeing.
-* A voter is loyal to a leader for the heartbeat timeout; theirs until its own random one is over.
-* The commit index is believed as far as the message contains or compares entries; theirs as far as
-  the log goes, which may include entries that the leader is about to replace.
-* A deposed leader's writes wait for their outcome; theirs fail at once with "leadership lost".
-* A membership change during another is refused; theirs waits.
+* Elections start with a pre-vote. A peer that does not support it counts as granting it.
+* A voter stays loyal to a leader for the heartbeat timeout, not for its own randomized timeout.
+* The commit index advances only as far as the message contains or matches entries, not to the end
+  of the log, which may include entries that the leader is about to replace.
+* A deposed leader's writes wait for their outcome instead of failing with "leadership lost".
+* A membership change during another is rejected instead of queued.
 * Reads need no log entry.
-* Entries that contradict committed ones, or a second leader of a term, are refused and announced.
+* Entries that conflict with committed ones, and a second leader in one term, are rejected and
+  reported.
 
-Source: D. Ongaro: Consensus: Bridging Theory and Practice (Stanford, 2014). Other files of this
-folder cite its sections as "Ongaro 2014, §…".
+Source: D. Ongaro: Consensus: Bridging Theory and Practice (Stanford, 2014), cited in this package
+as "Ongaro 2014".
 """
 
 from __future__ import annotations
@@ -169,14 +168,14 @@ class RaftNode:
 
     Args:
         config: Settings; validated here.
-        rng: Where all randomness comes from.
-        stored: What storage held; None for a new server. The state machine must have been restored
+        rng: The source of all randomness.
+        stored: The persisted state, or None for a new server. The state machine must be restored
             from `stored.snapshot` before the first input.
-        recalls: Whether to check for lost entries, see `memory`. Off only to replay a journal that
-            was written before that check existed.
+        recalls: Whether to check for lost entries; see `memory`. Disable only to replay a journal
+            that predates this check.
 
     Raises:
-        UsageError: If the configuration is wrong, or what storage held does not fit together.
+        UsageError: If the configuration is invalid or the persisted state is inconsistent.
     """
 
     def __init__(
@@ -222,7 +221,6 @@ class RaftNode:
 
     @property
     def config(self) -> RaftConfig:
-        """Its settings."""
         return self._context.config
 
     @property
@@ -232,41 +230,41 @@ class RaftNode:
 
     @property
     def term(self) -> int:
-        """Its term."""
+        """The current term."""
         return self._context.term
 
     @property
     def voted_for(self) -> ServerAddress | None:
-        """The candidate that it voted for in its term."""
+        """The candidate that this node voted for in the current term."""
         return self._context.voted_for
 
     @property
     def leader(self) -> ServerAddress | None:
-        """The leader, if it knows one."""
+        """The address of the current leader, or None if unknown."""
         return self._context.leader
 
     @property
     def log(self) -> RaftLog:
-        """Its log; read, never change it."""
+        """The replicated log. Read-only."""
         return self._context.log
 
     @property
     def commit_index(self) -> int:
-        """All entries up to here are committed and were handed out to be applied."""
+        """The highest index that is committed and has been passed to the state machine."""
         return self._context.commit_index
 
     @property
     def configuration(self) -> Configuration:
-        """The configuration in force, committed or not."""
+        """The latest configuration, whether committed or not."""
         return self._context.configurations.latest
 
     @property
     def counters(self) -> Mapping[str, int]:
-        """Name to number: what was refused."""
+        """Counters of rejected messages, by name."""
         return MappingProxyType(self._context.counters)
 
     def stats(self, now: float) -> NodeStats:
-        """The node at `now`."""
+        """Return the node's statistics as of `now`."""
         context = self._context
         known, snapshot = context.configurations, context.snapshot
         contact = None if context.last_contact is None else max(now - context.last_contact, 0.0)
@@ -298,18 +296,18 @@ class RaftNode:
         """Apply one input at `now` (seconds, monotonic); return the effects in order.
 
         Raises:
-            UsageError: If the driver makes a mistake: a second `Start`, an input before the first,
-                a snapshot that was never asked for. Never for what a peer sent or a command asks.
+            UsageError: On a driver bug: a second `Start`, an input before `Start`, or an
+                unrequested snapshot. Peer input and commands never raise.
         """
         return self.handle_all((incoming,), now)
 
     def handle_all(self, incoming: Sequence[RaftInput], now: float) -> list[Effect]:
-        """Apply several inputs that wait, as if one after the other.
+        """Apply a batch of inputs in order and return their combined effects.
 
-        Entries of many proposals then go out in one message and are written with one effect.
+        Entries from many proposals are then sent in one message and persisted in one write.
 
         Raises:
-            UsageError: As `handle`.
+            UsageError: In the same cases as `handle`.
         """
         context = self._context
         context.now = now
@@ -326,13 +324,15 @@ class RaftNode:
         return effects
 
     def _handle_when_inactive(self, incoming: RaftInput) -> None:
-        """Handle an input before the start or after the end: nearly all are ignored."""
+        """Handle an input before start or after shutdown. Most inputs are ignored."""
         is_stopped = self._context.state is State.STOPPED
         match incoming:
             case Start() if not is_stopped:
                 self._on_start()
             case _ if not is_stopped:
-                raise UsageError(f"{type(incoming).__name__} on a node that is not started")
+                raise UsageError(
+                    f"cannot handle {type(incoming).__name__}: the node is not started"
+                )
             case (
                 Propose()
                 | ReadIndex()
@@ -344,7 +344,7 @@ class RaftNode:
             ):
                 self._context.fail(incoming.operation, STOPPED)
             case _:
-                pass  # A late request or answer, a timer that was on its way.
+                pass  # A request, reply or timer that was already in flight.
 
     def _handle(self, incoming: RaftInput) -> None:
         match incoming:
@@ -375,7 +375,7 @@ class RaftNode:
             case Shutdown():
                 self._stop("shut down")
             case Start():
-                raise UsageError("a node starts once")
+                raise UsageError("the node is already started")
             case _:
                 self._on_command(incoming)
 
@@ -404,10 +404,10 @@ class RaftNode:
                 assert_never(command)
 
     def _on_start(self) -> None:
-        """Begin with the stored state.
+        """Start from the persisted state.
 
-        All up to the snapshot is committed. For the entries behind it that is not stored: the next
-        leader says how far.
+        Everything in the snapshot is committed. The commit index of later entries is not persisted,
+        so the node learns it from the next leader.
         """
         context = self._context
         snapshot = context.snapshot
@@ -418,7 +418,7 @@ class RaftNode:
             held = context.log.term_at(snapshot.last_index)
             is_behind = context.log.last_index < snapshot.last_index
             if is_behind or held not in (None, snapshot.last_term):
-                # A crash between taking over a leader's snapshot and clearing the log.
+                # We crashed between installing a leader's snapshot and clearing the log.
                 if context.log.last_index > snapshot.last_index:
                     context.truncate(snapshot.last_index + 1)
                 context.compact(snapshot.last_index)
@@ -468,7 +468,7 @@ class RaftNode:
             case SnapshotTick():
                 self._snapshots.on_tick()
             case _:
-                raise UsageError(f"a Raft node has no timer {timer!r}")
+                raise UsageError(f"unknown Raft timer {timer!r}")
 
     # --- peers ------------------------------------------------------------------------------------
 
@@ -526,7 +526,7 @@ class RaftNode:
         self._settle(number, sent, reply)
 
     def _settle(self, number: int, sent: Outgoing, reply: Reply) -> None:
-        """Handle a valid answer to a request that still counts."""
+        """Handle a valid reply to a request that is still pending."""
         match reply:
             case AppendEntriesReply():
                 if sent.round:
@@ -540,7 +540,7 @@ class RaftNode:
             case RecallReply():
                 self._memory.on_reply(sent.to, reply)
             case _:
-                pass  # `TimeoutNowReply`: the next term shows whether it is elected.
+                pass  # `TimeoutNowReply`: the next term will show whether the target won.
 
     def _on_failure(self, number: int, failure: Failure, reason: str) -> None:
         sent = self._context.in_flight.pop(number, None)

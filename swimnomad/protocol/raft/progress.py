@@ -1,13 +1,12 @@
-"""How far one follower is, as plain data of its leader.
+"""The leader's record of each follower's replication progress.
 
     PROBE ──yes──▶ REPLICATE        one message at a time, until the logs are known to agree
     REPLICATE ──no, failure, silence──▶ PROBE       many messages in flight, each sent on the
                                                     assumption that those before it arrive
     PROBE, REPLICATE ──log compacted──▶ SNAPSHOT ──yes or failure──▶ PROBE
 
-A new leader does not know where the logs begin to differ, and many messages at once would all be
-refused. So it probes first. After a failure it pauses, longer each time; an answered heartbeat ends
-the pause.
+A new leader does not know where the logs diverge, and pipelined messages would all be rejected, so
+it probes first. After a failure it backs off exponentially. An answered heartbeat ends the backoff.
 
 Source: etcd-io/raft v3.7.0, tracker/progress.go.
 """
@@ -29,24 +28,24 @@ class Mode(enum.Enum):
 
 
 class Progress:
-    """One follower.
+    """The replication state of one follower.
 
     Attributes:
-        server: The follower, as in the configuration in force.
+        server: The follower's entry in the latest configuration.
         next: Index of the next entry to send.
-        match: Up to here its log is known to equal ours.
-        appends: Numbers of the awaited messages with entries, oldest first.
-        obsolete: Numbers of those no longer awaited.
-        heartbeats: Numbers of the awaited heartbeats, oldest first.
-        contact: When it answered last (seconds).
-        round: Newest round of heartbeats that it answered.
-        asked_at: When it was sent entries, or none, last (seconds).
-        told_commit: The commit index that it was sent last.
-        known_commit: Newest commit index that it has acknowledged.
-        failures: Since the last success.
-        is_waiting: Whether the timer for the next attempt is armed.
-        until: Index of the configuration that removed it. It is served until it knows that this is
-            committed; otherwise it would go on asking for votes.
+        match: The highest index at which its log is known to match ours.
+        appends: Request numbers of pending appends, oldest first.
+        obsolete: Request numbers of appends that are no longer awaited.
+        heartbeats: Request numbers of pending heartbeats, oldest first.
+        contact: Time of its last reply, in seconds.
+        round: The latest heartbeat round that it answered.
+        asked_at: Time of the last append sent to it, even an empty one, in seconds.
+        told_commit: The last commit index sent to it.
+        known_commit: The highest commit index that it has acknowledged.
+        failures: Number of failures since the last success.
+        is_waiting: Whether the retry timer is set.
+        until: Index of the configuration that removed it. Replication continues until it knows
+            that this entry is committed, or it would keep requesting votes.
     """
 
     __slots__ = (

@@ -1,9 +1,9 @@
-"""Writes that wait for their commit, and their outcomes.
+"""Tracks proposed writes until their outcome is known.
 
-A deposed leader does not know whether the next one keeps its entries. If it reported a failure, a
-client could repeat a write that does happen. So it goes on waiting: once an entry is committed at
-an index, the write there has happened or never will. A write that is still open at its deadline is
-reported as unknown.
+A deposed leader does not know whether its successor will keep its entries. If it reported a
+failure, a client might retry a write that is in fact committed. So it keeps waiting: once any entry
+is committed at that index, the outcome is certain. A write that is still pending at its deadline is
+reported as indeterminate.
 """
 
 from __future__ import annotations
@@ -25,11 +25,11 @@ OVERWRITTEN = "leadership lost while committing log"
 UNKNOWN = "timed out while committing log"
 STOPPED = "raft is already shutdown"
 PROPOSED = (EntryKind.COMMAND, EntryKind.BARRIER, EntryKind.RESTORE)
-"""Kinds of entries that a driver may ask for; the others are the core's own."""
+"""Entry kinds that a driver may propose. The others are internal to the core."""
 
 
 class Deadlines:
-    """One timer for the deadlines of all operations that wait."""
+    """A single timer shared by the deadlines of all pending operations."""
 
     def __init__(self, context: RaftContext) -> None:
         self._context = context
@@ -42,12 +42,12 @@ class Deadlines:
             self._context.set_timer(OperationDeadline(), deadline)
 
     def on_fired(self) -> None:
-        """The timer fired: operations that still wait must `watch` again."""
+        """Record that the timer fired. Operations still pending must call `watch` again."""
         self._armed = None
 
 
 class PendingWrite:
-    """A write in our log. `older` waits for the same index, from another term."""
+    """A proposed write in the log. `older` is a write from an earlier term at the same index."""
 
     __slots__ = ("deadline", "older", "operation", "term")
 
@@ -61,7 +61,7 @@ class PendingWrite:
 
 
 class Proposals:
-    """The writes that wait."""
+    """The writes that are waiting to be committed."""
 
     def __init__(self, context: RaftContext, deadlines: Deadlines) -> None:
         self._context = context
@@ -69,15 +69,14 @@ class Proposals:
         self._pending: dict[int, PendingWrite] = {}
         self._count = 0
         self.is_transferring = False
-        """Whether leadership is being handed over. New writes are refused meanwhile, or the target
-        would never catch up."""
+        """Whether a leadership transfer is in progress. New writes are rejected during one, so that
+        the target can catch up."""
 
     def __len__(self) -> int:
-        """How many wait."""
         return self._count
 
     def refusal(self, deadline: float) -> str | None:
-        """Why no write can be taken now; None if it can."""
+        """Return why a write cannot be accepted now, or None if it can."""
         context = self._context
         if context.state is not State.LEADER:
             return STOPPED if context.state is State.STOPPED else NOT_LEADER
@@ -90,7 +89,7 @@ class Proposals:
         return None
 
     def propose(self, proposal: Propose, problem: str | None = None) -> None:
-        """Append a write, or report why not."""
+        """Append a write to the log, or fail the operation."""
         context = self._context
         refusal = self.refusal(proposal.deadline)
         refusal = refusal or problem
@@ -105,14 +104,14 @@ class Proposals:
         self.wait(proposal.operation, index, proposal.deadline)
 
     def wait(self, operation: Operation, index: int, deadline: float) -> None:
-        """Report on `operation` once the entry at `index` is committed."""
+        """Report the outcome of `operation` once the entry at `index` is committed."""
         older = self._pending.get(index)
         self._pending[index] = PendingWrite(operation, self._context.term, deadline, older)
         self._count += 1
         self._deadlines.watch(deadline)
 
     def settle(self, entries: Iterable[LogEntry]) -> None:
-        """Entries are committed and on their way to be applied."""
+        """Report the outcome of the writes at the indexes of these committed entries."""
         if not self._pending:
             return
         for entry in entries:
@@ -126,7 +125,7 @@ class Proposals:
                 pending = pending.older
 
     def skip(self, last: int) -> None:
-        """Entries up to `last` came as a snapshot, which does not show what they were."""
+        """Give up on writes up to `last`, whose outcome is hidden by an installed snapshot."""
         for index in [index for index in self._pending if index <= last]:
             self._drop(index, OVERWRITTEN)
 
@@ -160,7 +159,7 @@ class Proposals:
                 pending = pending.older
 
     def give_up(self, text: str) -> None:
-        """The node stops."""
+        """Fail all pending writes with `text`. Called when the node stops."""
         for index in list(self._pending):
             self._drop(index, text)
 

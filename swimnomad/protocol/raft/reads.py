@@ -1,12 +1,11 @@
-"""Reads that see every acknowledged write, without a log entry for each: the read index.
+"""Linearizable reads without a log entry, using the read index.
 
-A leader that was deposed without noticing would answer from an old state. So it notes its commit
-index when a read arrives, and answers after a quorum has answered a heartbeat that was sent later.
-Then no other leader existed when the read arrived, and nothing newer had been acknowledged
-(Ongaro 2014, §6.4). A new leader must first commit an entry of its own term; before that its commit
-index may be old.
+A leader that was deposed without noticing would serve stale data. It therefore records its commit
+index when a read arrives, and serves the read only after a quorum has answered a later heartbeat.
+That proves no other leader existed when the read arrived (Ongaro 2014, §6.4). A new leader must
+first commit an entry in its own term, because until then its commit index may be stale.
 
-One round of heartbeats serves all reads that came before it.
+One round of heartbeats confirms all reads that arrived before it.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ class _Read:
 
 
 class Reads:
-    """The reads that wait, in the order of their arrival."""
+    """The pending reads, in order of arrival."""
 
     def __init__(self, context: RaftContext, replication: Followers, deadlines: Deadlines) -> None:
         self._context = context
@@ -44,7 +43,7 @@ class Reads:
         self._round_asked = 0
 
     def add(self, read: ReadIndex) -> None:
-        """Accept a read, or report why not."""
+        """Queue a read, or fail the operation."""
         context = self._context
         refusal: str | None = None
         if context.state is not State.LEADER:
@@ -56,20 +55,20 @@ class Reads:
         if refusal is not None:
             context.fail(read.operation, refusal)
             return
-        # Entries of earlier terms, before our first one, may be committed without our knowledge.
+        # Entries before our no-op may have been committed without our knowledge.
         index = max(context.commit_index, context.term_start)
         self._waiting.append(_Read(read.operation, read.deadline, index))
         self._deadlines.watch(read.deadline)
 
     def note_round(self, number: int) -> None:
-        """A round of heartbeats begins: it serves all reads that came before."""
+        """Assign a new heartbeat round to the reads that are waiting for one."""
         for read in reversed(self._waiting):
             if read.round is not None:
                 break
             read.round = self._round_asked = number
 
     def settle(self) -> None:
-        """Begin a round if reads wait for one and none is under way; report those confirmed."""
+        """Complete confirmed reads, and start a heartbeat round if others need one."""
         waiting = self._waiting
         if not waiting:
             return
@@ -88,7 +87,7 @@ class Reads:
         del waiting[:done]
 
     def expire(self) -> None:
-        """Report the reads that have waited long enough."""
+        """Fail the reads that are past their deadline."""
         kept: list[_Read] = []
         for read in self._waiting:
             if read.deadline <= self._context.now:
@@ -100,7 +99,7 @@ class Reads:
             self._deadlines.watch(min(read.deadline for read in kept))
 
     def give_up(self, text: str) -> None:
-        """The node no longer leads: fail all reads. They change nothing, so callers may repeat."""
+        """Fail all pending reads after losing leadership. They are safe to retry."""
         reads, self._waiting = self._waiting, []
         self._round_asked = 0
         for read in reads:

@@ -1,13 +1,13 @@
-"""A leader's side of replication: what each follower has, and what to send next.
+"""The leader's side of replication: tracking each follower and deciding what to send.
 
-Flow control: up to `appends_in_flight_max` messages are on their way to a follower whose log
-agrees, each of at most `append_entries_max` entries and `append_bytes_max` bytes. While that window
-is full, entries gather, and the next message contains more of them. So a slow follower gets fewer,
-larger messages and delays nobody else. A message without an answer holds nothing up for long: when
-a heartbeat is answered that was sent well after it, the leader goes back to probing.
+Flow control: a follower whose log matches may have up to `appends_in_flight_max` messages in
+flight, each limited by `append_entries_max` and `append_bytes_max`. While that window is full,
+entries accumulate into larger batches, so a slow follower gets fewer messages and delays no other.
+A lost message does not stall replication for long: when a much later heartbeat is answered, the
+leader returns to probing.
 
-If a follower refuses, the leader tries again further back: at the place that the answer names, and
-in any case before the last one, so that it always ends.
+If a follower rejects an append, the leader retries at the hinted index, and always earlier than its
+last attempt, so the search terminates.
 """
 
 from __future__ import annotations
@@ -31,7 +31,7 @@ _DOUBLINGS_MAX = 32
 
 
 class Followers:
-    """The followers of a leader."""
+    """Replicates the leader's log to its followers."""
 
     def __init__(self, context: RaftContext) -> None:
         self._context = context
@@ -40,30 +40,30 @@ class Followers:
         self._batch: tuple[int, int, tuple[LogEntry, ...]] = (0, 0, ())
 
     def __iter__(self) -> Iterator[Progress]:
-        """Every follower, in the order of the configuration."""
+        """Iterate over the followers in configuration order."""
         return iter(self._peers.values())
 
     def get(self, address: ServerAddress) -> Progress | None:
-        """The follower at this address."""
+        """Return the follower with this address, or None."""
         return self._peers.get(address)
 
     # --- followers --------------------------------------------------------------------------------
 
     def begin(self) -> None:
-        """Start with all servers of the configuration, whose logs are still unknown."""
+        """Start tracking every server in the configuration, with no knowledge of its log."""
         self._peers.clear()
         self._batch = (0, 0, ())
         self.follow_configuration()
 
     def end(self) -> None:
-        """Forget all."""
+        """Stop tracking all followers."""
         for peer in self._peers.values():
             self._context.cancel_timer(RetryReplication(peer.server.address))
         self._peers.clear()
         self._context.in_flight.clear()
 
     def follow_configuration(self) -> None:
-        """Add the new servers of the configuration in force; mark removed ones with `until`."""
+        """Add new servers from the latest configuration, and mark removed ones with `until`."""
         context = self._context
         known = context.configurations
         for server in known.latest.servers:
@@ -132,7 +132,7 @@ class Followers:
             peer.next = last + 1
 
     def _entries_from(self, first: int) -> tuple[LogEntry, ...]:
-        """The entries of one message, shared by followers that are equally far."""
+        """Return a batch of entries from `first`, shared by followers at the same index."""
         context = self._context
         last = context.log.last_index
         if first > last:
@@ -156,7 +156,7 @@ class Followers:
         peer.mode = Mode.SNAPSHOT
 
     def send_heartbeats(self) -> int:
-        """Send a heartbeat to everybody; the round they belong to."""
+        """Send a heartbeat to every follower and return the round number."""
         context = self._context
         self._round += 1
         request = AppendEntries(context.term, context.config.address)
@@ -169,10 +169,10 @@ class Followers:
         return self._round
 
     def check_idle(self) -> None:
-        """Compare logs with followers that were sent nothing for a while.
+        """Send an empty append to idle followers, to verify that their logs still match.
 
-        A restarted one has forgotten the commit index, and one with another disk its log. Neither
-        shows in heartbeats. HashiCorp's leaders ask every 50 to 100 ms.
+        A restarted follower has forgotten the commit index, and one with a new disk has lost its
+        log. Heartbeats reveal neither. hashicorp/raft checks every 50 to 100 ms.
         """
         context = self._context
         before = context.now - context.config.heartbeat_timeout
@@ -181,11 +181,11 @@ class Followers:
                 self._send_append(peer)
 
     def send_commit(self) -> None:
-        """Send the commit index to followers that neither know it nor have it on its way."""
+        """Send the commit index to followers that lack it and do not have it in flight."""
         context = self._context
         for peer in self._peers.values():
             if peer.mode is not Mode.REPLICATE or peer.known_commit >= context.commit_index:
-                continue  # A probe contains it as well.
+                continue  # The next probe carries the commit index.
             is_told = peer.appends and peer.told_commit >= context.commit_index
             if not is_told and len(peer.appends) < context.config.appends_in_flight_max:
                 self._send_append(peer)
@@ -202,21 +202,21 @@ class Followers:
     # --- answers ----------------------------------------------------------------------------------
 
     def on_append_reply(self, number: int, sent: Outgoing, reply: AppendEntriesReply) -> None:
-        """A follower answered to entries. Answers with newer terms do not come here."""
+        """Handle the reply to an append. Replies with a newer term are handled by the caller."""
         peer = self._peers[sent.to]
         peer.contact = self._context.now
         was_awaited = _remove(peer, number)
         if reply.success:
             peer.known_commit = max(peer.known_commit, sent.commit)
         if reply.success and peer.mode is Mode.SNAPSHOT:
-            peer.match = max(peer.match, sent.last)  # A late yes; the snapshot is on its way.
+            peer.match = max(peer.match, sent.last)  # Late success during a snapshot.
         elif reply.success:
             self._on_reached(peer, sent.last)
         elif was_awaited:
             self._on_mismatch(peer, sent, reply)
 
     def on_heartbeat_reply(self, number: int, sent: Outgoing, reply: AppendEntriesReply) -> None:
-        """A follower answered to a heartbeat."""
+        """Handle a follower's reply to a heartbeat."""
         peer = self._peers[sent.to]
         context = self._context
         peer.contact = context.now
@@ -225,7 +225,7 @@ class Followers:
             return
         peer.round = max(peer.round, sent.round)
         if peer.is_waiting:
-            # It can be reached again, so there is no reason to pause.
+            # The follower is reachable again, so end the backoff.
             self.on_retry(peer.server.address)
         elif peer.appends and peer.mode is not Mode.SNAPSHOT:
             oldest = context.in_flight[peer.appends[0]]
@@ -233,7 +233,7 @@ class Followers:
                 self._probe_again(peer)
 
     def on_snapshot_reply(self, number: int, sent: Outgoing, reply: InstallSnapshotReply) -> None:
-        """A follower answered to a snapshot."""
+        """Handle a follower's reply to a snapshot."""
         peer = self._peers[sent.to]
         peer.contact = self._context.now
         was_awaited = _remove(peer, number)
@@ -244,7 +244,7 @@ class Followers:
             self._fail(peer, "it did not take the snapshot")
 
     def on_failure(self, number: int, sent: Outgoing, reason: str) -> None:
-        """A message with entries, a heartbeat or a snapshot has no answer."""
+        """Handle an append, heartbeat or snapshot that got no reply."""
         peer = self._peers[sent.to]
         if number in peer.heartbeats:
             peer.heartbeats.remove(number)
@@ -254,7 +254,7 @@ class Followers:
             self._fail(peer, reason)
 
     def _on_reached(self, peer: Progress, index: int) -> None:
-        """Its log is ours up to `index`."""
+        """Record that the follower's log matches ours up to `index`."""
         peer.match = max(peer.match, index)
         if peer.failures:
             peer.failures = 0
@@ -279,7 +279,7 @@ class Followers:
             return
         hint = max(1, min(sent.previous, reply.last_index + 1))
         if peer.mode is Mode.REPLICATE:
-            # A message before it was lost or is late; or a newer answer has overtaken this one.
+            # An earlier message was lost or delayed, or a newer reply overtook this one.
             if sent.previous >= peer.match:
                 self._probe_again(peer, max(hint, peer.match + 1))
             return
@@ -307,7 +307,7 @@ class Followers:
         context.set_timer(RetryReplication(address), context.now + wait)
 
     def on_retry(self, address: ServerAddress) -> None:
-        """The pause after a failure is over."""
+        """Resume replication to a follower after its backoff."""
         peer = self._peers.get(address)
         if peer is not None and peer.is_waiting:
             peer.is_waiting = False
@@ -318,11 +318,11 @@ class Followers:
         if next_index is not None:
             peer.next = next_index
         elif peer.mode is not Mode.PROBE:
-            peer.next = peer.match + 1  # While probing, the place stays.
+            peer.next = peer.match + 1  # When already probing, keep the current index.
         peer.mode = Mode.PROBE
 
     def _forget_appends(self, peer: Progress) -> None:
-        """Stop waiting for the messages in flight. If one succeeds after all, that still counts."""
+        """Stop waiting for in-flight appends. A late success is still counted."""
         context = self._context
         while peer.appends:
             peer.obsolete.append(peer.appends.popleft())
@@ -332,7 +332,7 @@ class Followers:
     # --- quorums ----------------------------------------------------------------------------------
 
     def _quorum_value(self, own: float, name: str) -> float:
-        """The greatest value of an attribute that a quorum of voters has reached."""
+        """Return the highest value of a progress attribute that a quorum has reached."""
         known = self._context.configurations
         peers = self._peers
         own_id = self._context.config.id
@@ -345,7 +345,7 @@ class Followers:
 
     @property
     def quorum_match(self) -> int:
-        """Index up to which a quorum of voters has our log."""
+        """The highest index that is replicated on a quorum of voters."""
         return int(self._quorum_value(self._context.log.last_index, "match"))
 
     @property
@@ -355,12 +355,12 @@ class Followers:
 
     @property
     def quorum_contact(self) -> float:
-        """When a quorum was heard last: the lease begins there."""
+        """The last time a quorum was in contact, which is the start of the lease."""
         return self._quorum_value(self._context.now, "contact")
 
     @property
     def voter_contacts(self) -> tuple[float, ...]:
-        """When each of the other voters answered last."""
+        """The time of the last reply from each of the other voters."""
         voters, own_id = self._context.configurations.voters, self._context.config.id
         return tuple(self._peers[each.address].contact for each in voters if each.id != own_id)
 

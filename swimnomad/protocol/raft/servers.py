@@ -1,7 +1,7 @@
-"""Servers, their suffrage, and configurations.
+"""Servers, their voting rights, and cluster configurations.
 
-Only one server joins, leaves or changes at a time. So any majority of a configuration and any
-majority of the next share a server, and the two cannot decide differently (Ongaro 2014, §4.1).
+Only one server is added, removed or changed at a time. Any majority of one configuration therefore
+overlaps any majority of the next, so the two cannot make conflicting decisions (Ongaro 2014, §4.1).
 """
 
 from __future__ import annotations
@@ -14,18 +14,18 @@ from swimnomad.base.names import PORT_MAX, Address, Value
 from swimnomad.errors import UsageError
 
 ServerId = str
-"""Name of a server in configurations: its address with Raft protocol 2, else a UUID."""
+"""A server's ID: its address under Raft protocol 2, otherwise a UUID."""
 
 ServerAddress = str
-"""Where a server speaks Raft, `ip:port`; also how requests name their sender."""
+"""A server's Raft address, `ip:port`. Requests also use it to identify their sender."""
 
 TEXT_BYTES_MAX = 512
-"""Longest id or address of a server."""
+"""Maximum length of a server's ID or address."""
 
 
 @lru_cache(maxsize=1024)
 def split_address(server: ServerAddress) -> Address | None:
-    """A server's address taken apart; None if it is not `ip:port`."""
+    """Parse a server address. Return None if it is not `ip:port`."""
     host, _, port = server.rpartition(":")
     host = host.removeprefix("[").removesuffix("]")
     if not host or not (port.isascii() and port.isdigit() and 0 < int(port) <= PORT_MAX):
@@ -34,18 +34,18 @@ def split_address(server: ServerAddress) -> Address | None:
 
 
 class Suffrage(enum.IntEnum):
-    """Whether a server's vote counts; the numbers are those on the wire."""
+    """Whether a server's vote counts. The values match the wire format."""
 
     VOTER = 0
     NONVOTER = 1
-    """Receives the log but has no vote. New servers begin so: a voter without the log would make
-    the majority larger before it can help to reach it."""
+    """A server that receives the log but has no vote. New servers start as nonvoters, because a
+    voter without the log would enlarge the quorum before it could contribute to it."""
     STAGING = 2
-    """As nonvoter; HashiCorp's raft reserved it for servers that catch up."""
+    """Treated as a nonvoter. hashicorp/raft reserves it for servers that are catching up."""
 
 
 class Server(Value, frozen=True):
-    """One server of a configuration."""
+    """A server's entry in a cluster configuration."""
 
     id: ServerId
     address: ServerAddress
@@ -53,40 +53,40 @@ class Server(Value, frozen=True):
 
     @property
     def is_voter(self) -> bool:
-        """Whether its vote and its copy of the log count."""
+        """Whether the server counts towards elections and commits."""
         return self.suffrage is Suffrage.VOTER
 
 
 class Configuration(Value, frozen=True):
-    """The servers of a region, in the order of their joining. Empty: not bootstrapped yet."""
+    """The servers of a region in joining order. Empty until the cluster is bootstrapped."""
 
     servers: tuple[Server, ...] = ()
 
     @property
     def voters(self) -> tuple[Server, ...]:
-        """Those that count."""
+        """The servers that have a vote."""
         return tuple(server for server in self.servers if server.is_voter)
 
     @property
     def quorum(self) -> int:
-        """How many voters are a majority."""
+        """The number of voters that form a majority."""
         return len(self.voters) // 2 + 1
 
     def by_id(self, server_id: ServerId) -> Server | None:
-        """The server of this id."""
+        """Return the server with this ID, or None."""
         return next((server for server in self.servers if server.id == server_id), None)
 
     def by_address(self, address: ServerAddress) -> Server | None:
-        """The server of this address."""
+        """Return the server with this address, or None."""
         return next((server for server in self.servers if server.address == address), None)
 
     def is_voter(self, server_id: ServerId) -> bool:
-        """Whether this server is in it and counts."""
+        """Return whether the server with this ID is a voter in this configuration."""
         server = self.by_id(server_id)
         return server is not None and server.is_voter
 
     def __str__(self) -> str:
-        """As Nomad shows it in its stats."""
+        """Format the configuration as in Nomad's stats."""
         shown = (
             f"{{Suffrage:{server.suffrage.name.capitalize()} ID:{server.id}"
             f" Address:{server.address}}}"
@@ -96,7 +96,7 @@ class Configuration(Value, frozen=True):
 
 
 def problem_of(configuration: Configuration, servers_max: int) -> str | None:
-    """What is wrong with a proposed or received configuration; None if nothing."""
+    """Return why a proposed or received configuration is invalid, or None if it is valid."""
     servers = configuration.servers
     if len(servers) > servers_max:
         return f"{len(servers)} servers, at most {servers_max} are allowed"
@@ -116,9 +116,9 @@ def problem_of(configuration: Configuration, servers_max: int) -> str | None:
 
 
 def with_server(configuration: Configuration, server: Server) -> Configuration:
-    """The configuration after `server` was added, or its entry replaced by id.
+    """Return the configuration with `server` added, or replacing the entry with the same ID.
 
-    A voter stays one. To lose its vote it must be removed first, as in HashiCorp's raft.
+    As in hashicorp/raft, an existing voter stays a voter. To demote it, remove it first.
 
     Raises:
         UsageError: If another server has this address.
@@ -135,20 +135,20 @@ def with_server(configuration: Configuration, server: Server) -> Configuration:
 
 
 def with_promoted(configuration: Configuration, server_id: ServerId) -> Configuration:
-    """The configuration in which a server counts as voter.
+    """Return the configuration with a server promoted to voter.
 
     Raises:
-        UsageError: If it is not in the configuration.
+        UsageError: If the server is not in the configuration.
     """
     known = _known(configuration, server_id)
     return _replaced(configuration, Server(known.id, known.address, Suffrage.VOTER))
 
 
 def without_server(configuration: Configuration, server_id: ServerId) -> Configuration:
-    """The configuration without a server.
+    """Return the configuration with a server removed.
 
     Raises:
-        UsageError: If it is not in the configuration, or is the last voter.
+        UsageError: If the server is not in the configuration, or is the last voter.
     """
     _known(configuration, server_id)
     left = Configuration(tuple(s for s in configuration.servers if s.id != server_id))

@@ -1,4 +1,4 @@
-"""Description of a snapshot. Its contents belong to the state machine and the driver."""
+"""Snapshot metadata. The data itself is handled by the state machine and the driver."""
 
 from __future__ import annotations
 
@@ -7,11 +7,11 @@ from swimnomad.protocol.raft.servers import Configuration
 
 
 class Snapshot(Value, frozen=True):
-    """A snapshot of the state machine.
+    """Metadata of a state machine snapshot.
 
-    `last_index` and `last_term` name the last entry that it contains. `configuration` is the one in
-    force there, `configuration_index` its place in the log. `size` is the length of the contents in
-    bytes; 0 while it is unknown.
+    `last_index` and `last_term` identify the last entry included. `configuration` is the one in
+    effect at that entry, and `configuration_index` is its log index. `size` is the length of the
+    data in bytes, or 0 if not yet known.
     """
 
     last_index: int

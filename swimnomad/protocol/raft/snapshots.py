@@ -1,13 +1,14 @@
-"""Snapshots: when to take one, how to cut the log afterwards, and how to receive a leader's.
+"""Taking snapshots, compacting the log, and installing snapshots from the leader.
 
-Without snapshots the log would grow for ever, and a restart would apply all of it.
+Without snapshots the log would grow forever, and a restart would have to replay all of it.
 
-The contents never pass through the core. A leader's request describes its snapshot. If the follower
-needs it, the driver puts the contents aside and reports. Only then, and only if the request still
-counts, do they replace the log and the state. So a broken transfer changes nothing.
+Snapshot data never passes through the core. The leader's request carries only metadata. If the
+follower needs the snapshot, the driver stores the data temporarily and reports back. The data
+replaces the log and state only if the request is still valid then, so a failed transfer is
+harmless.
 
-A restore leaves a whole state in the log, in pieces. After it a snapshot is due at once, and the
-log is cut behind the last piece, however few entries that leaves for late followers.
+A restore writes a whole state into the log in chunks. It triggers an immediate snapshot, and the
+log is compacted through the last chunk, even if that leaves few entries for lagging followers.
 """
 
 from __future__ import annotations
@@ -35,7 +36,7 @@ _LOOK_ENTRIES = 512
 
 
 class Snapshots:
-    """The snapshot being taken and the one being received; at most one of each."""
+    """Manages at most one snapshot being taken and one being received."""
 
     def __init__(self, context: RaftContext, elections: Elections, proposals: Proposals) -> None:
         self._context = context
@@ -54,7 +55,7 @@ class Snapshots:
     # --- taking -----------------------------------------------------------------------------------
 
     def on_tick(self) -> None:
-        """Ask for a snapshot if the log has grown enough."""
+        """Request a snapshot if the log has grown enough."""
         self.start()
         context = self._context
         newest = context.snapshot
@@ -70,18 +71,18 @@ class Snapshots:
         context.effects.append(TakeSnapshot(Snapshot(last, term, configuration, place)))
 
     def on_taken(self, taken: SnapshotTaken) -> None:
-        """The driver made the snapshot durable: the log may be cut."""
+        """Compact the log now that the snapshot is durable."""
         context = self._context
         snapshot = taken.snapshot
         if snapshot.last_index > context.commit_index:
-            raise UsageError(f"a snapshot at {snapshot.last_index} was never asked for")
+            raise UsageError(f"no snapshot was requested at index {snapshot.last_index}")
         self._is_taking = False
         if context.snapshot is None or snapshot.last_index > context.snapshot.last_index:
             context.snapshot = snapshot
             self._cut()
 
     def on_failed(self) -> None:
-        """The snapshot failed; the next tick tries again."""
+        """Record a failed snapshot, so that the next tick retries."""
         self._is_taking = False
 
     def _cut(self) -> None:
@@ -94,7 +95,7 @@ class Snapshots:
             context.compact(last)
 
     def _newest_restore(self, first: int, last: int) -> int:
-        """Where the newest piece of a restore stands among these entries; 0 if there is none."""
+        """Return the index of the last restore chunk in this range, or 0 if there is none."""
         log, found = self._context.log, 0
         place = max(first, log.first_index)
         while place <= last:
@@ -126,7 +127,7 @@ class Snapshots:
         context.effects.append(ReceiveSnapshot(ticket, request.snapshot))
 
     def _give_up_receiving(self) -> None:
-        """Drop the present transfer: a new one means that its sender has given up."""
+        """Abandon the current snapshot transfer, which a new one has superseded."""
         if self._receiving is not None:
             ticket, _ = self._receiving
             self._receiving = None
@@ -134,7 +135,7 @@ class Snapshots:
             self._context.answer(ticket, InstallSnapshotReply(self._context.term, False))
 
     def on_not_received(self, ticket: Ticket, reason: str) -> None:
-        """The contents did not arrive or could not be stored."""
+        """Handle snapshot data that did not arrive or could not be stored."""
         if self._receiving is None or self._receiving[0] != ticket:
             return
         _, request = self._receiving
@@ -143,10 +144,10 @@ class Snapshots:
         self._context.answer(ticket, InstallSnapshotReply(self._context.term, False))
 
     def on_received(self, ticket: Ticket) -> None:
-        """The contents are complete: use them if the request still counts."""
+        """Install fully received snapshot data if the request is still valid."""
         context = self._context
         if self._receiving is None or self._receiving[0] != ticket:
-            return  # It was answered and discarded.
+            return  # The request was already answered and its data discarded.
         _, request = self._receiving
         self._receiving = None
         snapshot = request.snapshot
@@ -160,13 +161,13 @@ class Snapshots:
         context.answer(ticket, InstallSnapshotReply(context.term, True))
 
     def _adopt(self, ticket: Ticket, snapshot: Snapshot) -> None:
-        """Replace log and state by a snapshot. If the log contains its end, later entries stay."""
+        """Install a snapshot. Later entries are kept if the log contains its last entry."""
         context = self._context
         context.write_term()
         context.write_entries()
         is_prefix = context.log.term_at(snapshot.last_index) == snapshot.last_term
         context.effects.append(PersistSnapshot(ticket, snapshot))
-        # Before the log is cut, or configurations in it would be announced as in force again.
+        # Reset before compacting, or old configurations would be reported as current again.
         context.configurations.reset(snapshot)
         if not is_prefix and context.log.last_index > context.commit_index:
             context.truncate(context.commit_index + 1)

@@ -9,30 +9,32 @@ from swimnomad.protocol.raft.servers import Configuration, ServerAddress
 
 
 class State(enum.Enum):
-    """State of a node; the texts are Nomad's. The head of `node` shows the transitions."""
+    """A Raft node's state, with Nomad's names as values. See `node` for the transitions."""
 
     FOLLOWER = "Follower"
     PRE_CANDIDATE = "PreCandidate"
-    """Asks whether it would be elected; Nomad knows no such state and it shows as candidate."""
+    """Running a pre-vote. Nomad has no such state, so it is displayed as candidate."""
     CANDIDATE = "Candidate"
     LEADER = "Leader"
     STOPPED = "Shutdown"
 
     @property
     def text(self) -> str:
-        """As Nomad's stats show it."""
+        """The state's name as shown in Nomad's stats."""
         return "Candidate" if self is State.PRE_CANDIDATE else self.value
 
 
 class NodeStats(Value, frozen=True):
-    """A node at one moment.
+    """A point-in-time summary of a Raft node.
 
-    `num_peers` is the number of other voters, 0 if the node itself is none. `last_contact` is the
-    seconds since the leader was heard, 0 on the leader, None if never. `voter_contacts` are those
-    since each of the other voters answered, on the leader alone. `commit_index` and `applied_index`
-    are equal: what is committed is handed out to be applied at once.
-    `owns_id`: no other server is known to have the id of this node. `settled_index`: entries up to
-    there include all that was committed before it began; 0 while that is not known.
+    Attributes:
+        num_peers: The number of other voters, or 0 if this node is not a voter.
+        last_contact: Seconds since the leader was heard: 0 on the leader, None if never.
+        voter_contacts: On the leader, the seconds since each other voter last replied.
+        applied_index: Equal to `commit_index`, because entries are applied once committed.
+        owns_id: Whether no other server is known to have this node's ID.
+        settled_index: An index that covers everything committed before this node started, or 0
+            if not yet known.
     """
 
     state: State

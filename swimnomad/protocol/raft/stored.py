@@ -1,4 +1,4 @@
-"""The state that a node begins with: the stored one, or that of a new server."""
+"""The persisted state that a Raft node starts from."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ def check_sequence(written: int, acknowledged: int) -> None:
     """Check that a log holds every acknowledged write.
 
     Raises:
-        UsageError: If it does not. Other servers rely on what is lost, so this one must not start.
+        UsageError: If writes are missing. Peers rely on them, so the server must not start.
     """
     if written < acknowledged:
         raise UsageError(
@@ -23,15 +23,15 @@ def check_sequence(written: int, acknowledged: int) -> None:
 
 
 class Stored:
-    """State that outlived the last run. The node owns `log` from now on.
+    """State persisted by the previous run. The node takes ownership of `log`.
 
     Attributes:
-        term: The newest term that was made durable; 0 on a new server.
-        voted_for: The candidate that got this server's vote in it.
+        term: The latest persisted term, or 0 on a new server.
+        voted_for: The candidate that this server voted for in that term.
         log: The entries.
-        snapshot: The newest snapshot, whose contents the driver has; it restores the state machine
-            from it before the first input.
-        marks: What was known of the others; see `memory`.
+        snapshot: Metadata of the latest snapshot. The driver restores the state machine from it
+            before the first input.
+        marks: What each server is known to have acknowledged; see `memory`.
     """
 
     __slots__ = ("log", "marks", "snapshot", "term", "voted_for")
@@ -52,7 +52,7 @@ class Stored:
 
     @property
     def configuration(self) -> Configuration:
-        """The newest configuration in log and snapshot, committed or not; empty if none is."""
+        """The latest configuration in the log or snapshot, committed or not. May be empty."""
         known = Configurations("")
         if self.snapshot is not None:
             known.reset(self.snapshot)
@@ -60,10 +60,10 @@ class Stored:
         return known.latest
 
     def check(self) -> None:
-        """Check that the parts belong together.
+        """Check that the term, log and snapshot are consistent.
 
         Raises:
-            UsageError: If they do not: some are lost, and other servers rely on them.
+            UsageError: If they are not, which means that data the peers rely on has been lost.
         """
         log, snapshot = self.log, self.snapshot
         covered = 0 if snapshot is None else snapshot.last_index

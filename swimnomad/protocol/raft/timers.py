@@ -1,4 +1,4 @@
-"""Keys of the timers. Equal keys are one timer: setting it again replaces it."""
+"""Timer keys of the Raft core. Setting a timer replaces any timer with an equal key."""
 
 from __future__ import annotations
 
@@ -7,38 +7,38 @@ from swimnomad.protocol.raft.servers import ServerAddress
 
 
 class Timer(Value, frozen=True):
-    """Base of timer keys."""
+    """Base class of Raft timer keys."""
 
 
 class ElectionTimeout(Timer, frozen=True):
-    """Follower: check whether the leader was heard. Candidate: no one has won, try again."""
+    """Timer that makes a follower check for leader contact, or a candidate retry its election."""
 
 
 class HeartbeatTick(Timer, frozen=True):
-    """Leader: send a heartbeat to everybody."""
+    """Periodic timer for the leader's heartbeats."""
 
 
 class LeaseCheck(Timer, frozen=True):
-    """Leader: check whether a quorum was heard within the lease."""
+    """Timer for checking that a quorum has responded within the leader's lease."""
 
 
 class CommitTick(Timer, frozen=True):
-    """Leader: send the commit index to followers that do not know it."""
+    """Timer for sending the commit index to followers that do not have it yet."""
 
 
 class RetryReplication(Timer, frozen=True):
-    """Leader: try again to replicate to a server that failed."""
+    """Timer for retrying replication to a server after a failure."""
 
     to: ServerAddress
 
 
 class OperationDeadline(Timer, frozen=True):
-    """The earliest deadline among the operations that wait."""
+    """Timer for the earliest deadline among the pending operations."""
 
 
 class TransferDeadline(Timer, frozen=True):
-    """The server that was to take over has not."""
+    """Timeout for the target of a leadership transfer to take over."""
 
 
 class SnapshotTick(Timer, frozen=True):
-    """Check whether the log has grown enough for a snapshot."""
+    """Periodic timer for checking whether a snapshot is due."""

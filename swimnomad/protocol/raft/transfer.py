@@ -1,9 +1,9 @@
-"""Transfer of leadership: bring the target up to date, refuse writes, let it stand at once.
+"""Leadership transfer: pause writes, bring the target up to date, and make it start an election.
 
-Without it the others would notice only by their timeouts that a leader has left, and the region
-would refuse writes for seconds. The target asks for votes without a pre-vote, and marks its
-requests as a transfer, so that voters answer although they hear a leader (Ongaro 2014, §3.10). If
-the old leader hears of no new term within an election timeout, it goes on leading.
+Without a transfer, followers would notice a leader's departure only by timeout, and the region
+would reject writes for seconds. The target skips the pre-vote and flags its requests as a transfer,
+so that voters grant them despite having a live leader (Ongaro 2014, §3.10). If the old leader sees
+no new term within an election timeout, it remains leader.
 """
 
 from __future__ import annotations
@@ -24,7 +24,7 @@ TIMED_OUT = "leadership transfer timeout"
 
 
 class LeadershipTransfer:
-    """The transfer under way, if any. It may outlast our leadership by a moment."""
+    """Tracks the current leadership transfer, which may briefly outlast our leadership."""
 
     def __init__(self, context: RaftContext, replication: Followers, proposals: Proposals) -> None:
         self._context = context
@@ -35,7 +35,7 @@ class LeadershipTransfer:
         self._number: int | None = None
 
     def start(self, command: TransferLeadership) -> None:
-        """Begin, or report why not."""
+        """Start a leadership transfer, or fail the operation."""
         context = self._context
         if context.state is not State.LEADER:
             stopped = context.state is State.STOPPED
@@ -65,22 +65,22 @@ class LeadershipTransfer:
         return max(candidates, key=lambda peer: peer.match, default=None)
 
     def advance(self) -> None:
-        """Tell the target to stand once it has all that we have."""
+        """Send `TimeoutNow` to the target once its log has caught up."""
         if self._operation is None or self._number is not None:
             return
         context = self._context
         peer = self._replication.get(self._target)
-        assert peer is not None, "nobody is removed while leadership is handed over"
+        assert peer is not None, "no server is removed during a leadership transfer"
         if peer.match == context.log.last_index:
             self._number, _ = context.send(self._target, TimeoutNow())
 
     def on_failure(self, number: int, reason: str) -> None:
-        """The target cannot be reached, or refuses."""
+        """Fail the transfer if the target is unreachable or rejects it."""
         if number == self._number:
             self._fail(f"{self._target} does not take over: {reason}")
 
     def on_leader(self, leader: ServerAddress) -> None:
-        """Another server leads."""
+        """Finish the transfer now that another server is the leader."""
         operation = self._operation
         if operation is None:
             return
@@ -91,18 +91,18 @@ class LeadershipTransfer:
             self._fail(f"{leader} was elected instead of {self._target}")
 
     def on_deadline(self) -> None:
-        """It took too long."""
+        """Fail a transfer that has timed out."""
         if self._operation is not None:
-            # If we still lead, it did not happen. Otherwise the target may still be elected.
+            # If we are still leader, it definitely failed. Otherwise the target may yet win.
             deposed = self._context.state is not State.LEADER
             self._fail(TIMED_OUT, may_have_happened=deposed)
 
     def on_deposed(self) -> None:
-        """We no longer lead, as intended; the new leader is not known yet."""
+        """Record that we have stepped down, before the new leader is known."""
         self._proposals.is_transferring = False
 
     def give_up(self, text: str) -> None:
-        """The node stops."""
+        """Report a pending transfer as indeterminate. Called when the node stops."""
         if self._operation is not None:
             self._fail(text, may_have_happened=True)
 

@@ -1,7 +1,7 @@
-"""Checks of requests: whether the sender belongs to the region, whether the values are possible.
+"""Validation of incoming requests: the sender's membership and the plausibility of the values.
 
-Each function returns why a request is refused, or None, and changes nothing. They run before the
-first change of state, so a refused request has no effect.
+Each check returns the reason for rejecting a request, or None. The checks run before any state
+changes, so a rejected request has no effect.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from swimnomad.protocol.raft.servers import TEXT_BYTES_MAX, ServerAddress, probl
 
 
 def sender_of(request: Request, source: str) -> str:
-    """The sender that a request names, else the one that the driver knows."""
+    """Return the sender named in a request, falling back to the connection's source."""
     if isinstance(request, AppendEntries | InstallSnapshot):
         return request.leader
     if isinstance(request, RequestVote | PreVote):
@@ -30,7 +30,7 @@ def sender_of(request: Request, source: str) -> str:
 
 
 def problem_with_sender(context: RaftContext, sender: ServerAddress) -> str | None:
-    """Why requests of `sender` are refused; None if they are not.
+    """Return why requests from `sender` are rejected, or None if they are accepted.
 
     A server with an old configuration must accept leaders and candidates that are not in it, or it
     would never get the new one (Ongaro 2014, §4.1). `Introduce` names them. A server without any
@@ -55,7 +55,7 @@ def problem_with_sender(context: RaftContext, sender: ServerAddress) -> str | No
 
 
 def problem_with_request(context: RaftContext, request: Request) -> str | None:
-    """Why no correct peer would send this request; None if one may."""
+    """Return why no correct peer would send this request, or None if it is plausible."""
     match request:
         case AppendEntries():
             return _problem_with_append(context, request)
@@ -64,7 +64,7 @@ def problem_with_request(context: RaftContext, request: Request) -> str | None:
                 return f"term {request.term} is impossible"
             if not 0 <= request.last_index <= INDEX_MAX:
                 return f"last index {request.last_index} is impossible"
-            # The candidate stands for a term beyond those of its entries.
+            # A candidate's term is always later than the term of its last entry.
             if not 0 <= request.last_term < request.term:
                 return f"last term {request.last_term} is impossible in term {request.term}"
             return None
@@ -130,7 +130,7 @@ def _problem_with_previous(context: RaftContext, request: AppendEntries) -> str 
     index = request.previous_index
     if request.entries is None or not 0 < index <= context.commit_index:
         return None
-    # A deposed leader may contradict newer commits. It must get an answer with the new term.
+    # A deposed leader may conflict with newer commits, but still needs a reply with the new term.
     if request.term < context.term:
         return None
     held = context.term_at(index)
@@ -140,7 +140,7 @@ def _problem_with_previous(context: RaftContext, request: AppendEntries) -> str 
 
 
 def _problem_with_overlap(context: RaftContext, request: AppendEntries) -> str | None:
-    """Whether entries contradict committed ones, which the leader of this term never does."""
+    """Return an error if the entries conflict with committed ones, else None."""
     if request.previous_index >= context.commit_index or request.term < context.term:
         return None
     for entry in request.entries or ():

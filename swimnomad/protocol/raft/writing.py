@@ -1,8 +1,8 @@
-"""Groups changes into one write to the disk.
+"""Batches storage changes into a single disk write (group commit).
 
-A synchronisation takes as long for one change as for a thousand. So all changes that are in the
-stream of effects when a write begins are written together. Effects between them happen afterwards:
-later than they could, but never too early. The contents of a snapshot are written separately.
+An fsync takes as long for one change as for a thousand, so all changes queued when a write starts
+are written together. The effects between them run afterwards, which is later than necessary but
+never too early. Snapshot data is written separately.
 """
 
 from __future__ import annotations
@@ -25,13 +25,13 @@ CHANGES: Final = (PersistTerm, PersistEntries, PersistTruncation, PersistCompact
 """The classes of `Change`."""
 WRITE_ENTRIES_MAX: Final = 4096
 WRITE_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Limits of one write; a single `Persist…` may exceed them."""
+"""Maximum bytes per batched write. A single `Persist*` effect may exceed it."""
 
 
 def take_changes(first: Change, queue: deque[Effect]) -> list[Change]:
-    """Take the changes out of `queue` that are written together with `first`, which came before.
+    """Remove and return the changes in `queue` that can be written together with `first`.
 
-    The effects that stay in the queue happen when all of these are durable.
+    The effects left in the queue run once the whole batch is durable.
     """
     changes: list[Change] = [first]
     entries, size = _weight(first)
@@ -52,7 +52,7 @@ def take_changes(first: Change, queue: deque[Effect]) -> list[Change]:
 
 
 def _weight(change: Change) -> tuple[int, int]:
-    """Entries of a change, and bytes of their data."""
+    """Return the number of entries in a change and their total size in bytes."""
     if isinstance(change, PersistEntries):
         return len(change.entries), sum(len(entry.data) for entry in change.entries)
     return 0, 0

@@ -1,1 +1,5 @@
-"""Serf on top of the gossip layer, without I/O: tags, Lamport clocks, intents, member statuses."""
+"""Serf on top of the gossip layer: tags, graceful leaves, user events and queries. No I/O.
+
+Start with `node.py`, which routes every input. `members.py` has the member state diagram, and
+`membership.py` implements its transitions.
+"""

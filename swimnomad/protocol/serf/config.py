@@ -15,59 +15,59 @@ from swimnomad.protocol.swim.config import SwimConfig
 
 PROTOCOL_VERSIONS = range(2, 6)
 USER_EVENT_BYTES_CAP = 9216
-"""No event may be larger, whatever the configured limit; the number is Serf's."""
+"""Serf's hard limit on the size of a user event, in bytes."""
 
 
 class SerfConfig(Value, frozen=True):
-    """Settings of the Serf layer; durations in seconds. Defaults are those of Serf's library.
+    """Serf settings, with the defaults of the Serf library. Durations are in seconds.
 
-    Of `swim`, the Serf layer itself sets `meta` (from `tags`), `versions` (from
+    The Serf layer overrides three fields of `swim`: `meta` (from `tags`), `versions` (from
     `protocol_version`) and `leave_timeout` (from `broadcast_timeout`).
     """
 
     swim: SwimConfig
     tags: Mapping[str, str] = msgspec.field(default_factory=dict)
     protocol_version: int = 4
-    """2…5; 5 is `serf agent`, 4 the library and Nomad."""
+    """Serf protocol version, 2 to 5. `serf agent` uses 5; the library and Nomad use 4."""
     broadcast_timeout: float = 5.0
-    """Longest wait for an intent to be sent often enough."""
+    """Maximum time to wait for an intent's broadcast to finish."""
     leave_propagate_delay: float = 1.0
-    """Time after a leave in which the others pass it on, while this node still answers."""
+    """Time for which a node keeps answering probes after leaving, while the news spreads."""
     event_buffer: int = 512
     query_buffer: int = 512
     query_timeout_mult: int = 16
-    """Gossip intervals until a query of our own ends, for each digit of the pool's size."""
+    """Default query timeout in gossip intervals, per decimal digit of the pool size."""
     query_bytes_max: int = 1024
-    """A query that this node asks, as it is gossiped."""
+    """Maximum encoded size of an outgoing query, in bytes."""
     query_response_bytes_max: int = 1024
-    """An answer that this node gives, as it is sent."""
+    """Maximum encoded size of an outgoing query response, in bytes."""
     reap_interval: float = 15.0
-    """0 turns reaping off."""
+    """Seconds between sweeps for expired members and intents. 0 disables reaping."""
     recent_intent_timeout: float = 300.0
-    """So long intents about unknown names are kept, see `intents`."""
+    """Seconds for which intents about unknown nodes are buffered; see `intents`."""
     reconnect_interval: float = 30.0
-    """0 turns reconnecting off."""
+    """Seconds between attempts to reconnect to a failed member. 0 disables them."""
     reconnect_timeout: float = 86_400.0
-    """Failed members are tried again for this long, then forgotten."""
+    """Seconds for which reconnection to a failed member is attempted before it is reaped."""
     tombstone_timeout: float = 86_400.0
-    """Members that left are remembered for this long. If one was forgotten at once, a late message
-    would bring it back."""
+    """Seconds for which members that left are remembered, so that a delayed message cannot bring
+    them back."""
     flap_timeout: float = 60.0
-    """A member that returns sooner after a failure counts as flapping."""
+    """A failed member that returns within this many seconds counts as a flap."""
     queue_check_interval: float = 30.0
-    """0 turns the check off; a queue then knows only the limit of the gossip layer."""
+    """Seconds between queue depth checks. With 0, only the gossip layer's limit applies."""
     queue_depth_warning: int = 128
     queue_depth_max: int = 4096
     queue_depth_min: int = 0
-    """Above 0: a queue may hold this many, or two a member if that is more."""
+    """If positive, the queue limit is the larger of this and twice the member count."""
     user_event_bytes_max: int = 512
-    """Name and payload of an event that this node sends; at most 9,216."""
+    """Maximum size of an outgoing event's name and payload, in bytes. At most 9,216."""
     intents_max: int = 65_536
-    """Buffered intents about unknown names; hostile floods stop here."""
+    """Maximum number of buffered intents about unknown nodes, as a defence against floods."""
     event_buffer_bytes_max: int = 8 * 1024 * 1024
-    """Names and payloads in the event buffer; it travels whole in each push/pull."""
+    """Maximum bytes of names and payloads in the event buffer, which every push/pull carries."""
     waits_max: int = 1024
-    """Joins waiting for their turn, and force-leaves waiting for their broadcast."""
+    """Maximum number of queued joins, and of force-leaves waiting for their broadcast."""
     validate_node_names: bool = False
     coordinates: bool = False
     """Whether the node keeps a network coordinate and sends it in its acks, as Serf does."""
@@ -78,28 +78,28 @@ class SerfConfig(Value, frozen=True):
         """Check every field, those of the gossip layer included.
 
         Raises:
-            UsageError: Naming the field, what was found and what is allowed.
+            UsageError: If a field is invalid. The message names it and the valid range.
         """
         if self.protocol_version not in PROTOCOL_VERSIONS:
             raise UsageError(
                 f"Serf protocol version {self.protocol_version} is not supported: "
-                f"allowed are {PROTOCOL_VERSIONS[0]} to {PROTOCOL_VERSIONS[-1]}"
+                f"expected {PROTOCOL_VERSIONS[0]} to {PROTOCOL_VERSIONS[-1]}"
             )
         for field in NOT_NEGATIVE:
             value = getattr(self, field)
             if not value >= 0:  # Also catches NaN.
-                raise UsageError(f"{field} must not be negative, and is {value}")
+                raise UsageError(f"{field} must not be negative, got {value}")
         for field in POSITIVE:
             value = getattr(self, field)
             if value < 1:
-                raise UsageError(f"{field} must be at least 1, and is {value}")
+                raise UsageError(f"{field} must be at least 1, got {value}")
         if self.user_event_bytes_max > USER_EVENT_BYTES_CAP:
             raise UsageError(
                 f"user_event_bytes_max must be at most {USER_EVENT_BYTES_CAP}, "
-                f"and is {self.user_event_bytes_max}"
+                f"got {self.user_event_bytes_max}"
             )
         if not is_writable(self.swim.name):
-            raise UsageError(f"the node name {self.swim.name!r} is not text")
+            raise UsageError(f"the node name {self.swim.name!r} is not valid Unicode")
         if self.validate_node_names and (reason := why_name_is_invalid(self.swim.name)):
             raise UsageError(reason)
         meta_of_tags(self.tags, self.protocol_version)

@@ -1,7 +1,6 @@
-"""The state that the parts of a Serf node share: settings, clocks, members, queues, effects.
+"""State shared by the components of a Serf node: settings, clocks, members, queues and effects.
 
-A part does no I/O: it changes this state and asks for effects through the methods here.
-`SerfNode.handle` returns them.
+Components do no I/O. They update this state and request effects, which `SerfNode.handle` returns.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ from swimnomad.protocol.swim.effects import CancelTimer, Effect, Emit, Event, Se
 from swimnomad.protocol.swim.inputs import SwimInput
 
 COUNTERS_MAX = 512
-"""Counters a node keeps; names of events and queries beyond that have none of their own."""
+"""Maximum number of counters per node. Further event and query names get no counter."""
 COUNTED_NAME_MAX = 128
 
 
@@ -32,13 +31,13 @@ class SerfContext:
 
     Attributes:
         name: The node's own name.
-        coordinates: Its network coordinate and those of others; None if it keeps none.
+        coordinates: The network coordinates of this node and its peers, or None if disabled.
         lifecycle: Whether the node is alive, leaving, left or shut down.
-        orders: Inputs for the gossip layer, given to it once it has returned from its present one.
-            It must not be called again while it handles one.
-        effects: Asked for so far while an input is handled.
-        counters: Name to number, for observers.
-        note_sample: Called with each measurement; None: not measured.
+        orders: Inputs queued for the gossip layer. It is not reentrant, so they are delivered
+            after it returns from the current input.
+        effects: Effects requested so far for the current input.
+        counters: Counters by name.
+        note_sample: Optional callback for metric samples.
     """
 
     __slots__ = (
@@ -76,22 +75,21 @@ class SerfContext:
 
     @property
     def is_alive(self) -> bool:
-        """Whether the node neither leaves nor has left."""
+        """Whether the node is running and has not started to leave."""
         return self.lifecycle is Lifecycle.ALIVE
 
     def own_operation(self) -> Operation:
-        """A number for an order of our own; below 0, so that no caller's can be the same."""
+        """Return an ID for an internal operation. It is negative to avoid callers' IDs."""
         self._own_operations -= 1
         return self._own_operations
 
     def count(self, counter: str) -> None:
-        """Add one to a counter."""
         self.counters[counter] = self.counters.get(counter, 0) + 1
 
     def count_named(self, counter: str, name: str) -> None:
-        """Add one to a counter and to that of `name`.
+        """Increment a counter and its per-name counter.
 
-        Peers choose the names of events and queries, so the number of counters has a limit.
+        Peers choose event and query names, so the number of counters is capped.
         """
         self.count(counter)
         own = f"{counter}.{name}"
@@ -101,33 +99,32 @@ class SerfContext:
             self.count(own)
 
     def emit(self, event: Event | None) -> None:
-        """Announce an event, if there is one."""
+        """Emit the event unless it is None."""
         if event is not None:
             self.effects.append(Emit(event))
             if type(event) is MemberReaped and self.coordinates is not None:
                 self.coordinates.forget(event.member.name)
 
     def set_timer(self, timer: SerfTimer, at: float) -> None:
-        """Arm a timer, or arm it anew."""
+        """Set or reset a timer."""
         self._armed[timer] = None
         self.effects.append(SetTimer(timer, at))
 
     def set_tick(self, timer: SerfTimer, interval: float, now: float) -> None:
-        """Arm a timer after an interval; an interval of 0 means never."""
+        """Set a timer to fire after `interval` seconds, unless the interval is 0."""
         if interval > 0:
             self.set_timer(timer, now + interval)
 
     def cancel_timer(self, timer: SerfTimer) -> None:
-        """Disarm a timer that may be armed."""
+        """Cancel the timer if it is set."""
         if timer in self._armed:
             del self._armed[timer]
             self.effects.append(CancelTimer(timer))
 
     def on_timer_fired(self, timer: SerfTimer) -> None:
-        """Note that a timer is not armed any more."""
+        """Record that a timer has fired and is no longer set."""
         self._armed.pop(timer, None)
 
     def cancel_all_timers(self) -> None:
-        """Disarm everything: the node stops."""
         self.effects += [CancelTimer(timer) for timer in self._armed]
         self._armed.clear()

@@ -1,17 +1,16 @@
 """Network coordinates (Vivaldi): positions whose distances estimate round-trip times.
 
-Every ack of a direct probe brings the coordinate of its sender. If the round trip was longer than
-the distance between the two coordinates, this node moves its own one away, otherwise closer, like a
-spring. After some minutes distances also estimate round trips between nodes that never measured
-each other: n coordinates replace n² measurements.
+The ack to a direct probe carries the sender's coordinate. If the measured RTT exceeds the distance
+between the two coordinates, the local node moves away, otherwise closer, as if on a spring. After a
+few minutes, distances also predict the RTT between nodes that never probed each other, so n
+coordinates replace n² measurements.
 
-    vec         the position; latency of the long way between sites
-    height      latency of the node's own access link, which every path of it contains
-    adjustment  what neither can express, such as one slow path; a mean of recent leftovers
-    error       how little the node trusts its position: it moves little towards nodes that are
-                less sure than itself
+    vec         Euclidean position, which models latency between sites
+    height      latency of the node's access link, which is part of all its paths
+    adjustment  mean of recent residuals, for effects the model cannot express
+    error       uncertainty of the position; samples from less certain peers get less weight
 
-All are in seconds but `error`, which has no unit.
+All are in seconds except `error`, which is dimensionless.
 
 Source: serf v0.9.5, coordinate/client.go, coordinate.go; Dabek, Cox, Kaashoek, Morris: Vivaldi
 (SIGCOMM 2004).
@@ -29,11 +28,11 @@ import msgspec
 from swimnomad.protocol.wire.coordinates import CoordinatePayload
 
 Coordinate = CoordinatePayload
-"""The value on the wire is the one that a node computes with."""
+"""A network coordinate. The wire type is also used for computation."""
 
 DIMENSIONS = 8
 ERROR_MAX = 1.5
-"""Also the initial value: a new node knows nothing."""
+"""Upper bound of the error estimate, and its initial value."""
 ERROR_WEIGHT = 0.25
 """The paper's c_e: how fast the error estimate moves."""
 FORCE_WEIGHT = 0.25
@@ -42,29 +41,29 @@ ADJUSTMENT_WINDOW = 20
 HEIGHT_MIN = 10e-6
 LATENCY_SAMPLES = 3
 GRAVITY_RHO = 150.0
-"""The larger, the weaker the pull towards the origin."""
+"""Scale of the pull towards the origin. Larger values weaken it."""
 ZERO = 1e-6
-"""Below this a distance has no direction, and a time counts as this long."""
+"""Threshold in seconds below which a distance is treated as zero, and the minimum RTT."""
 RTT_MAX = 10.0
-"""Longer round trips are no measurement but a paused process."""
+"""Maximum plausible RTT in seconds. Longer samples indicate a paused process."""
 NANOSECONDS = 1e9
 
 ORIGIN = Coordinate((0.0,) * DIMENSIONS, ERROR_MAX, 0.0, HEIGHT_MIN)
 
 
 def is_valid(coordinate: Coordinate) -> bool:
-    """Whether every number of it is finite."""
+    """Return whether all components of the coordinate are finite."""
     rest = (coordinate.error, coordinate.adjustment, coordinate.height)
     return all(map(math.isfinite, (*coordinate.vec, *rest)))
 
 
 def raw_distance(a: Coordinate, b: Coordinate) -> float:
-    """Seconds between two coordinates without their adjustments."""
+    """Return the distance between two coordinates in seconds, ignoring their adjustments."""
     return math.dist(a.vec, b.vec) + a.height + b.height
 
 
 def distance(a: Coordinate, b: Coordinate) -> float:
-    """The estimated round trip between two nodes, in seconds; whole nanoseconds."""
+    """Return the estimated RTT between two nodes in seconds, with nanosecond resolution."""
     raw = raw_distance(a, b)
     adjusted = raw + a.adjustment + b.adjustment
     found = adjusted if adjusted > 0 else raw
@@ -72,7 +71,7 @@ def distance(a: Coordinate, b: Coordinate) -> float:
 
 
 def push(coordinate: Coordinate, force: float, other: Coordinate, rng: random.Random) -> Coordinate:
-    """The coordinate moved by `force` away from the other one; below 0 towards it."""
+    """Return the coordinate moved away from `other` by `force`, or towards it if negative."""
     away = [mine - its for mine, its in zip(coordinate.vec, other.vec, strict=True)]
     length = math.hypot(*away)
     height = coordinate.height
@@ -94,7 +93,7 @@ def _any_direction(dimensions: int, rng: random.Random) -> list[float]:
 
 
 class Coordinates:
-    """The own coordinate of a node, and those that it has heard of others."""
+    """The local node's network coordinate and the last known coordinates of its peers."""
 
     def __init__(self, name: str, rng: random.Random) -> None:
         self._name = name
@@ -105,26 +104,26 @@ class Coordinates:
         self._adjustments = [0.0] * ADJUSTMENT_WINDOW
         self._next_adjustment = 0
         self.resets = 0
-        """How often the own coordinate was no longer finite and began again at the origin."""
+        """Number of times the local coordinate became non-finite and was reset to the origin."""
 
     @property
     def own(self) -> Coordinate:
-        """This node's present coordinate."""
+        """The local node's current coordinate."""
         return self._own
 
     @property
     def known(self) -> Mapping[str, Coordinate]:
-        """Node to its coordinate when it was last probed, this one included."""
+        """The last known coordinate of each node by name, including the local node."""
         return MappingProxyType(self._known)
 
     def update(self, node: str, other: Coordinate, rtt: float) -> str:
-        """Take a round trip of `rtt` seconds to a node with the coordinate `other` into account.
+        """Update the local coordinate from an RTT sample to a node at coordinate `other`.
 
-        Checked first, because one infinite number from a peer would make ours infinite as well,
-        and after that those of all nodes that probe us.
+        The input is validated first. One infinite value from a peer would otherwise spread to our
+        coordinate, and from there to every node that probes us.
 
         Returns:
-            Why the measurement was refused; empty if it was used.
+            The reason the sample was rejected, or "" if it was used.
         """
         if len(other.vec) != len(self._own.vec):
             return f"it has {len(other.vec)} dimensions, not {len(self._own.vec)}"
@@ -146,13 +145,13 @@ class Coordinates:
         return ""
 
     def forget(self, node: str) -> None:
-        """Drop what is known of a member that was reaped."""
+        """Discard the data about a member that was reaped."""
         self._samples.pop(node, None)
         if node != self._name:
             self._known.pop(node, None)
 
     def _filtered(self, node: str, rtt: float) -> float:
-        """The median of the last round trips to a node, so that one slow packet moves nothing."""
+        """Return the median of the recent RTTs to a node, which filters out single slow packets."""
         samples = self._samples.setdefault(node, [])
         samples.append(rtt)
         del samples[:-LATENCY_SAMPLES]
@@ -170,7 +169,7 @@ class Coordinates:
         self._own = push(own, FORCE_WEIGHT * weight * (rtt - expected), other, self._rng)
 
     def _adjust(self, other: Coordinate, rtt: float) -> None:
-        """Set the adjustment: half the mean difference between measurements and coordinates.
+        """Set the adjustment to half the mean difference between measured and estimated RTT.
 
         Half, because the other node adds its own half to the distance.
         """
@@ -181,6 +180,6 @@ class Coordinates:
 
 
 def estimates(known: Mapping[str, Coordinate], node: str) -> dict[str, float]:
-    """Estimated round trips from a node to all others, in seconds."""
+    """Return the estimated RTT from `node` to every other node, in seconds."""
     here = known[node]
     return {name: distance(here, there) for name, there in known.items() if name != node}

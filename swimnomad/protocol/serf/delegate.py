@@ -1,4 +1,4 @@
-"""The Serf layer's side of the hooks of the gossip layer."""
+"""The Serf layer's implementation of the gossip layer's hooks."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from swimnomad.protocol.wire.coordinates import encode_coordinate
 
 
 class SerfDelegate:
-    """A `Delegate`: reads the state of the Serf layer, changes nothing but the queues."""
+    """A `Delegate` that reads Serf's state and modifies only the broadcast queues."""
 
     __slots__ = (
         "_coordinates",
@@ -41,13 +41,13 @@ class SerfDelegate:
         self._coordinates = coordinates
 
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
-        """Intents, queries and events for a datagram, in this order."""
+        """Return intents, queries and user events for a packet, in that order of priority."""
         return self._queues.fetch(overhead, limit, len(self._table))
 
     def local_state(self, is_join: bool) -> bytes:
-        """Clocks, statuses and recent events for a push/pull, whatever its occasion."""
+        """Return the encoded clocks, member statuses and recent events for a push/pull."""
         return self._write_state()
 
     def ack_payload(self) -> bytes:
-        """The own network coordinate, if there is one."""
+        """Return the encoded local coordinate, or empty bytes if coordinates are disabled."""
         return b"" if self._coordinates is None else encode_coordinate(self._coordinates.own)

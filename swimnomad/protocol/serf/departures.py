@@ -1,4 +1,4 @@
-"""The commands to leave and to force-leave. `leave` has their phases.
+"""The leave and force-leave commands. Their phases are defined in `leave`.
 
 Source: serf v0.9.5, serf/serf.go, Leave, forceLeave and Shutdown.
 """
@@ -26,7 +26,7 @@ from swimnomad.protocol.swim.inputs import Leave
 
 
 class Departures:
-    """The leave and the force-leaves that are under way."""
+    """Tracks the local node's leave and any force-leaves in progress."""
 
     def __init__(self, context: SerfContext, intents: IntentTraffic) -> None:
         self._context = context
@@ -34,16 +34,16 @@ class Departures:
         self._leaving: Leaving | None = None
         self._waits = BroadcastWaits()
 
-    # -- our own leave
+    # -- leaving the pool
 
     def leave(self, operation: Operation, now: float) -> None:
-        """Leave the pool; `LeaveFinished` follows when the others had time to hear of it."""
+        """Leave the pool. Emits `LeaveFinished` once the news has had time to spread."""
         context = self._context
         if context.lifecycle is Lifecycle.LEFT:
             context.emit(LeaveFinished(operation, heard=True))
             return
         if self._leaving is not None:
-            # Serf refuses a second leave. But both callers want the same end, so both wait for it.
+            # Serf rejects a second leave. Here both callers wait for the same result.
             self._leaving.operations.append(operation)
             return
         context.lifecycle = Lifecycle.LEAVING
@@ -55,11 +55,11 @@ class Departures:
             self.advance(now)
 
     def on_gossip_leave_finished(self, event: LeaveFinished, now: float) -> None:
-        """The layer below has left."""
+        """Advance the leave now that the gossip layer has left."""
         self.advance(now, heard=event.heard)
 
     def advance(self, now: float, *, heard: bool = True) -> None:
-        """A phase of the leave is over: begin the next."""
+        """Advance the leave to its next phase."""
         context, leaving = self._context, self._leaving
         assert leaving is not None
         match leaving.advance(heard=heard):
@@ -68,7 +68,7 @@ class Departures:
             case LeavePhase.PROPAGATION:
                 delay = context.config.leave_propagate_delay
                 context.set_timer(PropagationOver(), now + delay)
-            case _:  # Done: a leave does not return to its intent.
+            case _:  # DONE. A leave never returns to the INTENT phase.
                 context.lifecycle = Lifecycle.LEFT
                 self._finish(leaving, heard=leaving.heard)
 
@@ -80,7 +80,7 @@ class Departures:
     # -- leaves on behalf of others
 
     def force_leave(self, command: ForceLeave, now: float) -> None:
-        """Tell the pool that a member left; `ForceLeaveFinished` reports the outcome."""
+        """Broadcast a leave on behalf of a member. `ForceLeaveFinished` reports the outcome."""
         context = self._context
         error = ""
         if len(self._waits) >= context.config.waits_max:
@@ -90,24 +90,24 @@ class Departures:
         if error:
             context.emit(ForceLeaveFinished(command.operation, error))
             return
-        message, verdict = self._intents.make_leave(command.node, now, prune=command.prune)
-        # Aimed at this node, which is alive: it has contradicted already, so nothing is sent.
-        if context.table.has_alive_besides(context.name) and not verdict.refute:
+        message, decision = self._intents.make_leave(command.node, now, prune=command.prune)
+        # If the target is the local node, it has already refuted the leave, so send nothing.
+        if context.table.has_alive_besides(context.name) and not decision.refute:
             self._announce(message, ForceLeaveOut(command.operation), now)
         else:
             context.emit(ForceLeaveFinished(command.operation))
 
-    # -- broadcasts that somebody waits for
+    # -- broadcasts with a waiting caller
 
     def _announce(self, message: bytes, purpose: Purpose, now: float) -> None:
-        """Broadcast an intent and wait until it is out, or has had its time."""
+        """Broadcast an intent and track it until it finishes or times out."""
         context = self._context
         ticket = self._waits.open(purpose)
         context.set_timer(BroadcastTimeout(ticket), now + context.config.broadcast_timeout)
         context.queues.intents.queue(message, notify=ticket)
 
     def on_broadcast_over(self, ticket: int, now: float, *, heard: bool) -> None:
-        """A broadcast is out, or timed out if it was not `heard`."""
+        """Handle the end of a broadcast. `heard` is false if it timed out."""
         self._context.cancel_timer(BroadcastTimeout(ticket))
         match self._waits.close(ticket):
             case LeaveIntentOut():
@@ -116,11 +116,11 @@ class Departures:
                 error = "" if heard else "timed out waiting for the broadcast to get out"
                 outcome = ForceLeaveFinished(operation, error, may_have_happened=not heard)
                 self._context.emit(outcome)
-            case _:  # Sent after its timeout, which was reported then.
+            case _:  # The broadcast finished after its timeout was already reported.
                 pass
 
     def give_up(self) -> None:
-        """The node is shut down: report unfinished commands as not heard."""
+        """Report all pending commands as unsuccessful. Called on shutdown."""
         for purpose in self._waits.close_all():
             if isinstance(purpose, ForceLeaveOut):
                 error = "this node was shut down before the broadcast was out"

@@ -13,7 +13,7 @@ from swimnomad.protocol.swim.inputs import JoinTarget
 
 
 class Status(enum.IntEnum):
-    """Status of a Serf member, with the numbers of the wire."""
+    """Status of a Serf member. The values match the wire format."""
 
     NONE = 0
     ALIVE = 1
@@ -23,12 +23,12 @@ class Status(enum.IntEnum):
 
     @property
     def text(self) -> str:
-        """The word used in HTTP, CLI and journal."""
+        """The lowercase name used in the HTTP API, the CLI and journals."""
         return self.name.lower()
 
 
 class Member(Value, frozen=True, gc=False):
-    """A Serf member as it stood at one moment.
+    """An immutable snapshot of a Serf member.
 
     `ip` is 4 or 16 bytes, `versions` PMin PMax PCur DMin DMax DCur; `leave_time` is the node's
     clock (seconds) when it failed or left, None before.
@@ -45,23 +45,23 @@ class Member(Value, frozen=True, gc=False):
 
 
 class MemberEvent(Event, frozen=True, gc=False):
-    """Base of the member events; `member` is the record after the change."""
+    """Base class of member events. `member` is the record after the change."""
 
     member: Member
 
 
 class MemberJoined(MemberEvent, frozen=True):
-    """A member is alive that was not: new, or back."""
+    """A member joined or rejoined the pool."""
 
 
 class MemberLeft(MemberEvent, frozen=True):
-    """A member left on purpose, or (`forced`) a failed one was declared left."""
+    """A member left gracefully, or a failed member was force-left if `forced` is true."""
 
     forced: bool = False
 
 
 class MemberFailed(MemberEvent, frozen=True):
-    """A member is gone without a leave intent."""
+    """A member disappeared without announcing a leave."""
 
 
 class MemberUpdated(MemberEvent, frozen=True):
@@ -69,11 +69,11 @@ class MemberUpdated(MemberEvent, frozen=True):
 
 
 class MemberReaped(MemberEvent, frozen=True):
-    """A member was forgotten: too long failed or left, or pruned. `member` is its last record."""
+    """A member was removed from the table by expiry or pruning. `member` is its last record."""
 
 
 class UserEventReceived(Event, frozen=True):
-    """A user event, our own included, seen for the first time."""
+    """A user event was seen for the first time. Includes events sent by the local node."""
 
     ltime: int
     name: str
@@ -82,7 +82,7 @@ class UserEventReceived(Event, frozen=True):
 
 
 class NameConflict(Event, frozen=True):
-    """Two nodes claim `name`; `is_ours` if it is our own. The second claim was refused."""
+    """Two nodes claim `name`, and the second was rejected. `is_ours` if it is the local name."""
 
     name: str
     is_ours: bool
@@ -93,8 +93,8 @@ class NameConflict(Event, frozen=True):
 class NameVoteFinished(Event, frozen=True):
     """Result of a vote on this node's name: `matching` of the `answers` named this node.
 
-    If the vote `is_lost`, the node shuts down without leaving: a leave would make the other one of
-    that name leave.
+    If `is_lost` is true, the node shuts down without leaving, because a leave would also remove
+    the other node with that name.
     """
 
     matching: int
@@ -103,9 +103,9 @@ class NameVoteFinished(Event, frozen=True):
 
 
 class Outcome(Event, frozen=True):
-    """Base of the outcomes of commands; `error` is empty on success.
+    """Base class of command results. `error` is empty on success.
 
-    `may_have_happened`: the change may be in effect in spite of the `error`.
+    If `may_have_happened` is true, the change may have taken effect despite the error.
     """
 
     operation: Operation
@@ -126,9 +126,9 @@ class UserEventFinished(Outcome, frozen=True):
 
 
 class QueryReceived(Event, frozen=True):
-    """A query for the application, our own included; it passed every filter.
+    """A query for the application passed all filters. Includes the local node's own queries.
 
-    `AnswerQuery` with this `ltime` and `id` answers it, for `timeout` seconds from now.
+    Respond within `timeout` seconds by sending `AnswerQuery` with the same `ltime` and `id`.
     """
 
     ltime: int
@@ -139,10 +139,10 @@ class QueryReceived(Event, frozen=True):
 
 
 class QuerySent(Event, frozen=True):
-    """A query of our own is on its way; its replies have the same `ltime` and come after this.
+    """The local node sent a query. Its replies follow this event and have the same `ltime`.
 
-    `command` is the operation of its `SendQuery`. Two open queries may have the same name; the
-    `ltime` tells their replies apart.
+    `command` is the operation ID of the `SendQuery`. Query names need not be unique, so use `ltime`
+    to match replies.
     """
 
     command: Operation
@@ -150,7 +150,7 @@ class QuerySent(Event, frozen=True):
 
 
 class QueryReplied(Event, frozen=True):
-    """The first ack (`payload` None) or the first answer of `node` to query `name` of our own."""
+    """The first ack (`payload` is None) or first response from `node` to a local query."""
 
     ltime: int
     name: str
@@ -159,7 +159,7 @@ class QueryReplied(Event, frozen=True):
 
 
 class QueryFinished(Outcome, frozen=True):
-    """Outcome of `SendQuery`: nodes that acknowledged it, and answers, in order of arrival."""
+    """Outcome of `SendQuery`, with the acks and responses in order of arrival."""
 
     name: str = ""
     acks: tuple[str, ...] = ()
@@ -171,11 +171,11 @@ class AnswerFinished(Outcome, frozen=True):
 
 
 class RejoinFinished(Event, frozen=True):
-    """A restarted node has joined its pool again, or none of its known members answered.
+    """A restarted node rejoined its pool, or found that no known member answered.
 
     Attributes:
-        by: The member that answered; None if none did.
-        tried: How many were asked.
+        by: The member that answered, or None.
+        tried: The number of members contacted.
     """
 
     by: JoinTarget | None
@@ -183,7 +183,7 @@ class RejoinFinished(Event, frozen=True):
 
 
 class KeyQueryAnswered(Event, frozen=True):
-    """This node has answered a key query (`install-key`, …) of `source`; `error` if it failed."""
+    """The node answered a key query such as `install-key` from `source`, or failed with `error`."""
 
     action: str
     source: str
@@ -194,12 +194,12 @@ class KeysFinished(Outcome, frozen=True):
     """Outcome of `ChangeKeys`; `error` is set unless every node confirmed the change.
 
     Attributes:
-        nodes: Alive members when the query was sent.
-        responses: How many of them answered.
-        failures: How many of these reported a failure.
-        messages: Error texts by node.
-        keys: For `KeyAction.LIST`: each key in base64, and how many nodes have it.
-        primary_keys: Likewise, how many encrypt with it.
+        nodes: Number of alive members when the query was sent.
+        responses: Number of members that responded.
+        failures: Number of responses that reported a failure.
+        messages: Error messages by node.
+        keys: For `KeyAction.LIST`, the number of nodes that have each base64-encoded key.
+        primary_keys: The number of nodes that use each key as their primary key.
     """
 
     nodes: int = 0
@@ -217,7 +217,7 @@ class MessageDropped(Event, frozen=True):
 
 
 class QueueTooLong(Event, frozen=True):
-    """A broadcast queue (`intent`, `query`, `event`) held `depth` messages; `dropped` were cut."""
+    """A broadcast queue grew to `depth` messages, of which `dropped` were discarded."""
 
     queue: str
     depth: int

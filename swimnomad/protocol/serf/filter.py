@@ -1,4 +1,4 @@
-"""Which nodes may become members: the checks of every Serf node, then those of the application."""
+"""Admission control for members: Serf's own checks, followed by the application's filter."""
 
 from __future__ import annotations
 
@@ -15,18 +15,18 @@ from swimnomad.protocol.wire.messages import NodeState
 
 NAME_BYTES_MAX = 128
 NAME_CHARACTERS = frozenset(string.ascii_letters + string.digits + "-.")
-_NONE: Final = Status.NONE  # looking these up for each member would take time
+_NONE: Final = Status.NONE  # Aliases avoid a slow enum lookup per member.
 _LEFT: Final = NodeState.LEFT
 
 
 class MemberFilter(Protocol):
-    """The application's decision about joins and alive messages.
+    """An application hook that accepts or rejects joins and alive messages.
 
-    One whose answers depend on nothing but its class and each member may set `is_fixed = True`.
+    Set `is_fixed = True` to allow caching if the result depends only on the class and the member.
     """
 
     def refuse(self, members: Sequence[Member]) -> str:
-        """Why these members must be refused; empty to accept.
+        """Return a reason to reject these members, or "" to accept them.
 
         Called with all members of a join exchange at once, and with a single member for each alive
         message, also for the local node. A member's status is `LEFT` if the gossip
@@ -36,11 +36,11 @@ class MemberFilter(Protocol):
 
 
 _admitted: Final[dict[NodeView, type]] = {}
-"""Nodes that a fixed filter has accepted, to its class: all nodes of a simulation ask the same."""
+"""Cache of accepted nodes and the fixed filter class that accepted each, shared by all nodes."""
 
 
 def why_name_is_invalid(name: str) -> str:
-    """What is wrong with a node name where names are validated; empty if nothing."""
+    """Return why a node name fails validation, or "" if it is valid."""
     if not name:
         return "node name is empty"
     if len(name) > NAME_BYTES_MAX:
@@ -51,10 +51,10 @@ def why_name_is_invalid(name: str) -> str:
 
 
 class AdmissionControl:
-    """Decides about alive messages and join exchanges on behalf of the gossip layer.
+    """Accepts or rejects alive messages and joins on behalf of the gossip layer.
 
-    The form is checked first, as since Serf 0.9.5, so that a `MemberFilter` sees only complete
-    members.
+    As in Serf 0.9.5 and later, records are validated first, so a `MemberFilter` sees only
+    well-formed members.
 
     Source: serf v0.9.5, serf/merge_delegate.go.
     """
@@ -65,7 +65,7 @@ class AdmissionControl:
         self._is_fixed = bool(getattr(member_filter, "is_fixed", False)) and not validate_names
 
     def refuse_alive(self, node: NodeView) -> str:
-        """Why an alive message must be ignored; empty to accept."""
+        """Return a reason to ignore an alive message, or "" to accept it."""
         if self._is_fixed and _admitted.get(node) is type(self._filter):
             return ""
         if reason := self._why_malformed(node):
@@ -82,7 +82,7 @@ class AdmissionControl:
         return reason
 
     def refuse_merge(self, nodes: Sequence[NodeView], states: Sequence[int]) -> str:
-        """Why a join exchange with these records must be refused; empty to accept."""
+        """Return a reason to reject a join with these records, or "" to accept it."""
         for node in nodes:
             if reason := self._why_malformed(node):
                 return reason

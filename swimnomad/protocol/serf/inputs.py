@@ -21,14 +21,14 @@ from swimnomad.protocol.swim.inputs import (
     TimerFired,
 )
 
-# Filters are part of `SendQuery`; rooms that may not import `wire` take them from here.
+# Re-exported for packages that build a `SendQuery` but may not import `wire`.
 from swimnomad.protocol.wire.serf_bodies import NodeFilter as NodeFilter
 from swimnomad.protocol.wire.serf_bodies import QueryFilter as QueryFilter
 from swimnomad.protocol.wire.serf_bodies import TagFilter as TagFilter
 
 
 class KeyAction(enum.Enum):
-    """Changes of gossip keys; the value is the end of the query's name."""
+    """An operation on the gossip keyring. The value is the suffix of the query name."""
 
     INSTALL = "install-key"
     USE = "use-key"
@@ -37,11 +37,11 @@ class KeyAction(enum.Enum):
 
 
 class Rejoin(Value, frozen=True):
-    """Go on with an earlier process's knowledge of the pool; `RejoinFinished` if it knew members.
+    """Restore a previous run's state and rejoin. Emits `RejoinFinished` if there are targets.
 
-    Comes right after `Start`, before anything from the network: an old event that slipped in before
-    would be delivered a second time. `targets` are tried one at a time until one answers. The
-    others are the newest Lamport times seen; events and queries up to these are known.
+    Must directly follow `Start`, before any network input, or an old event could be delivered
+    twice. `targets` are tried one at a time until one answers. The other fields are the latest
+    Lamport times seen; events and queries up to those times are treated as duplicates.
     """
 
     targets: tuple[JoinTarget, ...]
@@ -51,7 +51,7 @@ class Rejoin(Value, frozen=True):
 
 
 class ForceLeave(Value, frozen=True):
-    """Turn a failed member into a left one, or with `prune` erase it; `ForceLeaveFinished`."""
+    """Mark a failed member as left, or erase it with `prune`. Emits `ForceLeaveFinished`."""
 
     operation: Operation
     node: str
@@ -59,14 +59,14 @@ class ForceLeave(Value, frozen=True):
 
 
 class SetTags(Value, frozen=True):
-    """Replace the node's own tags; `TagsFinished`."""
+    """Replace the local node's tags. Emits `TagsFinished`."""
 
     operation: Operation
     tags: tuple[tuple[str, str], ...]
 
 
 class SendUserEvent(Value, frozen=True):
-    """Broadcast a user event; `UserEventFinished`."""
+    """Broadcast a user event. Emits `UserEventFinished`."""
 
     operation: Operation
     name: str
@@ -75,10 +75,10 @@ class SendUserEvent(Value, frozen=True):
 
 
 class SendQuery(Value, frozen=True):
-    """Send a query to every node that passes all `filters`; `QueryFinished` when the time is up.
+    """Send a query to every node that passes all `filters`. Emits `QueryFinished` on timeout.
 
-    `timeout` is in seconds; 0 takes the default, which grows with the pool. Nodes that answer send
-    their answer through `relay_factor` others as well.
+    `timeout` is in seconds, and 0 selects a default that grows with the pool. Each response is also
+    relayed through `relay_factor` other nodes.
     """
 
     operation: Operation
@@ -91,7 +91,7 @@ class SendQuery(Value, frozen=True):
 
 
 class AnswerQuery(Value, frozen=True):
-    """Answer a `QueryReceived`, once; `AnswerFinished`."""
+    """Respond to a `QueryReceived`, at most once. Emits `AnswerFinished`."""
 
     operation: Operation
     ltime: int
@@ -100,7 +100,7 @@ class AnswerQuery(Value, frozen=True):
 
 
 class ChangeKeys(Value, frozen=True):
-    """Have every node install, use, remove or list gossip keys; `KeysFinished`."""
+    """Install, use, remove or list gossip keys on every node. Emits `KeysFinished`."""
 
     operation: Operation
     action: KeyAction
@@ -129,4 +129,4 @@ SerfInput = (
     | ChangeKeys
     | Shutdown
 )
-"""Everything `SerfNode.handle` takes."""
+"""Union of all inputs that `SerfNode.handle` accepts."""

@@ -1,8 +1,8 @@
-"""Join and leave intents: applied and passed on if they are news, contradicted if they are wrong.
+"""Applies, rebroadcasts and refutes join and leave intents.
 
-The gossip layer only knows whether a node is reachable. An intent says why it goes or comes, so
-that a planned leave is not reported as a failure. Anybody can claim that a node leaves
-(`force-leave` does), and the claim may be wrong. A living node then broadcasts a newer join.
+The gossip layer only knows whether a node is reachable. An intent announces that a node means to
+join or leave, so that a planned leave is not reported as a failure. Any node can issue a leave for
+another (`force-leave` does). If that node is alive, it refutes the leave with a newer join.
 
 Source: serf v0.9.5, serf/serf.go, handleNodeJoinIntent, handleNodeLeaveIntent, handlePrune.
 """
@@ -13,7 +13,7 @@ from swimnomad.base.names import address_at
 from swimnomad.protocol.serf.context import SerfContext
 from swimnomad.protocol.serf.events import Status
 from swimnomad.protocol.serf.lamport import LTIME_MAX
-from swimnomad.protocol.serf.membership import IGNORE, IntentVerdict
+from swimnomad.protocol.serf.membership import IGNORE, IntentDecision
 from swimnomad.protocol.serf.timers import PruneDue
 from swimnomad.protocol.swim.inputs import SendUserMessage
 from swimnomad.protocol.wire.serf_bodies import JoinIntent, LeaveIntent
@@ -21,7 +21,7 @@ from swimnomad.protocol.wire.serf_messages import encode_serf
 
 
 class IntentTraffic:
-    """Join and leave intents of one node."""
+    """Handles the join and leave intents that a node sends and receives."""
 
     __slots__ = ("_context", "_is_safe")
 
@@ -30,44 +30,46 @@ class IntentTraffic:
         self._is_safe = context.config.swim.compat == "safe"
 
     def on_join(self, intent: JoinIntent, payload: bytes, now: float) -> None:
-        """A join intent came by gossip; `payload` is passed on byte for byte."""
+        """Apply a gossiped join intent, and rebroadcast `payload` unchanged if it is new."""
         context = self._context
-        verdict = context.membership.on_join_intent(intent.node, intent.ltime, now)
-        if verdict is not IGNORE:  # most have come before
-            context.emit(verdict.event)
+        decision = context.membership.on_join_intent(intent.node, intent.ltime, now)
+        if decision is not IGNORE:  # Most intents are duplicates.
+            context.emit(decision.event)
             context.queues.intents.queue(payload)
 
     def on_leave(self, intent: LeaveIntent, payload: bytes, now: float) -> None:
-        """A leave intent came by gossip; `payload` is passed on byte for byte."""
+        """Apply a gossiped leave intent, and rebroadcast `payload` unchanged if it is new."""
         if self._apply_leave(intent, now).rebroadcast:
             self._context.queues.intents.queue(payload)
 
     def on_implied(self, intent: JoinIntent | LeaveIntent, now: float) -> None:
-        """Apply an intent that follows from a push/pull. It is not passed on: it may be a guess."""
+        """Apply an intent inferred from a push/pull. It may be wrong, so do not rebroadcast it."""
         if isinstance(intent, LeaveIntent):
             self._apply_leave(intent, now)
             return
         context = self._context
-        verdict = context.membership.on_join_intent(intent.node, intent.ltime, now, is_implied=True)
-        context.emit(verdict.event)
+        decision = context.membership.on_join_intent(
+            intent.node, intent.ltime, now, is_implied=True
+        )
+        context.emit(decision.event)
         if not self._is_safe:
             return
         if intent.node != context.name:
             self._send_tied_leave(intent)
-        elif verdict.rebroadcast and context.is_alive:
-            # The peer has applied an intent about this node that never arrived here. If it was a
-            # leave, the peer shows this node as leaving. Serf does nothing about that.
+        elif decision.rebroadcast and context.is_alive:
+            # The peer applied an intent about this node that we never saw. If it was a leave, the
+            # peer now lists us as leaving, so refute it. Serf does not handle this case.
             self._contradict(now)
 
     def _send_tied_leave(self, intent: JoinIntent) -> None:
-        """Send a leaving member its leave if the peer's status time may belong to a join.
+        """Send a leaving member its own leave intent if a join may have the same Lamport time.
 
-        A push/pull lists status times without their kind. If a member's last join happens to have
-        the time of a leave that it never heard, no exchange shows a difference. Only the member
-        knows: it contradicts, or ignores the message if it does leave.
+        A push/pull lists status times but not their kind. If a member's last join ties with a leave
+        that it never received, no exchange reveals the difference. Only the member can resolve
+        this: it refutes the leave, or ignores it if it really is leaving.
 
-        The leave is one step newer. A real agent may have taken over its time from a push/pull like
-        this one, and contradicts only newer ones.
+        The leave is sent one tick newer. A real Serf agent may have adopted the time from a
+        push/pull, and refutes only newer intents.
         """
         member = self._context.membership.find_tied(intent.node, intent.ltime)
         if member is not None:
@@ -77,41 +79,41 @@ class IntentTraffic:
             self._context.orders.append(SendUserMessage(to, payload, member.name))
 
     def broadcast_join(self, now: float) -> None:
-        """Tell the others that this node has joined."""
+        """Broadcast a join intent for the local node."""
         context = self._context
         ltime = context.clocks.member.time
         context.membership.on_join_intent(context.name, ltime, now)
         context.queues.intents.queue(encode_serf(JoinIntent(ltime, context.name)))
 
     def _contradict(self, now: float) -> None:
-        """Tell the others that this node does not leave."""
-        # One step ahead of the clock; Serf takes its present time. Another wrong leave may be on
-        # its way with exactly that time, and a tie would not contradict it.
+        """Refute a leave intent about the local node by broadcasting a newer join."""
+        # Serf uses the current clock value. Go one further, because another false leave with
+        # exactly that time may be in flight, and a tie would not override it.
         if self._is_safe:
             self._context.clocks.member.increment()
         self.broadcast_join(now)
 
-    def make_leave(self, node: str, now: float, *, prune: bool) -> tuple[bytes, IntentVerdict]:
-        """A new leave intent about `node`, already applied here, and what it led to."""
+    def make_leave(self, node: str, now: float, *, prune: bool) -> tuple[bytes, IntentDecision]:
+        """Create and locally apply a leave intent for `node`. Return its bytes and the result."""
         clock = self._context.clocks.member
         intent = LeaveIntent(clock.time, node, prune)
         clock.increment()
         return encode_serf(intent), self._apply_leave(intent, now)
 
-    def _apply_leave(self, intent: LeaveIntent, now: float) -> IntentVerdict:
+    def _apply_leave(self, intent: LeaveIntent, now: float) -> IntentDecision:
         context = self._context
-        verdict = context.membership.on_leave_intent(
+        decision = context.membership.on_leave_intent(
             intent.node, intent.ltime, now, prune=intent.prune, is_alive=context.is_alive
         )
-        if verdict.refute:
+        if decision.refute:
             self._contradict(now)
-        context.emit(verdict.event)
-        if verdict.prune:
+        context.emit(decision.event)
+        if decision.prune:
             self._prune(intent.node, now)
-        return verdict
+        return decision
 
     def _prune(self, node: str, now: float) -> None:
-        """Erase a member. One that is leaving may be alive, and gets the time to contradict."""
+        """Erase a member. If it is still leaving, first give it time to refute."""
         context = self._context
         if context.table.members[node].status is Status.LEAVING:
             delay = context.config.broadcast_timeout + context.config.leave_propagate_delay

@@ -1,8 +1,7 @@
-"""Intents about names that are not members yet, kept until the member appears.
+"""A buffer for intents about nodes that are not members yet.
 
-A join or leave intent travels by gossip and may overtake the alive message that introduces its
-node. Without this buffer such an intent would be lost, and a node that is leaving would show up as
-alive.
+A gossiped intent can overtake the alive message that introduces its node. Without this buffer the
+intent would be lost, and a leaving node would appear alive.
 """
 
 from __future__ import annotations
@@ -12,14 +11,14 @@ from typing import NamedTuple
 
 
 class IntentKind(enum.Enum):
-    """What an intent announces."""
+    """Whether an intent announces a join or a leave."""
 
     JOIN = "join"
     LEAVE = "leave"
 
 
 class BufferedIntent(NamedTuple):
-    """The newest intent about one name; `arrived` is the node's clock in seconds."""
+    """The latest intent about a node. `arrived` is the local time in seconds."""
 
     kind: IntentKind
     ltime: int
@@ -27,10 +26,10 @@ class BufferedIntent(NamedTuple):
 
 
 class IntentBuffer:
-    """At most one intent a name, the one with the highest Lamport time, whichever its kind.
+    """Holds the intent with the highest Lamport time for each unknown node.
 
-    Holds at most `limit` names. Further unknown names are refused, so a flood of invented names
-    neither fills the memory nor is passed on.
+    Beyond `limit` names, new ones are rejected. A flood of invented names therefore neither
+    exhausts memory nor is rebroadcast.
 
     Source: serf v0.9.5, serf/serf.go, upsertIntent, recentIntent, reapIntents.
     """
@@ -40,11 +39,10 @@ class IntentBuffer:
         self._intents: dict[str, BufferedIntent] = {}
 
     def __len__(self) -> int:
-        """Number of names with an intent."""
         return len(self._intents)
 
     def upsert(self, name: str, kind: IntentKind, ltime: int, now: float) -> bool:
-        """Store an intent if it is newer; return whether it was."""
+        """Store an intent if it is newer than the buffered one, and return whether it was."""
         known = self._intents.get(name)
         if known is None:
             if len(self._intents) >= self._limit:
@@ -55,11 +53,11 @@ class IntentBuffer:
         return True
 
     def find(self, name: str) -> BufferedIntent | None:
-        """The intent about `name`, if there is one."""
+        """Return the buffered intent about `name`, or None."""
         return self._intents.get(name)
 
     def reap(self, now: float, timeout: float) -> int:
-        """Forget every intent that is older than `timeout` seconds; return how many."""
+        """Remove intents older than `timeout` seconds and return how many were removed."""
         expired = [name for name, intent in self._intents.items() if now - intent.arrived > timeout]
         for name in expired:
             del self._intents[name]

@@ -1,11 +1,10 @@
-"""Joins, rejoins after a restart, and attempts to reach failed members again.
+"""Joins, rejoins after a restart, and reconnection to failed members.
 
-Joins run one at a time, since each may ask to ignore old events: with two at once, that wish of one
-would hold for the other.
+Joins run one at a time, because the `ignore_old` option of one would otherwise affect another.
 
-Failed members are tried for a day (`reconnect_timeout`). Two halves of a split pool hold each other
-for failed, and after a while send each other nothing. Without these attempts they would never meet
-again.
+Reconnection is attempted for a day (`reconnect_timeout`). The two sides of a partition mark each
+other failed and eventually stop gossiping to each other. Without these attempts they would stay
+split after the network heals.
 
 Source: serf v0.9.5, serf/serf.go, Join, handleRejoin and reconnect.
 """
@@ -26,11 +25,11 @@ from swimnomad.protocol.swim.inputs import Join, JoinTarget
 
 
 def pick_reconnect(table: SerfMemberTable, rng: random.Random) -> Member | None:
-    """A failed member to contact in this round, or None.
+    """Return a failed member to contact in this round, or None.
 
-    Each member tries with the probability failed / present. So the whole pool makes about as many
-    attempts a round as there are failed members. If each member tried every time, a large pool
-    would flood a member that has just restarted.
+    Each node makes an attempt with probability failed / alive, so the whole pool makes about one
+    attempt per failed member per round. If every node tried every time, a large pool would flood a
+    member that has just restarted.
     """
     failed = table.failed_count
     if not failed:
@@ -42,24 +41,24 @@ def pick_reconnect(table: SerfMemberTable, rng: random.Random) -> Member | None:
 
 
 class SerfJoins:
-    """The join under way and those waiting for their turn."""
+    """Queues joins and runs them one at a time."""
 
     def __init__(self, context: SerfContext, intents: IntentTraffic, rng: random.Random) -> None:
         self._context = context
         self._intents = intents
         self._rng = rng
-        self._joins: deque[Join] = deque()  # The first is the one under way.
+        self._joins: deque[Join] = deque()  # The first one is in progress.
         self._known: deque[JoinTarget] = deque()  # Likewise, for a rejoin.
         self._known_tried = 0
         self._way_back: Operation | None = None
 
     @property
     def ignores_old_events(self) -> bool:
-        """Whether the join under way wants no user events from before it."""
+        """Whether the current join discards user events that predate it."""
         return bool(self._joins) and self._joins[0].ignore_old
 
     def join(self, join: Join) -> None:
-        """Join, after those before it; `JoinFinished` reports the outcome."""
+        """Queue a join. `JoinFinished` reports the outcome."""
         if not self._context.is_alive:
             self.refuse(join, f"this node is {self._context.lifecycle.text}")
         elif len(self._joins) > self._context.config.waits_max:
@@ -75,10 +74,10 @@ class SerfJoins:
         self._context.emit(JoinFinished(join.operation, joined=0, failures=failures))
 
     def on_finished(self, event: JoinFinished, now: float) -> None:
-        """The gossip layer has tried all targets."""
+        """Handle the result of a join from the gossip layer."""
         if event.operation == self._way_back:
             self._on_tried(has_answered=event.joined > 0)
-        if event.operation < 0:  # Else a reconnection; if it succeeded, the member has joined.
+        if event.operation < 0:  # A reconnect attempt, which no caller is waiting for.
             return
         self._joins.popleft()
         if event.joined:
@@ -90,10 +89,10 @@ class SerfJoins:
             self._context.orders.append(self._joins[0])
 
     def rejoin(self, targets: Sequence[JoinTarget]) -> None:
-        """Try the members known before, in random order, until one answers; `RejoinFinished`.
+        """Contact previously known members until one answers, then emit `RejoinFinished`.
 
-        One is enough: its answer contains all others. The order is random so that a pool that
-        restarts as a whole does not ask the same member.
+        One is enough, because its reply lists all the others. The order is random so that nodes
+        restarting together do not all contact the same member.
         """
         self._known = deque(self._rng.sample(targets, len(targets)))
         self._known_tried = 0
@@ -114,7 +113,7 @@ class SerfJoins:
         self._try_known()
 
     def reconnect(self) -> None:
-        """Perhaps try a failed member (`reaper`); not if this node is leaving."""
+        """Randomly attempt to reconnect to a failed member, unless the local node is leaving."""
         context = self._context
         member = pick_reconnect(context.table, self._rng) if context.is_alive else None
         if member is not None:

@@ -1,8 +1,8 @@
-"""Changes of gossip keys in the whole pool, from both sides: answering and asking.
+"""Pool-wide gossip key management: sending key queries and answering them.
 
-To rotate a key takes three queries to all members: install the new one, use it, remove the old one.
-Each must have succeeded everywhere before the next. A member that missed the first cannot read what
-the others send after the second, and would soon be declared dead.
+Rotating a key takes three queries: install the new key, use it, and remove the old one. Each must
+succeed on all members before the next. A member that missed the first could not decrypt traffic
+after the second, and would soon be declared dead.
 
 Source: serf v0.9.5, serf/keymanager.go, internal_query.go.
 """
@@ -30,13 +30,13 @@ from swimnomad.protocol.wire.serf_bodies import KeyRequest, KeyResponse, Query
 from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted, encode_serf
 
 SMALLEST_KEY_TEXT = 25
-"""Least bytes of a key in an answer, as Serf counts them."""
+"""Serf's estimate of the minimum encoded size of a key in a response, in bytes."""
 
 KeepKeys = Callable[[Sequence[bytes]], str]
-"""Stores the keys of a ring, the primary first; returns what went wrong, empty if nothing."""
+"""Callback that persists the keys, primary first. Returns an error message or ""."""
 
 ACTIONS = {f"{INTERNAL_PREFIX}{action.value}": action for action in KeyAction}
-"""Actions by the names of their queries."""
+"""Key actions by query name."""
 
 
 class KeyHolder:
@@ -55,7 +55,7 @@ class KeyHolder:
         self._keep = keep
 
     def on_query(self, action: KeyAction, query: Query, now: float) -> None:
-        """Carry out a key query and answer it."""
+        """Execute a key query and send the response."""
         if action is KeyAction.LIST:
             payload, message = self._list(query)
         else:
@@ -83,13 +83,13 @@ class KeyHolder:
             change(request.key or b"")
         except KeyringError as error:
             return KeyResponse(False, str(error))
-        # Written before the answer, which must say whether the key survives a restart. Also if
-        # nothing changed: an earlier attempt to write may have failed.
+        # Persist before responding, so that success means the key survives a restart. Do so even
+        # if nothing changed, because an earlier write may have failed.
         error_text = self._keep(ring.keys) if self._keep is not None else ""
         return KeyResponse(not error_text, error_text)
 
     def _list(self, query: Query) -> tuple[bytes, str]:
-        """All keys, or as many as fit into an answer; and why there are none, if so."""
+        """Return a response listing as many keys as fit, and an error message or ""."""
         ring = self._ring
         if ring is None or not ring.enabled:
             reason = "Keyring is empty (encryption not enabled)"
@@ -103,13 +103,13 @@ class KeyHolder:
 def list_keys(
     keys: Sequence[str], primary: str, limit: int, fits: Callable[[bytes], bool]
 ) -> bytes:
-    """The answer that lists all keys, or as many as fit, with a remark.
+    """Return a response that lists the keys, truncated with a notice if they do not all fit.
 
     Args:
-        keys: In base64, in the order of the ring.
-        primary: Likewise.
-        limit: Most bytes of an answer.
-        fits: Whether an answer with this payload is within the limit.
+        keys: The base64-encoded keys in keyring order.
+        primary: The base64-encoded primary key.
+        limit: Maximum size of a response in bytes.
+        fits: Returns whether a response with the given payload is within the limit.
     """
     payload = encode_serf(KeyResponse(True, "", tuple(keys), primary))
     shown = min(len(keys), limit // SMALLEST_KEY_TEXT)
@@ -129,7 +129,7 @@ class KeyManager:
         self._sent_queries = sent_queries
 
     def change(self, command: ChangeKeys, now: float) -> None:
-        """Send one; `KeysFinished` follows when all have answered or the time is up."""
+        """Send a key query. Emits `KeysFinished` when all members respond or it times out."""
         nodes = self._swim.live_count
         request = QueryRequest(
             f"{INTERNAL_PREFIX}{command.action.value}",
@@ -180,7 +180,7 @@ class KeyManager:
 
 
 def _read_untrusted(payload: bytes) -> KeyResponse:
-    """A node's answer. Anything else counts as a failure."""
+    """Decode a node's response to a key query, treating a malformed one as a failure."""
     try:
         response = decode_serf_untrusted(payload)
     except MalformedMessage as error:

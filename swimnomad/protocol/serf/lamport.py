@@ -1,9 +1,8 @@
 """Lamport clocks: logical times that order intents, user events and queries.
 
-Wall clocks of different machines can disagree by more than gossip takes. So each message carries a
-counter instead, and each node moves its own counter past every one that it sees. A message that was
-sent after another one had arrived therefore always has a later time. Two messages with the same
-time were sent independently, and neither is first.
+Wall clocks on different machines can differ by more than the gossip delay. Each message therefore
+carries a counter, and each node advances its own counter past every value it sees. A message sent
+after another was received always has a later time. Messages with equal times are concurrent.
 
 Source: L. Lamport: Time, Clocks, and the Ordering of Events in a Distributed System (1978).
 """
@@ -17,10 +16,10 @@ LTIME_MAX = 2**64 - 1
 
 
 class LamportClock:
-    """One logical clock; it never goes back.
+    """A monotonic logical clock.
 
-    It stops at `LTIME_MAX`; Serf's wraps to 0. There a single forged message can set the clocks of
-    a whole pool back to the beginning, after which every new message is too old.
+    It saturates at `LTIME_MAX`, whereas Serf's wraps to 0. In Serf, one forged message can reset
+    the clocks of a whole pool, after which every new message looks too old.
 
     Source: serf v0.9.5, serf/lamport.go.
     """
@@ -42,13 +41,13 @@ class LamportClock:
         return self._time
 
     def witness(self, ltime: int) -> None:
-        """Move past a time seen in a message; older times change nothing."""
+        """Advance the clock past a time seen in a message. Older times have no effect."""
         if ltime >= self._time:
             self._time = min(ltime + 1, LTIME_MAX)
 
 
 class Ltimes(NamedTuple):
-    """The newest Lamport times that a node has seen, each of its clock; 0 for none."""
+    """The latest Lamport time that a node has seen on each clock, or 0 if none."""
 
     member: int = 0
     event: int = 0
@@ -56,7 +55,7 @@ class Ltimes(NamedTuple):
 
 
 class Clocks:
-    """The three clocks of a node, each at 1 from the start."""
+    """A node's three Lamport clocks, each starting at 1."""
 
     __slots__ = ("event", "member", "query")
 

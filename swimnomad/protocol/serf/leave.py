@@ -1,12 +1,12 @@
-"""Leaving the pool, and declaring a failed member left, as sequences of phases.
+"""The phases of a graceful leave and of a force-leave.
 
-    INTENT ──out, or broadcast timeout──> GOSSIP ──gossip layer has left──> PROPAGATION ──> DONE
+    INTENT ──sent or timed out──> GOSSIP ──gossip layer has left──> PROPAGATION ──> DONE
 
-The leave intent must be out before the gossip layer leaves. A member that hears of the departure
-first reports a failure. If the broadcast does not get out in time, the leave goes on all the same,
-as since Serf 0.9.7: a node that cannot leave is of no use to its operator.
+The leave intent must be broadcast before the gossip layer leaves, or peers would report a failure.
+If the broadcast times out, the leave continues anyway, as in Serf 0.9.7 and later, so that an
+operator can always remove a node.
 
-A force-leave has the first phase only, and there the timeout is an error.
+A force-leave has only the first phase, and a timeout there is an error.
 
 Source: serf v0.9.5, serf/serf.go, Leave and forceLeave.
 """
@@ -31,13 +31,13 @@ LEAVE_SEQUENCE = tuple(LeavePhase)
 
 
 class Leaving:
-    """A leave in progress. Further commands to leave wait for the same end."""
+    """A leave in progress. Additional leave commands wait for the same result."""
 
     def __init__(self, operation: Operation) -> None:
         self.operations = [operation]
         self.phase = LeavePhase.INTENT
         self.heard = True
-        """Whether every broadcast so far was out in time."""
+        """Whether every broadcast so far finished before its timeout."""
 
     def advance(self, *, heard: bool = True) -> LeavePhase:
         """End the current phase; return the next one."""
@@ -48,11 +48,11 @@ class Leaving:
 
 
 class LeaveIntentOut(Value, frozen=True):
-    """The broadcast belongs to the node's own leave."""
+    """Marks a broadcast as the local node's leave intent."""
 
 
 class ForceLeaveOut(Value, frozen=True):
-    """The broadcast belongs to a force-leave."""
+    """Marks a broadcast as a force-leave intent."""
 
     operation: Operation
 
@@ -61,28 +61,27 @@ Purpose = LeaveIntentOut | ForceLeaveOut
 
 
 class BroadcastWaits:
-    """Commands that wait for a broadcast to be sent, by ticket."""
+    """Commands waiting for a broadcast to finish, keyed by ticket number."""
 
     def __init__(self) -> None:
         self._last_ticket = 0
         self._purposes: dict[int, Purpose] = {}
 
     def __len__(self) -> int:
-        """Number of broadcasts waited for."""
         return len(self._purposes)
 
     def open(self, purpose: Purpose) -> int:
-        """A ticket to put on the broadcast."""
+        """Register a wait and return the ticket to attach to its broadcast."""
         self._last_ticket += 1
         self._purposes[self._last_ticket] = purpose
         return self._last_ticket
 
     def close(self, ticket: int) -> Purpose | None:
-        """Stop waiting; None if that happened before."""
+        """End a wait and return its purpose, or None if it had already ended."""
         return self._purposes.pop(ticket, None)
 
     def close_all(self) -> list[Purpose]:
-        """Stop all waits; return them in order."""
+        """End all waits and return their purposes in order."""
         purposes = list(self._purposes.values())
         self._purposes.clear()
         return purposes

@@ -6,7 +6,7 @@ import enum
 
 
 class Lifecycle(enum.IntEnum):
-    """State of the local node; it only moves forward. The numbers are Serf's."""
+    """Lifecycle state of the local node. It only moves forward, and the values match Serf's."""
 
     ALIVE = 0
     LEAVING = 1
@@ -15,5 +15,5 @@ class Lifecycle(enum.IntEnum):
 
     @property
     def text(self) -> str:
-        """The word used in HTTP, CLI and journal."""
+        """The lowercase name used in the HTTP API, the CLI and journals."""
         return self.name.lower()

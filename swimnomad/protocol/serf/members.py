@@ -1,4 +1,4 @@
-"""The Serf member table: one record a name, and lists of the failed and left ones.
+"""The Serf member table: one record per name, plus lists of the failed and left members.
 
     unknown ──joined──> ALIVE ──leave intent──> LEAVING ──gone──> LEFT
                         │  ^ ^                     │               │
@@ -29,10 +29,10 @@ _ALIVE: Final = Status.ALIVE
 
 
 class SerfMemberTable:
-    """Every member in order of appearance, as immutable records that events can contain.
+    """All members in order of discovery, as immutable records that events can reference.
 
-    `version` grows with every change that a push/pull would show. The encoded state is cached by
-    it.
+    `version` increases with every change that is visible in a push/pull, and keys the cache of the
+    encoded state.
     """
 
     __slots__ = ("_failed", "_left", "_members", "_view", "get", "version")
@@ -41,14 +41,14 @@ class SerfMemberTable:
         self._members: MutableMapping[str, Member] = {}
         self._view = MappingProxyType(self._members)
         self.get: Callable[[str], Member | None] = self._members.get
-        """The member of that name, if known."""
-        # Dicts for their order: sets would make iteration depend on the hash seed.
+        """Return the member with the given name, or None."""
+        # Dicts serve as ordered sets. A real set would make iteration depend on the hash seed.
         self._failed: dict[str, None] = {}
         self._left: dict[str, None] = {}
         self.version = 0
 
     def __len__(self) -> int:
-        """Number of members in any status."""
+        """Return the number of members in any status."""
         return len(self._members)
 
     @property
@@ -58,12 +58,12 @@ class SerfMemberTable:
 
     @property
     def failed(self) -> tuple[str, ...]:
-        """Names of the failed members, the longest failed first."""
+        """Names of the failed members, earliest failure first."""
         return tuple(self._failed)
 
     @property
     def left(self) -> tuple[str, ...]:
-        """Names of the members that left, the longest gone first."""
+        """Names of the members that left, earliest departure first."""
         return tuple(self._left)
 
     @property
@@ -77,11 +77,11 @@ class SerfMemberTable:
         return len(self._left)
 
     def status_ltimes(self) -> dict[str, int]:
-        """Lamport time of the last status change of every member."""
+        """Return the Lamport time of each member's last status change."""
         return {name: member.status_ltime for name, member in self._members.items()}
 
     def not_covered(self, ltimes: Mapping[str, int]) -> list[str]:
-        """The names whose join at the given time may have an effect: unknown, newer, or leaving."""
+        """Return the names that a join at the given time may affect: unknown, older or leaving."""
         members, leaving = flattened(self._members), Status.LEAVING
         return [
             name
@@ -92,9 +92,9 @@ class SerfMemberTable:
         ]
 
     def status_key(self) -> Hashable | None:
-        """Equal for tables that were filled together and still agree on every status.
+        """Return a key that is equal for tables with the same roster and the same statuses.
 
-        None for a table that was not filled.
+        Returns None if the table was not filled from a roster.
         """
         members = self._members
         if not isinstance(members, Overlay):
@@ -103,14 +103,14 @@ class SerfMemberTable:
         return id(members.base), frozenset((name, one and one.status) for name, one in found)
 
     def has_alive_besides(self, name: str) -> bool:
-        """Whether any other member than `name` is alive."""
+        """Return whether any member other than `name` is alive."""
         return any(
             member.status is Status.ALIVE and member.name != name
             for member in self._members.values()
         )
 
     def store(self, member: Member) -> Member:
-        """Add or replace a record and move its name to the side list of its status."""
+        """Add or replace a record and update the lists of failed and left members."""
         known = self._members.get(member.name)
         self._members[member.name] = member
         if member.status is not (_ALIVE if known is None else known.status):
@@ -119,26 +119,26 @@ class SerfMemberTable:
         return member
 
     def fill(self, members: Mapping[str, Member]) -> None:
-        """Replace all members by these, all of them present; other tables may share them."""
+        """Replace the contents with these alive members, which other tables may share."""
         self._members = Overlay(members)
         self._view = MappingProxyType(self._members)
         self.get = self._members.get
         self.version += 1
 
     def refresh(self, member: Member) -> Member:
-        """Replace a record in which neither status nor Lamport time differ."""
+        """Replace a record whose status and Lamport time are unchanged."""
         self._members[member.name] = member
         return member
 
     def erase(self, name: str) -> Member | None:
-        """Forget a member; return its last record, None if it was unknown."""
+        """Remove a member and return its last record, or None if it was unknown."""
         self._failed.pop(name, None)
         self._left.pop(name, None)
         self.version += 1
         return self._members.pop(name, None)
 
     def oldest_gone(self) -> str | None:
-        """The member to give up first when the table is full: longest left, then longest failed."""
+        """Return the name to evict from a full table: the oldest left, else the oldest failed."""
         for side_list in (self._left, self._failed):
             for name in side_list:
                 return name

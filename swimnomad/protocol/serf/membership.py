@@ -1,14 +1,14 @@
-"""The rules that move members from status to status: gossip-layer events and intents.
+"""Member status transitions, driven by gossip-layer events and by intents.
 
-`members` shows the states. Three sources race: alive and dead notices of the gossip layer, intents
-by gossip, and intents derived from a push/pull. Lamport times decide between intents; between an
-intent and a notice, the order of arrival does.
+See `members` for the state diagram. Three sources race: alive and dead events from the gossip
+layer, gossiped intents, and intents inferred from a push/pull. Lamport times order the intents.
+Between an intent and an event, the order of arrival decides.
 
-Every method returns its consequences as a value; only the node acts.
+Methods return their consequences as values, and the node acts on them.
 
-Serf lets the first of two intents with equal times win. Members that hear a join and a leave in
-different order then differ for good, and a prune can erase a member that is alive. With `compat =
-"safe"` all nodes break such ties the same way; see `docs/explanation/safe-rules.md`.
+In Serf, the first of two intents with equal times wins. Members that receive a join and a leave in
+different orders then disagree permanently, and a prune can erase a live member. With
+`compat = "safe"`, all nodes break such ties the same way; see `docs/explanation/safe-rules.md`.
 
 Source: serf v0.9.5, serf/serf.go, handleNodeJoin, handleNodeLeave, handleNodeUpdate, eraseNode.
 """
@@ -42,27 +42,27 @@ _LEAVING: Final = Status.LEAVING
 _JOIN: Final = IntentKind.JOIN
 
 ReapTimeout = Callable[[Member, float], float]
-"""Seconds to keep one gone member, given the usual limit; the application decides."""
+"""Callback that overrides how many seconds a failed or left member is kept."""
 
 
-class IntentVerdict(NamedTuple):
-    """What follows from an intent."""
+class IntentDecision(NamedTuple):
+    """The actions required after applying an intent."""
 
     rebroadcast: bool = False
     event: MemberEvent | None = None
     refute: bool = False
-    """The intent claims that this node leaves, and it does not: contradict it."""
+    """Whether the intent falsely claims that the local node is leaving and must be refuted."""
     prune: bool = False
-    """The member must be erased: at once, or after a delay if it is still leaving."""
+    """Whether to erase the member: immediately, or after a delay if it is still leaving."""
 
 
 JOINED_AT = 1
-"""Lamport time of all joins in a pool that began converged."""
+"""Lamport time of every join in a pool that starts converged."""
 
 
 @lru_cache(maxsize=4)
 def members_of(roster: Roster) -> Mapping[str, Member]:
-    """The Serf members of a roster; all nodes share the records."""
+    """Return the Serf member records for a roster. All nodes share them."""
     return {
         node.name: Member(
             name=node.name,
@@ -77,13 +77,13 @@ def members_of(roster: Roster) -> Mapping[str, Member]:
     }
 
 
-IGNORE = IntentVerdict()
-PASS_ON = IntentVerdict(rebroadcast=True)
-CONTRADICT = IntentVerdict(refute=True)
+IGNORE = IntentDecision()
+PASS_ON = IntentDecision(rebroadcast=True)
+CONTRADICT = IntentDecision(refute=True)
 
 
 class SerfMembership:
-    """The member table with the member clock and the buffered intents that govern it."""
+    """Applies events and intents to the member table, using the member clock and intent buffer."""
 
     __slots__ = (
         "_clock",
@@ -105,21 +105,21 @@ class SerfMembership:
         self.table = SerfMemberTable()
         self.intents = IntentBuffer(config.intents_max)
         self.flaps = 0
-        """Members that came back within the flap timeout of their failure."""
+        """Number of failed members that returned within the flap timeout."""
         self.ghosts: dict[str, Member] = {}
         """Members pruned while the gossip layer still had them alive, by name."""
         self.departed: Member | None = None
-        """The node's own last record, once it has left for so long that it was reaped."""
+        """The local node's last record, kept after it has left and been reaped."""
 
     def converge(self, roster: Roster) -> None:
-        """Begin as a member that has known all of `roster` for long, with their joins."""
+        """Start converged, with all members of `roster` and their joins already known."""
         self._clock.witness(JOINED_AT)
         self.table.fill(members_of(roster))
 
-    # -- what the gossip layer reports
+    # -- events from the gossip layer
 
     def on_node_joined(self, node: NodeView, now: float) -> list[MemberEvent]:
-        """A node is alive that was not. Returns its arrival, after the member it displaced."""
+        """Mark a node alive. Return its join event, preceded by any eviction it caused."""
         known = self.table.get(node.name)
         self.ghosts.pop(node.name, None)
         events: list[MemberEvent] = []
@@ -141,10 +141,10 @@ class SerfMembership:
         return events
 
     def on_node_left(self, node: NodeView, now: float) -> MemberEvent | None:
-        """A node is gone: left if a leave intent came before, else failed.
+        """Mark a node as left if its leave intent arrived first, and as failed otherwise.
 
-        The gossip layer's own distinction does not count, as in Serf: members older than memberlist
-        0.2.1 do not have it.
+        As in Serf, the gossip layer's own distinction between dead and left is ignored, because
+        members older than memberlist 0.2.1 do not make it.
         """
         known = self.table.get(node.name)
         self.ghosts.pop(node.name, None)
@@ -159,7 +159,7 @@ class SerfMembership:
         return None
 
     def on_node_updated(self, node: NodeView) -> MemberEvent | None:
-        """A live node's metadata changed."""
+        """Update a member after its metadata changed."""
         if node.name in self.ghosts:
             self.ghosts[node.name] = _updated(self.ghosts[node.name], node)
         known = self.table.get(node.name)
@@ -171,8 +171,8 @@ class SerfMembership:
 
     def on_join_intent(
         self, name: str, ltime: int, now: float, *, is_implied: bool = False
-    ) -> IntentVerdict:
-        """Apply a join of `name`; `is_implied` if it is derived from a push/pull."""
+    ) -> IntentDecision:
+        """Apply a join intent for `name`. `is_implied` means it was inferred from a push/pull."""
         self._clock.witness(ltime)
         known = self.table.get(name)
         if known is None:
@@ -191,57 +191,54 @@ class SerfMembership:
 
     def on_leave_intent(
         self, name: str, ltime: int, now: float, *, prune: bool = False, is_alive: bool = False
-    ) -> IntentVerdict:
-        """Apply a leave of `name`; `is_alive` if this node is not leaving itself."""
+    ) -> IntentDecision:
+        """Apply a leave intent for `name`. `is_alive` means the local node is not leaving."""
         self._clock.witness(ltime)
         known = self.table.get(name)
         if known is None:
             is_news = self.intents.upsert(name, IntentKind.LEAVE, ltime, now)
             return PASS_ON if is_news else IGNORE
         if name == self._name and is_alive:
-            # Also contradicted if its time equals that of our last join. Serf ignores that case,
-            # and members that heard the leave first then show this node as leaving for good.
+            # Also refute a leave that ties with our last join. Serf ignores it, so members that
+            # received the leave first list this node as leaving forever.
             is_tie = self._is_safe and ltime == known.status_ltime
             return CONTRADICT if ltime > known.status_ltime or is_tie else IGNORE
         if ltime <= known.status_ltime:
             return IGNORE
-        # The Lamport time is stored even if the status stays. Otherwise two different leaves of one
-        # node would both remain news, and be passed on without end.
+        # Store the Lamport time even if the status is unchanged. Otherwise two leaves for one node
+        # would both keep looking new and be rebroadcast forever.
         event: MemberEvent | None = None
         if known.status is Status.FAILED:
-            # `leave_time` stays: the member is gone since its failure.
+            # Keep `leave_time`: the member has been gone since it failed.
             left = replace(known, status=Status.LEFT, status_ltime=ltime)
             event = MemberLeft(self.table.store(left), forced=True)
         else:
             status = _LEAVING if known.status is _ALIVE else known.status
             self.table.store(replace(known, status=status, status_ltime=ltime))
         # No other node can make this one prune its own record.
-        return IntentVerdict(rebroadcast=True, event=event, prune=prune and name != self._name)
+        return IntentDecision(rebroadcast=True, event=event, prune=prune and name != self._name)
 
     def _ends_leaving(self, member: Member, ltime: int, *, is_implied: bool) -> bool:
-        """Whether a join of that time shows that a leaving member, erased or not, is alive.
-
-        A join comes from the node itself, whose own leave would have a later time. So a leave of
-        the same time is another node's force-leave, and wrong. Serf shows such a node as leaving
-        for good.
-        """
+        """Return whether a join at `ltime` proves that a leaving or pruned member is alive."""
+        # A node's own leave is always later than its join. A leave with the same time must be a
+        # mistaken force-leave, so the join wins. Serf lists such a node as leaving forever.
         is_tie = ltime == member.status_ltime
         return ltime > member.status_ltime or (self._is_safe and is_tie and not is_implied)
 
     def find_tied(self, name: str, ltime: int) -> Member | None:
-        """The member if it is leaving, erased or not, by a leave of exactly that time."""
+        """Return the leaving or pruned member if its leave has exactly this time, else None."""
         member = self.table.get(name) or self.ghosts.get(name)
         if member is None or member.status is not _LEAVING or member.status_ltime != ltime:
             return None
         return member
 
-    # -- forgetting
+    # -- removal
 
     def prune(self, name: str) -> MemberEvent | None:
-        """Erase a member that was force-left with prune, unless it has turned out to be alive.
+        """Erase a member that was force-left with prune, unless it has since proved to be alive.
 
-        In Serf a living member that contradicts too late stays invisible until the gossip layer
-        loses it. Here its contradiction brings it back at any time.
+        In Serf, a live member that refutes too late stays invisible until the gossip layer loses
+        it. Here its refutation restores it at any time.
         """
         known = self.table.get(name)
         if known is None or (known.status is _ALIVE and self._is_safe):
@@ -251,7 +248,7 @@ class SerfMembership:
         return self._erase(known)
 
     def reap(self, now: float, reap_timeout: ReapTimeout | None) -> list[MemberEvent]:
-        """Erase members too long gone, then forget old buffered intents.
+        """Erase expired failed and left members, then expired buffered intents.
 
         A member exactly as old as its limit is kept.
         """
@@ -279,16 +276,16 @@ class SerfMembership:
             self.departed = member
         return MemberReaped(member)
 
-    def _revive(self, ghost: Member, ltime: int) -> IntentVerdict:
-        """Restore a pruned member that has shown to be alive."""
+    def _revive(self, ghost: Member, ltime: int) -> IntentDecision:
+        """Restore a pruned member that has proved to be alive."""
         del self.ghosts[ghost.name]
         member = self.table.store(replace(ghost, status=_ALIVE, status_ltime=ltime))
-        return IntentVerdict(rebroadcast=True, event=MemberJoined(member))
+        return IntentDecision(rebroadcast=True, event=MemberJoined(member))
 
     def _make_room(self) -> list[MemberEvent]:
-        """Forget the longest gone member, for the table is at its limit.
+        """Evict the member that has been gone longest, because the table is full.
 
-        The gossip layer limits its own table, but Serf remembers gone members much longer.
+        The gossip layer's limit is not enough, because Serf keeps departed members much longer.
         """
         oldest = self.table.oldest_gone()
         return [] if oldest is None else [self._erase(self.table.members[oldest])]

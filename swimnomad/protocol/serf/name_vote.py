@@ -1,8 +1,8 @@
-"""A vote between two nodes with the same name: the one that fewer members know shuts down.
+"""Name conflict resolution: of two nodes with one name, the less widely known shuts down.
 
-All tables are indexed by name, so of two such nodes one is invisible, and which one may differ from
-member to member. Each of the two asks all others for the address that they know for the name. Serf
-has this on by default, Nomad off.
+Member tables are keyed by name, so each member sees only one of the two nodes, and not always the
+same one. Both nodes ask all members which address they have for the name. Serf enables this by
+default and Nomad disables it.
 
 Source: serf v0.9.5, serf/serf.go, handleNodeConflict, resolveNodeConflict.
 """
@@ -20,7 +20,7 @@ from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted
 
 
 class NameVote:
-    """The vote on the name of one node; there is one at a time.
+    """Runs votes on the local node's name, one at a time.
 
     Attributes:
         is_lost: Whether this node has lost its name and must shut down.
@@ -34,7 +34,7 @@ class NameVote:
         self.is_lost = False
 
     def call(self, now: float) -> None:
-        """Begin a vote, unless one is running or votes are off."""
+        """Start a vote, unless one is already running or voting is disabled."""
         if self._is_running or not self._context.config.name_conflict_vote:
             return
         name = self._context.name.encode("utf-8", "surrogateescape")
@@ -42,9 +42,9 @@ class NameVote:
         self._is_running = not error
 
     def _count(self, sent: SentQuery, error: str) -> None:
-        """Count the answers: without a majority for our address the name is lost."""
+        """Count the responses. The node loses its name unless a majority has its address."""
         self._is_running = False
-        if error:  # The node is shut down already.
+        if error:  # The node has already shut down.
             return
         answers = list(filter(None, map(_member_of, sent.answers.values())))
         own = (host_of_ip(self._swim.own.ip or b""), self._swim.own.port)
@@ -54,7 +54,7 @@ class NameVote:
 
 
 def _member_of(payload: bytes) -> tuple[str, int] | None:
-    """The address in an answer: `("", 0)` if the name is unknown there, None if it is invalid."""
+    """Return the address in a response, `("", 0)` if the peer has none, or None if malformed."""
     try:
         response = decode_serf_untrusted(payload)
     except MalformedMessage:

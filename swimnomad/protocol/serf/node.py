@@ -1,13 +1,13 @@
 """One Serf node: a gossip node with tags, intents, user events and queries on top.
 
-The gossip layer answers "which nodes are reachable?". Serf adds what people want to know: whether a
-node left or failed, what role it has, and a way to send a message to all.
+The gossip layer tracks which nodes are reachable. Serf adds whether a node left or failed, what
+role it has, and a way to send a message to all nodes.
 
-The node passes each input to the part that it concerns and returns the effects. Events of the
-gossip layer are handled in place, so that Serf's events stand where their causes did. The rules are
-in the parts: `membership` moves members from status to status, `intent_traffic` has the intents,
-`departures` and `joins` the commands; `user_events`, `sent_queries`, `received_queries` and
-`query_replies` do what their names say; `keys` and `name_vote` use queries.
+The node dispatches each input to a component and returns the effects. Gossip-layer events are
+replaced in place, so Serf's events keep the order of their causes. `membership` implements status
+transitions, `intent_traffic` handles intents, and `departures` and `joins` run those commands.
+`user_events`, `sent_queries`, `received_queries` and `query_replies` carry application messages.
+`keys` and `name_vote` are built on queries.
 """
 
 from __future__ import annotations
@@ -122,22 +122,22 @@ from swimnomad.protocol.wire.serf_bodies import (
 )
 from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted
 
-_SHUTDOWN: Final = Lifecycle.SHUTDOWN  # looking it up for each input would take time
+_SHUTDOWN: Final = Lifecycle.SHUTDOWN  # The alias avoids a slow enum lookup per input.
 
 
 class SerfNode:
-    """A `Core` that speaks Serf on top of a `SwimNode`. Callers' operation numbers are >= 0.
+    """A `Core` that runs Serf on top of a `SwimNode`. Callers must use operation IDs >= 0.
 
     Args:
-        config: Checked here; see `SerfConfig`.
+        config: The settings, which are validated here.
         rng: Source of all randomness, shared with the gossip layer.
-        member_filter: Lets the application refuse members.
-        reap_timeout: Called with a gone member and the limit in force; returns the limit to apply.
+        member_filter: Lets the application reject members.
+        reap_timeout: Called with a departed member and the default timeout; returns the one to use.
         keyring: Keys of an encrypted pool.
-        keep_keys: Stores the keyring each time a key query has changed it; None keeps nothing.
+        keep_keys: Optional callback that persists the keyring after a key query changes it.
 
     Raises:
-        UsageError: If the configuration is not allowed.
+        UsageError: If the configuration is invalid.
     """
 
     __slots__ = (
@@ -223,27 +223,25 @@ class SerfNode:
 
     @property
     def name(self) -> str:
-        """The node's own name."""
         return self._context.name
 
     @property
     def config(self) -> SerfConfig:
-        """Its settings."""
         return self._context.config
 
     @property
     def members(self) -> Mapping[str, Member]:
-        """Every member by name, in order of appearance; a live view."""
+        """A live view of all members by name, in order of discovery."""
         return self._context.table.members
 
     @property
     def table(self) -> SerfMemberTable:
-        """The table that holds them; never change it."""
+        """The member table. Read-only."""
         return self._context.table
 
     @property
     def local_member(self) -> Member:
-        """The node's own record, the last one if it is reaped; `NONE` before `Start`."""
+        """The local node's record, even if reaped. Its status is `NONE` before `Start`."""
         membership = self._context.membership
         return membership.table.get(self.name) or membership.departed or self._unborn
 
@@ -254,38 +252,38 @@ class SerfNode:
 
     @property
     def keyring(self) -> Keyring | None:
-        """Keys of an encrypted pool; None for one that is not."""
+        """The gossip encryption keys, or None if encryption is disabled."""
         return self._keyring
 
     @property
     def coordinates(self) -> Mapping[str, Coordinate] | None:
-        """Network coordinates by name, this node's included; None if it keeps none."""
+        """Network coordinates by node name, including the local node, or None if disabled."""
         coordinates = self._context.coordinates
         return None if coordinates is None else coordinates.known
 
     @property
     def flap_count(self) -> int:
-        """Members that came back shortly after they had failed, since the start."""
+        """The number of times a member has returned shortly after failing."""
         return self._context.membership.flaps
 
     @property
     def ltimes(self) -> Ltimes:
-        """The newest Lamport times it has seen: of intents, and of events and queries taken in."""
+        """The latest Lamport times seen for intents, user events and queries."""
         member = self._context.clocks.member.time - 1
         return Ltimes(member, self._events.buffer.newest, self._received_queries.buffer.newest)
 
     @property
     def counters(self) -> Mapping[str, int]:
-        """Name to number: events and queries, also by name, and replies."""
+        """Counters for events, queries and replies, in total and per name."""
         return MappingProxyType(self._context.counters)
 
     def tell_samples(self, note_sample: NoteSample) -> None:
-        """Call `note_sample` with each value that this layer and the one below measure."""
+        """Register a callback for metric samples from the Serf and gossip layers."""
         self._context.note_sample = self._context.queues.note_sample = note_sample
         self.swim.tell_samples(note_sample)
 
     def stats(self) -> dict[str, str]:
-        """Figures for operators, as text."""
+        """Return statistics for operators, formatted as strings."""
         context = self._context
         return stats_block(
             context.table,
@@ -301,16 +299,16 @@ class SerfNode:
     def handle(self, incoming: SerfInput, now: float) -> list[Effect]:
         """Apply one input at `now` (seconds, monotonic); return the effects in order.
 
-        After a `Shutdown` nothing changes any more; commands finish with an error.
+        After `Shutdown`, the state no longer changes and commands finish with an error.
 
         Raises:
-            UsageError: If a command comes before the start, or a second start.
+            UsageError: If a command arrives before `Start`, or `Start` arrives twice.
         """
         if self._context.lifecycle is _SHUTDOWN:
             self._refuse(incoming)
         elif type(incoming) is DatagramReceived or (
             type(incoming) is TimerFired and not isinstance(incoming.timer, SerfTimer)
-        ):  # By far the most frequent.
+        ):  # By far the most common inputs.
             self._feed(incoming, now)
         else:
             self._on_other(incoming, now)
@@ -351,7 +349,7 @@ class SerfNode:
                 self._feed(incoming, now)
 
     def _feed(self, incoming: SwimInput, now: float) -> None:
-        """Let the gossip layer handle an input; replace its events by ours, in the same order."""
+        """Pass an input to the gossip layer and translate its events, preserving their order."""
         for effect in self.swim.handle(incoming, now):
             if type(effect) is Emit:
                 handler = self._on_swim_event.get(type(effect.event))
@@ -361,9 +359,9 @@ class SerfNode:
             self._context.effects.append(effect)
 
     def _settle(self, now: float) -> None:
-        """Handle what the input caused: finished broadcasts, and orders for the gossip layer.
+        """Process finished broadcasts and the inputs queued for the gossip layer.
 
-        One can cause the other, so this repeats until nothing is left.
+        Each can trigger the other, so this repeats until both are exhausted.
         """
         context = self._context
         while context.orders or context.queues.intents.finished:
@@ -373,7 +371,7 @@ class SerfNode:
                 break
             self._feed(context.orders.popleft(), now)
         if self.swim.is_resting and context.queues.is_waiting():
-            self._feed(LetTicksRest(True), now)  # Makes the gossip layer look at the queues.
+            self._feed(LetTicksRest(True), now)  # Any input makes it check the queues.
 
     def _on_start(self, start: Start, now: float) -> None:
         self._feed(start, now)
@@ -404,7 +402,7 @@ class SerfNode:
         context.cancel_all_timers()
 
     def _refuse(self, incoming: SerfInput) -> None:
-        """Finish a command after the shutdown with an error. Other inputs have no answer."""
+        """Fail a command received after shutdown. Ignore other inputs."""
         emit = self._context.emit
         error = "this node is shut down"
         match incoming:
@@ -454,7 +452,7 @@ class SerfNode:
                 self.swim.check_queue()
                 context.set_tick(timer, config.queue_check_interval, now)
             case _:
-                raise UsageError(f"the Serf layer has no timer {timer!r}")
+                raise UsageError(f"unknown Serf timer {timer!r}")
 
     def _on_set_tags(self, command: SetTags, now: float) -> None:
         context = self._context
@@ -503,7 +501,7 @@ class SerfNode:
         handler(message, event.payload, now)
 
     def _on_relay(self, relay: Relay, payload: bytes, now: float) -> None:
-        """Forward the message inside, unread, to its destination, which may be this node."""
+        """Forward a relayed message, undecoded, to its destination, which may be this node."""
         ip = relay.ip or b""
         if len(ip) not in (4, 16) or not relay.port or not relay.inner:
             reason = "a relay without a destination or without a message"
@@ -529,7 +527,7 @@ class SerfNode:
 
 
 def _gossip_config(config: SerfConfig) -> SwimConfig:
-    """Settings of the gossip layer, completed by those that follow from this one's."""
+    """Return the gossip settings with the fields derived from the Serf settings filled in."""
     return msgspec.structs.replace(
         config.swim,
         meta=meta_of_tags(config.tags, config.protocol_version),

@@ -1,4 +1,4 @@
-"""Moves this node's coordinate with each ack that carries one."""
+"""Updates the local network coordinate from the acks to probes."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from swimnomad.protocol.wire.coordinates import decode_coordinate_untrusted
 
 
 class Positioning:
-    """Updates the coordinate of a node that keeps one."""
+    """Feeds RTT samples from completed probes into the node's coordinate."""
 
     def __init__(self, context: SerfContext) -> None:
         self._context = context
 
     def on_ping_completed(self, event: PingCompleted, now: float) -> None:
-        """Learn from an ack. Nodes without a coordinate send an empty payload."""
+        """Update the coordinate from an ack. Peers without coordinates send an empty payload."""
         context = self._context
         context.emit(event)
         if not event.payload or context.coordinates is None:

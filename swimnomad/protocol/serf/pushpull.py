@@ -1,7 +1,7 @@
 """The Serf part of a push/pull: clocks, status times and recent user events.
 
-It repairs what gossip missed. Intents themselves are not kept, only the Lamport time of the last
-one about each member. The receiver derives an intent from it.
+This repairs what gossip missed. Intents are not stored, only the Lamport time of the latest one for
+each member, from which the receiver infers an intent.
 
 Source: serf v0.9.5, serf/delegate.go, LocalState, MergeRemoteState.
 """
@@ -28,16 +28,16 @@ from swimnomad.protocol.wire.serf_bodies import (
 from swimnomad.protocol.wire.serf_messages import decode_serf_untrusted, encode_serf
 
 _written: Final[Cache[tuple[bytes, MemberState]]] = Cache()
-"""States that this process has encoded. Nodes that say the same share the bytes, and a node that
-receives them need not decode them."""
+"""Cache of the states encoded in this process. Nodes with equal state share the bytes, and a
+receiver in the same process can skip decoding them."""
 
 
 class StateWriter:
-    """Encodes the state of a node, again only after a change.
+    """Encodes a node's push/pull state and caches the result until the state changes.
 
-    The state contains every member, and large pools exchange states often while little happens. It
-    also contains ghosts, which are living members that were pruned. One that never heard of the
-    leave finds its time here, and contradicts.
+    The state lists every member, and large pools exchange it often while little changes. It also
+    lists ghosts (live members that were pruned), so that a ghost that missed its leave intent can
+    find out and refute it.
     """
 
     def __init__(
@@ -57,13 +57,13 @@ class StateWriter:
         self._slots_version = -1
 
     def write(self) -> bytes:
-        """The state as a Serf message."""
+        """Return the state encoded as a Serf message."""
         at = (
             self._clocks.member.time,
             self._clocks.event.time,
             self._clocks.query.time,
             self._table.version,
-            # A ghost comes with a change of the table, but may go without one.
+            # Adding a ghost always changes the table version, but removing one may not.
             len(self._ghosts),
             self._events.version,
         )
@@ -96,10 +96,10 @@ def _wire_slot(slot: RingSlot) -> EventSlot:
 
 
 def read_state_untrusted(data: bytes) -> MemberState:
-    """The state in a peer's push/pull.
+    """Decode the Serf state in a peer's push/pull.
 
     Raises:
-        MalformedMessage: If it is anything else.
+        MalformedMessage: If the data is not a valid state message.
     """
     if written := _written.get(data):
         return written[1]
@@ -110,9 +110,9 @@ def read_state_untrusted(data: bytes) -> MemberState:
 
 
 def witness_clocks(state: MemberState, clocks: Clocks) -> None:
-    """Move the clocks past the newest messages that the sender has seen.
+    """Advance the local clocks past the latest messages that the sender has seen.
 
-    A sender's clock reads one more than the newest message; 0 is a clock that never ran.
+    The sender's clock is one ahead of its latest message. 0 means that the clock was never used.
     """
     for clock, ltime in (
         (clocks.member, state.ltime),
@@ -126,10 +126,10 @@ def witness_clocks(state: MemberState, clocks: Clocks) -> None:
 def implied_intents(
     state: MemberState, table: SerfMemberTable
 ) -> Iterator[LeaveIntent | JoinIntent]:
-    """The intents that a state stands for, without the joins that `table` has seen.
+    """Yield the intents implied by a peer's state, skipping joins that `table` has seen.
 
-    Members that left come first, with a time one later than their status time. A join derived from
-    that status time would otherwise be as new as the leave, and hide it.
+    Leaves come first, at the member's status time plus one. Otherwise the join inferred from the
+    same status time would tie with the leave and mask it.
     """
     left = dict.fromkeys(state.left_members)
     for name in left:
@@ -140,7 +140,7 @@ def implied_intents(
 
 
 def buffered_events(state: MemberState) -> Iterator[UserEvent]:
-    """The recent user events in a state, which does not contain their `coalesce` flag."""
+    """Yield the recent user events in a state. Their `coalesce` flag is not transmitted."""
     for slot in filter(None, state.events):
         for event in slot.events:
             yield UserEvent(slot.ltime, event.name, event.payload)

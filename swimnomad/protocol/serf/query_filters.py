@@ -1,7 +1,7 @@
-"""Filters of queries: by node name and by tag.
+"""Query filters that select nodes by name or tag.
 
-Expressions come from peers and have Go's RE2 syntax. Python's `re` differs in details, and a
-hostile pattern can keep it busy for years. RE2 takes time that grows only with the text.
+Tag patterns come from peers and use Go's RE2 syntax. Python's `re` differs in details and can take
+exponential time on a malicious pattern, whereas RE2 runs in linear time.
 
 Source: serf v0.9.5, serf/query.go, shouldProcessQuery.
 """
@@ -17,36 +17,36 @@ from swimnomad.protocol.wire.serf_bodies import NodeFilter
 from swimnomad.protocol.wire.serf_messages import decode_filter_untrusted
 
 EXPRESSION_BYTES_MAX = 1024
-"""Longer ones do not fit into a query that honest nodes send."""
+"""Maximum length of a pattern. A longer one would not fit in a legitimate query."""
 
 
 class Pattern(Protocol):
-    """A compiled expression."""
+    """A compiled regular expression."""
 
     def search(self, text: str) -> object:
-        """Something true if the expression matches anywhere in the text."""
+        """Return a truthy value if the pattern matches anywhere in the text."""
         ...
 
 
 def passes(filters: Sequence[bytes | None], name: str, tags: Mapping[str, str]) -> bool:
-    """Whether a node passes every filter. A filter that cannot be read lets nobody pass."""
+    """Return whether a node passes every filter. A malformed filter matches no node."""
     return all(_passes_one(one, name, tags) for one in filters)
 
 
 def why_invalid(expression: str) -> str:
-    """What is wrong with an expression, in RE2's words; empty if nothing."""
+    """Return RE2's error message for an invalid pattern, or "" if it is valid."""
     found = compile_expression(expression)
     return found if isinstance(found, str) else ""
 
 
 class WholePattern:
-    """An expression for lists of members, which must match a text from beginning to end."""
+    """A regular expression for filtering member lists, which must match the entire string."""
 
     def __init__(self, expression: str) -> None:
-        """Compile it.
+        """Compile the pattern.
 
         Raises:
-            UsageError: It is not valid; in RE2's words.
+            UsageError: With RE2's error message if the pattern is invalid.
         """
         compiled = compile_expression(f"^{expression}$")
         if isinstance(compiled, str):
@@ -54,7 +54,7 @@ class WholePattern:
         self._pattern = compiled
 
     def matches(self, text: str) -> bool:
-        """Whether the whole text matches."""
+        """Return whether the pattern matches the entire text."""
         return bool(self._pattern.search(_text(text)))
 
 
@@ -71,8 +71,8 @@ def _passes_one(data: bytes | None, name: str, tags: Mapping[str, str]) -> bool:
 
 @lru_cache(maxsize=64)
 def compile_expression(expression: str, most: int = EXPRESSION_BYTES_MAX) -> Pattern | str:
-    """The compiled expression, or what is wrong with it: more than `most` characters, for one."""
-    import re2  # Loaded by the first tag filter: most nodes never see one.
+    """Return the compiled pattern, or an error message if it is invalid or longer than `most`."""
+    import re2  # Imported lazily, because most nodes never see a tag filter.
 
     if len(expression) > most:
         return f"an expression has at most {most} characters"
@@ -87,5 +87,5 @@ def compile_expression(expression: str, most: int = EXPRESSION_BYTES_MAX) -> Pat
 
 
 def _text(text: str) -> str:
-    """The text with U+FFFD for bytes that were not UTF-8, as Go's expressions see them."""
+    """Replace invalid UTF-8 bytes with U+FFFD, as Go's regexp package does."""
     return text.encode("utf-8", "surrogateescape").decode("utf-8", "replace")

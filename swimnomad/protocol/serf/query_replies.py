@@ -1,7 +1,7 @@
-"""Replies to queries: acks at once, answers when the application has one.
+"""Sends acks and responses to queries.
 
-A reply goes straight to the node that asked and, if the query has a relay factor, also through
-that many other members: one of these paths may work where the direct one is blocked.
+A reply goes directly to the node that sent the query. If the query has a relay factor, it also goes
+through that many other members, in case the direct path is blocked.
 
 Source: serf v0.9.5, serf/event.go, Respond; query.go, relayResponse.
 """
@@ -21,11 +21,11 @@ from swimnomad.protocol.wire.serf_bodies import Query, QueryResponse, Relay, Res
 from swimnomad.protocol.wire.serf_messages import encode_serf
 
 UNANSWERED_MAX = 1024
-"""Queries remembered for the application to answer; the oldest make room."""
+"""Maximum number of queries awaiting the application's response. The oldest are evicted."""
 RELAYS_SINCE_PROTOCOL = 5
-"""By the highest version of the gossip layer that a member announces, as the reference looks."""
+"""Protocol version that a relay must support. Like Serf, we check its gossip-layer maximum."""
 _PROTOCOL_MAX = 1
-"""Its place in `Member.versions`."""
+"""Index of the maximum gossip protocol version in `Member.versions`."""
 
 
 class QueryReplier:
@@ -38,13 +38,13 @@ class QueryReplier:
         rng: random.Random,
         hear: Callable[[QueryResponse, bytes, float], None],
     ) -> None:
-        """Make it.
+        """Initialize the replier.
 
         Args:
-            context: The node's.
-            swim: The layer below, for the own address.
-            rng: Draws relays.
-            hear: Takes replies to queries of our own, which need no network.
+            context: The node's shared state.
+            swim: The gossip layer, which provides the local address.
+            rng: Used to pick relays.
+            hear: Receives replies to the node's own queries, which bypass the network.
         """
         self._context = context
         self._swim = swim
@@ -63,7 +63,7 @@ class QueryReplier:
         waiting[query.ltime, query.id] = (query, deadline)
 
     def answer(self, command: AnswerQuery, now: float) -> None:
-        """Send the application's answer; `AnswerFinished` tells whether that was possible."""
+        """Send the application's response. `AnswerFinished` reports the outcome."""
         key = (command.ltime, command.id)
         query, deadline = self._unanswered.get(key, (None, now))
         if query is None:
@@ -77,11 +77,11 @@ class QueryReplier:
         self._context.emit(AnswerFinished(command.operation, error))
 
     def acknowledge(self, query: Query, now: float) -> None:
-        """Confirm that the query has arrived."""
+        """Send an ack for the query."""
         self._send(query, self._response(query, None, ResponseFlag.ACK), now)
 
     def reply(self, query: Query, payload: bytes, now: float) -> str:
-        """Answer a query; return why that is not possible, empty if it was."""
+        """Send a response to a query. Return an error message, or "" on success."""
         response = self._response(query, payload)
         limit = self._context.config.query_response_bytes_max
         if len(encode_serf(response)) > limit:
@@ -90,7 +90,7 @@ class QueryReplier:
         return ""
 
     def fits(self, query: Query, payload: bytes) -> bool:
-        """Whether an answer is small enough to be sent."""
+        """Return whether a response with this payload is within the size limit."""
         size = len(encode_serf(self._response(query, payload)))
         return size <= self._context.config.query_response_bytes_max
 
@@ -113,11 +113,11 @@ class QueryReplier:
             self._relay(query, message)
 
     def _relay(self, query: Query, message: bytes) -> None:
-        """Let others pass the reply on: one of the ways may be open where ours is not."""
+        """Also send the reply through other members, in case the direct path is blocked."""
         context = self._context
         relay = encode_serf(Relay(query.ip, query.port, query.source_node, message))
         if len(relay) > context.config.query_response_bytes_max:
-            return  # It went straight; the envelope of a relay is what makes it too large.
+            return  # Too large with the relay header. The direct copy was already sent.
         if len(context.table) < query.relay_factor + 1:
             return
         able = [

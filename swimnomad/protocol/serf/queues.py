@@ -1,7 +1,6 @@
-"""The three broadcast queues of the Serf layer: intents before queries before user events.
+"""Serf's three broadcast queues, in priority order: intents, queries and user events.
 
-Intents decide what all members see of each other, so an application that sends many events must not
-delay them.
+Intents determine membership status, so an application that sends many events must not delay them.
 
 Source: serf v0.9.5, serf/delegate.go, GetBroadcasts; serf.go, checkQueueDepth.
 """
@@ -15,7 +14,7 @@ from swimnomad.protocol.swim.context import NoteSample
 
 
 def queue_depth_max(config: SerfConfig, members: int) -> int:
-    """Messages a queue may hold at a check; `members` counts those in any status.
+    """Return the maximum queue depth for a pool with this many members in any status.
 
     Source: serf v0.9.5, serf/serf.go, getQueueMax.
     """
@@ -25,10 +24,10 @@ def queue_depth_max(config: SerfConfig, members: int) -> int:
 
 
 class BroadcastQueues:
-    """Serf messages still to be gossiped.
+    """The Serf messages waiting to be gossiped.
 
-    Serf cuts its queues only at each check. Between two checks `broadcasts_max` of the gossip layer
-    holds, so that a flood meets a limit at any time.
+    Serf trims its queues only at periodic checks. Here the gossip layer's `broadcasts_max` also
+    applies in between, so that a flood is always bounded.
     """
 
     __slots__ = ("_config", "_in_order", "events", "intents", "note_sample", "queries")
@@ -40,7 +39,7 @@ class BroadcastQueues:
         self.queries = TransmitLimitedQueue(multiplier, items_max)
         self.events = TransmitLimitedQueue(multiplier, items_max)
         self.note_sample: NoteSample | None = None
-        """Called with the size of each sent message; None: not measured."""
+        """Optional callback that receives the size of each sent message."""
         self._in_order = (
             ("intent", self.intents),
             ("query", self.queries),
@@ -52,7 +51,7 @@ class BroadcastQueues:
         return bool(self.intents.count or self.events.count or self.queries.count)
 
     def fetch(self, overhead: int, limit: int, members: int) -> list[bytes]:
-        """Messages for a datagram with `limit` bytes left, each `overhead` longer than itself."""
+        """Return the messages that fit in `limit` bytes, at `overhead` extra bytes each."""
         messages: list[bytes] = []
         for _, queue in self._in_order:
             if not queue.count:
@@ -66,11 +65,11 @@ class BroadcastQueues:
         return messages
 
     def take_finished(self) -> list[int]:
-        """Tickets of the intents that are out since the last call."""
+        """Return the tickets of the intents whose broadcast finished since the last call."""
         return [ticket for ticket in self.intents.take_finished() if isinstance(ticket, int)]
 
     def check(self, members: int) -> list[QueueTooLong]:
-        """Cut every queue to its maximum; report those at or above the warning depth."""
+        """Trim each queue to its limit, and return events for those at the warning depth."""
         depth_max = queue_depth_max(self._config, members)
         warnings: list[QueueTooLong] = []
         for name, queue in self._in_order:

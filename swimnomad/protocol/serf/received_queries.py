@@ -1,8 +1,8 @@
-"""Queries that arrive: each is handled and passed on once.
+"""Handles and rebroadcasts each incoming query exactly once.
 
-Gossip delivers a query several times. A ring of recent ones finds the repeats; without it a query
-would travel round the pool for ever. Serf itself answers queries whose names begin with `_serf_`;
-the others are for the application.
+Gossip delivers a query several times. A ring buffer of recent queries detects the duplicates, which
+would otherwise circulate forever. Serf answers queries whose names start with `_serf_` and passes
+the rest to the application.
 
 Source: serf v0.9.5, serf/serf.go, handleQuery; internal_query.go.
 """
@@ -24,11 +24,11 @@ from swimnomad.protocol.wire.serf_messages import encode_serf
 
 VERSION_BYTES = 6
 IDS_PER_LTIME_MAX = 1024
-"""Different queries remembered under one Lamport time; honest nodes reach a handful."""
+"""Maximum number of queries remembered per Lamport time. Normal traffic needs only a few."""
 
 
 class QueryReception(Enum):
-    """Result of looking up a received query; the text says why it was dropped."""
+    """Result of checking a received query against the buffer. The value is the drop reason."""
 
     NEW = ""
     DUPLICATE = "a repeat"
@@ -38,28 +38,28 @@ class QueryReception(Enum):
 
 
 class QuerySlot(NamedTuple):
-    """The queries of one Lamport time by ID. Only ever asked "in", so a set does no harm."""
+    """The IDs of the queries at one Lamport time. The set is never iterated, so order is moot."""
 
     ltime: int
     ids: set[int]
 
 
 class QueryBuffer:
-    """Ring of `size` slots; a Lamport time has the slot `ltime mod size`."""
+    """A ring buffer of recent queries, indexed by Lamport time modulo `size`."""
 
     def __init__(self, size: int) -> None:
         self._slots: list[QuerySlot | None] = [None] * size
         self._ltime_min = 0
         self.newest = 0
-        """Lamport time of the newest query that was taken in."""
+        """Lamport time of the latest accepted query."""
 
     def resume(self, newest: int) -> None:
-        """Go on after a query of this Lamport time: it and older ones are known."""
+        """Treat all queries up to and including this Lamport time as already seen."""
         self.newest = max(self.newest, newest)
         self._ltime_min = max(self._ltime_min, min(newest + 1, LTIME_MAX))
 
     def receive(self, ltime: int, query_id: int, clock: int) -> QueryReception:
-        """Remember a query unless it is old or known; `clock` is the query clock's time."""
+        """Record a query unless it is too old or a duplicate. `clock` is the query clock's time."""
         if ltime < self._ltime_min:
             return QueryReception.BEFORE_MINIMUM
         size = len(self._slots)
@@ -78,7 +78,7 @@ class QueryBuffer:
 
 
 class ReceivedQueries:
-    """The queries that reach one node, its own included."""
+    """Handles the queries that a node receives, including its own."""
 
     def __init__(self, context: SerfContext, replier: QueryReplier, keys: KeyHolder) -> None:
         self._context = context
@@ -87,12 +87,12 @@ class ReceivedQueries:
         self.buffer = QueryBuffer(context.config.query_buffer)
 
     def on_query(self, query: Query, payload: bytes, now: float) -> None:
-        """A query came by gossip; unless it is flagged, `payload` is passed on byte for byte."""
+        """Handle a gossiped query. Rebroadcast it unchanged if it is new and its flags allow."""
         if self.receive(query, now) and not query.flags & QueryFlag.NO_BROADCAST:
             self._context.queues.queries.queue(payload)
 
     def receive(self, query: Query, now: float) -> bool:
-        """Witness a query and, if it is for this node, answer it; return whether it is new."""
+        """Witness a query, handle it if it passes the filters, and return whether it is new."""
         context = self._context
         clock = context.clocks.query
         clock.witness(query.ltime)
@@ -110,7 +110,7 @@ class ReceivedQueries:
         return True
 
     def _handle(self, query: Query, now: float) -> None:
-        """Answer Serf's own queries; announce the others to the application."""
+        """Answer an internal query, or emit an event for an application query."""
         name, context = query.name, self._context
         if not name.startswith(INTERNAL_PREFIX):
             timeout = max(query.timeout_ns, 0) / NANOSECONDS
@@ -121,7 +121,7 @@ class ReceivedQueries:
             self._keys.on_query(ACTIONS[name], query, now)
         elif name == CONFLICT:
             self._answer_conflict(query, now)
-        elif name != PING:  # For a ping the ack is all.
+        elif name != PING:  # A ping needs only the ack.
             context.emit(MessageDropped(f"the internal query {name!r} is unknown"))
 
     def _answer_conflict(self, query: Query, now: float) -> None:

@@ -1,4 +1,4 @@
-"""Queries that this node sends: their acks and answers are collected until the time is up.
+"""Sends queries and collects their acks and responses until they time out.
 
 Source: serf v0.9.5, serf/serf.go, Query, handleQueryResponse; query.go.
 """
@@ -29,23 +29,23 @@ from swimnomad.protocol.wire.serf_bodies import (
 from swimnomad.protocol.wire.serf_messages import encode_filter, encode_serf
 
 INTERNAL_PREFIX = "_serf_"
-"""Beginning of the names of queries that Serf itself answers."""
+"""Name prefix of the queries that Serf answers internally."""
 PING = "_serf_ping"
-"""The only one of them that a caller may send: every member acknowledges it."""
+"""The only internal query that callers may send. Every member acknowledges it."""
 CONFLICT = "_serf_conflict"
-"""Asks which member others know by a name that two nodes claim."""
+"""The internal query that asks which node each member knows by a disputed name."""
 QUERIES_SINCE_PROTOCOL = 4
 TIMEOUT_MAX = 86_400.0
-"""Seconds that a query of our own may last."""
+"""Maximum timeout of an outgoing query, in seconds."""
 RELAY_FACTOR_MAX = 255
 QUERY_ID_BITS = 31
 NANOSECONDS = 1_000_000_000
 
 
 class QueryRequest(Value, frozen=True):
-    """A query and the nodes that are to answer it; the fields are those of `SendQuery`.
+    """An outgoing query and its filters. The fields match `SendQuery`.
 
-    After `answers_wanted` answers the query ends before its time; 0 is never.
+    If `answers_wanted` is not 0, the query ends early after that many responses.
     """
 
     name: str
@@ -58,7 +58,7 @@ class QueryRequest(Value, frozen=True):
 
 
 class SentQuery:
-    """One open query with its replies: the first ack and the first answer of each node count."""
+    """An open query, with the first ack and the first response from each node."""
 
     def __init__(self, request: QueryRequest, query_id: int, finish: Finish) -> None:
         self.request = request
@@ -69,12 +69,12 @@ class SentQuery:
 
     @property
     def is_complete(self) -> bool:
-        """Whether there is nothing more to wait for."""
+        """Whether the requested number of responses has arrived."""
         return 0 < self.request.answers_wanted <= len(self.answers)
 
 
 Finish = Callable[[SentQuery, str], None]
-"""Called when a query has ended. The text says why if it ended early, and is empty otherwise."""
+"""Callback for a finished query. The string is an error message, or "" on normal completion."""
 
 
 class SentQueries:
@@ -87,13 +87,13 @@ class SentQueries:
         rng: random.Random,
         receive: Callable[[Query, float], object],
     ) -> None:
-        """Make it.
+        """Initialize with no open queries.
 
         Args:
-            context: The node's.
-            swim: The layer below, for the own address and the size of the pool.
-            rng: Draws identifiers.
-            receive: Lets this node itself hear a query, at a time.
+            context: The node's shared state.
+            swim: The gossip layer, which provides the local address and the pool size.
+            rng: Used to generate query IDs.
+            receive: Delivers a query to the local node at the given time.
         """
         self._context = context
         self._swim = swim
@@ -102,7 +102,7 @@ class SentQueries:
         self._open: dict[int, SentQuery] = {}
 
     def default_timeout(self) -> float:
-        """Default duration in seconds: the time that gossip needs, and some more."""
+        """Return the default query timeout in seconds: the gossip delay plus a margin."""
         config = self._context.config
         digits = math.ceil(math.log10(self._swim.live_count + 1))
         return config.swim.gossip_interval * config.query_timeout_mult * max(1, digits)
@@ -133,10 +133,10 @@ class SentQueries:
             request: The query.
             finish: Called with the outcome.
             now: Seconds, on the node's clock.
-            command: The caller's operation, for `QuerySent`; None for a query of the node itself.
+            command: The operation ID for `QuerySent`, or None for an internal query.
 
         Returns:
-            Why the query was not sent; empty if it was.
+            An error message, or "" if the query was sent.
         """
         context = self._context
         if context.config.protocol_version < QUERIES_SINCE_PROTOCOL:
@@ -173,7 +173,7 @@ class SentQueries:
         )
 
     def on_response(self, response: QueryResponse, payload: bytes, now: float) -> None:
-        """An ack or an answer came, from this node itself or from another."""
+        """Handle an ack or a response from a peer or from the local node."""
         sent = self._open.get(response.ltime)
         if sent is None or sent.id != response.id:
             reason = f"a reply of {response.sender!r} to a query that is over or not ours"
@@ -190,11 +190,11 @@ class SentQueries:
             self.close(response.ltime)
 
     def _note(self, sent: SentQuery, response: QueryResponse) -> bool:
-        """Keep a reply; return whether it was wanted and is the node's first.
+        """Store a reply and return whether it was expected and is not a duplicate.
 
-        Replies arrive twice if they were relayed.
+        Relayed replies arrive more than once.
         """
-        # Only members answer. A limit keeps forged replies from filling the memory.
+        # Cap replies at the member count, so that forged ones cannot exhaust memory.
         room = len(self._context.table)
         if response.flags & ResponseFlag.ACK:
             if not sent.request.wants_acks:
@@ -209,19 +209,19 @@ class SentQueries:
         return False
 
     def _is_news(self, response: QueryResponse, known: Container[str], kind: str) -> bool:
-        """Whether this is the node's first reply of this kind; counts both."""
+        """Count a reply and return whether it is the node's first of this kind."""
         is_news = response.sender not in known
         self._context.count(f"query_{kind}" if is_news else f"query_duplicate_{kind}")
         return is_news
 
     def close(self, ltime: int, error: str = "") -> None:
-        """End a query whose time is up, or which has all the answers that it needs."""
+        """Finish a query that has timed out or received enough responses."""
         sent = self._open.pop(ltime, None)
         if sent is not None:
             sent.finish(sent, error)
 
     def give_up(self) -> None:
-        """The node is shut down: report what has come in so far."""
+        """Finish all open queries with the replies received so far. Called on shutdown."""
         for ltime in list(self._open):
             self.close(ltime, "this node was shut down before the time was up")
 
@@ -238,7 +238,7 @@ class SentQueries:
 
 
 def _why_refused(command: SendQuery) -> str:
-    """What is wrong with a caller's query; empty if nothing."""
+    """Return why a caller's query is invalid, or "" if it is valid."""
     if not is_writable(command.name):
         return f"the name {command.name!r} is not text"
     if command.name.startswith(INTERNAL_PREFIX) and (command.name != PING or command.payload):
@@ -248,6 +248,6 @@ def _why_refused(command: SendQuery) -> str:
     if not 0 <= command.relay_factor <= RELAY_FACTOR_MAX:
         return f"the relay factor is 0 to {RELAY_FACTOR_MAX}, not {command.relay_factor}"
     for one in command.filters:
-        if isinstance(one, TagFilter) and (flaw := why_invalid(one.expression)):
-            return f"the expression for tag {one.tag!r} is not valid: {flaw}"
+        if isinstance(one, TagFilter) and (problem := why_invalid(one.expression)):
+            return f"the expression for tag {one.tag!r} is not valid: {problem}"
     return ""

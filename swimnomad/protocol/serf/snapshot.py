@@ -1,8 +1,7 @@
-"""What a node keeps of its pool for the next start: living members and Lamport times.
+"""The snapshot that a node keeps across restarts: its live peers and its Lamport times.
 
-With the members it finds its pool again without configuration. With the times it does not take old
-events and queries for new ones. The text has the format of Serf's snapshot file, one record a line,
-so agents of both kinds can go on with each other's files.
+The peers let it rejoin without configuration, and the times keep it from redelivering old events
+and queries. The format is Serf's, one record per line, so the two can read each other's files.
 
 Source: serf v0.9.5, serf/snapshot.go.
 """
@@ -20,14 +19,14 @@ from swimnomad.protocol.serf.lamport import LTIME_MAX, Ltimes
 from swimnomad.protocol.swim.inputs import JoinTarget
 
 LEAVE: Final = "leave\n"
-"""The line of a node that leaves."""
+"""The record written when the node leaves the pool."""
 _CLOCKS: Final = {"clock": "member", "event-clock": "event", "query-clock": "query"}
 _IGNORED: Final = ("coordinate:", "#")
 _PRESENT: Final = (Status.ALIVE, Status.LEAVING)
 
 
 class PoolSnapshot:
-    """The content of the file.
+    """The contents of a Serf snapshot file.
 
     Attributes:
         nodes: Addresses of members that were alive when last seen, by name.
@@ -39,14 +38,14 @@ class PoolSnapshot:
         self.ltimes = Ltimes()
 
     def read(self, text: str, *, rejoins_after_leave: bool) -> list[str]:
-        """Apply the lines of a file. A last line without an end was cut off and does not count.
+        """Load the records of a snapshot file, ignoring a truncated last line.
 
         Args:
             text: The file's text.
             rejoins_after_leave: Whether lines before a `leave` still count.
 
         Returns:
-            Lines that cannot be read, each with its number; they are skipped.
+            The malformed lines that were skipped, each with its line number.
         """
         nonsense = []
         for number, line in enumerate(text.split("\n")[:-1], 1):
@@ -74,14 +73,14 @@ class PoolSnapshot:
         return True
 
     def forget(self) -> None:
-        """Begin with nothing, as after a final leave."""
+        """Clear all members and Lamport times, as after a final leave."""
         self.nodes.clear()
         self.ltimes = Ltimes()
 
     def update(self, members: Iterable[Member], ltimes: Ltimes) -> str:
-        """Take over changes of the pool.
+        """Update the snapshot from the current members and Lamport times.
 
-        Nodes that are not among the members stay: a node that has just started knows no members.
+        Nodes missing from `members` are kept, because a node that has just started knows none.
 
         Returns:
             The lines to add to the file.
@@ -104,13 +103,13 @@ class PoolSnapshot:
         return "".join(lines)
 
     def text(self) -> str:
-        """The text of a new file with the same content."""
+        """Return the contents as a compacted snapshot file."""
         lines = [_alive(name, address) for name, address in self.nodes.items()]
         lines += [_clock(kind, ltime) for kind, ltime in zip(_CLOCKS, self.ltimes, strict=True)]
         return "".join(lines)
 
     def rejoin(self) -> Rejoin:
-        """The input for a restarted node, right after its `Start`."""
+        """Return the `Rejoin` input to send to a restarted node right after `Start`."""
         targets = tuple(JoinTarget(address, name) for name, address in self.nodes.items())
         return Rejoin(targets, *self.ltimes)
 
@@ -124,7 +123,7 @@ def _clock(kind: str, ltime: int) -> str:
 
 
 def _read_address(text: str) -> Address | None:
-    """An `IP:PORT`, IPv6 in brackets; None if it is none."""
+    """Parse `IP:PORT`, with IPv6 in brackets. Return None if the text is invalid."""
     host, _, port = text.rpartition(":")
     try:
         ip = ipaddress.ip_address(host.removeprefix("[").removesuffix("]"))

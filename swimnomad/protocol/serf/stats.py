@@ -1,4 +1,4 @@
-"""Statistics of a node for operators, all as text.
+"""Serf statistics for operators, formatted as strings.
 
 Source: serf v0.9.5, serf/serf.go, Stats.
 """
@@ -19,9 +19,9 @@ def stats_block(
     is_encrypted: bool,
     coordinate_resets: int | None = None,
 ) -> dict[str, str]:
-    """The `serf` block of `/v1/agent/self`; `members` counts failed and left ones, too.
+    """Return the `serf` block of `/v1/agent/self`. `members` includes failed and left members.
 
-    Without network coordinates there is no `coordinate_resets`, as in the reference.
+    As in Serf, `coordinate_resets` is omitted if network coordinates are disabled.
     """
     numbers = {
         "members": len(table),

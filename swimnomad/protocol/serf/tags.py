@@ -1,4 +1,4 @@
-"""Tags of a member as metadata of the gossip layer, with its size limit.
+"""Conversion between Serf tags and the gossip layer's size-limited metadata.
 
 Source: serf v0.9.5, serf/serf.go, encodeTags, decodeTags.
 """
@@ -17,19 +17,18 @@ from swimnomad.protocol.wire.tags import decode_tags, encode_tags
 
 @lru_cache(maxsize=MEMBERS_CACHED)
 def tags_of_meta(meta: bytes) -> Mapping[str, str]:
-    """Tags in a member's metadata, whatever its protocol version.
+    """Decode the tags in a member's metadata, for any protocol version.
 
-    Cached, since members announce the same metadata many times. The result is shared: do not write
-    to it.
+    The result is cached and shared, because the same metadata arrives many times. Do not modify it.
     """
     return decode_tags(meta)
 
 
 def meta_of_tags(tags: Mapping[str, str], protocol_version: int) -> bytes:
-    """Metadata that announces `tags`; protocol version 2 knows the tag `role` only.
+    """Encode tags as metadata. Protocol version 2 supports only the `role` tag.
 
     Raises:
-        UsageError: If the tags need more than 512 bytes, or are not text.
+        UsageError: If the encoded tags exceed 512 bytes or are not valid Unicode.
     """
     for text in (*tags, *tags.values()):
         if not is_writable(text):

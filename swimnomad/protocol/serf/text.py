@@ -1,12 +1,12 @@
-"""Text that can go on the wire."""
+"""Validation of strings that are sent on the wire."""
 
 from __future__ import annotations
 
 
 def is_writable(text: str) -> bool:
-    """Whether the text can be encoded. Lone surrogates, which JSON allows, cannot.
+    """Return whether the text can be encoded. Lone surrogates, which JSON permits, cannot.
 
-    Surrogates that stand for bytes that are not UTF-8 can: names of peers may contain them.
+    Surrogate escapes for non-UTF-8 bytes are accepted, because peer names may contain them.
     """
     try:
         text.encode("utf-8", "surrogateescape")

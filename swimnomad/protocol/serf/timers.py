@@ -1,4 +1,4 @@
-"""The timers of the Serf layer. Each is a key: setting an equal one again replaces it."""
+"""Timer keys of the Serf layer. Setting a timer replaces any timer with an equal key."""
 
 from __future__ import annotations
 
@@ -6,38 +6,38 @@ from swimnomad.protocol.swim.inputs import Timer
 
 
 class SerfTimer(Timer, frozen=True):
-    """Base of the timers that belong to the Serf layer and not to the gossip layer below."""
+    """Base class of the timers that the Serf layer handles itself."""
 
 
 class ReapTick(SerfTimer, frozen=True):
-    """Time to forget members and buffered intents that are too old."""
+    """Periodic timer for reaping expired members and buffered intents."""
 
 
 class ReconnectTick(SerfTimer, frozen=True):
-    """Time to try a failed member again."""
+    """Periodic timer for reconnecting to a failed member."""
 
 
 class QueueCheckTick(SerfTimer, frozen=True):
-    """Time to check the length of the broadcast queues."""
+    """Periodic timer for checking the depth of the broadcast queues."""
 
 
 class BroadcastTimeout(SerfTimer, frozen=True):
-    """The wait for the broadcast of this ticket is over, sent or not."""
+    """Timeout for the broadcast with this ticket."""
 
     ticket: int
 
 
 class QueryClosed(SerfTimer, frozen=True):
-    """This node's query of this Lamport time accepts no more answers."""
+    """Deadline for responses to the local query with this Lamport time."""
 
     ltime: int
 
 
 class PropagationOver(SerfTimer, frozen=True):
-    """The others had time to tell each other that this node has left."""
+    """End of the delay that lets the local node's leave propagate."""
 
 
 class PruneDue(SerfTimer, frozen=True):
-    """A member that was leaving when it was pruned may be erased now."""
+    """Timer for erasing a member that was still leaving when it was pruned."""
 
     node: str

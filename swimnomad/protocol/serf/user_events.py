@@ -1,7 +1,7 @@
-"""User events: broadcasts of the application, delivered once to each member.
+"""User events: application broadcasts that are delivered once to each member.
 
-A ring of recent events finds repeats, as for queries. It also travels in push/pulls, so that a
-member that gossip missed gets the event a little later. That is why it has a limit in bytes.
+A ring buffer of recent events detects duplicates. Push/pulls carry the buffer, so a member that
+gossip missed still gets the event later. This is why the buffer has a size limit in bytes.
 
 Source: serf v0.9.5, serf/serf.go, UserEvent, handleUserEvent.
 """
@@ -22,11 +22,11 @@ from swimnomad.protocol.wire.serf_bodies import UserEvent
 from swimnomad.protocol.wire.serf_messages import encode_serf
 
 EVENTS_PER_LTIME_MAX = 512
-"""Different events remembered under one Lamport time; honest nodes reach a handful."""
+"""Maximum number of events remembered per Lamport time. Normal traffic needs only a few."""
 
 
 class Reception(Enum):
-    """Result of looking up a received event; the text says why it was dropped."""
+    """Result of checking a received event against the buffer. The value is the drop reason."""
 
     NEW = ""
     DUPLICATE = "a repeat"
@@ -37,25 +37,25 @@ class Reception(Enum):
 
 
 class RingSlot(NamedTuple):
-    """The events of one Lamport time, (name, payload) each; a dict for order and quick look-up."""
+    """The (name, payload) pairs at one Lamport time. The dict serves as an ordered set."""
 
     ltime: int
     events: dict[tuple[str, bytes], None]
 
 
 def size_of(name: str, payload: bytes) -> int:
-    """Bytes of an event as the limits count them: name and payload."""
+    """Return the combined size of an event's name and payload in bytes."""
     return len(name.encode("utf-8", "surrogateescape")) + len(payload)
 
 
 def why_too_large(name: str, payload: bytes, message: bytes, limit: int) -> str:
-    """Why an event of our own must not be sent, judged by its parts and as encoded; else empty.
+    """Return an error message if an outgoing event is too large, raw or encoded, else "".
 
     Args:
         name: Name of the event.
-        payload: Its payload.
-        message: The event as it would be gossiped.
-        limit: Bytes that the configuration allows, at most `USER_EVENT_BYTES_CAP`.
+        payload: Payload of the event.
+        message: The encoded event.
+        limit: The configured size limit in bytes, at most `USER_EVENT_BYTES_CAP`.
     """
     for size, what in ((size_of(name, payload), "name and payload"), (len(message), "message")):
         if size > limit:
@@ -64,10 +64,10 @@ def why_too_large(name: str, payload: bytes, message: bytes, limit: int) -> str:
 
 
 class UserEventBuffer:
-    """Ring of `size` slots; a Lamport time has the slot `ltime mod size`.
+    """A ring buffer of recent user events, indexed by Lamport time modulo `size`.
 
-    Holds at most `bytes_max` bytes of names and payloads, and `EVENTS_PER_LTIME_MAX` events a slot.
-    `version` grows with every change.
+    It holds at most `bytes_max` bytes of names and payloads, and `EVENTS_PER_LTIME_MAX` events per
+    slot. `version` increases with every change.
     """
 
     def __init__(self, size: int, bytes_max: int) -> None:
@@ -75,23 +75,23 @@ class UserEventBuffer:
         self._bytes_max = bytes_max
         self._bytes = 0
         self.ltime_min = 0
-        """Events before this Lamport time are of no interest (a join that ignores old ones)."""
+        """Lamport time before which events are ignored, for example after an `ignore_old` join."""
         self.newest = 0
-        """Lamport time of the newest event that was taken in."""
+        """Lamport time of the latest accepted event."""
         self.version = 0
 
     def __iter__(self) -> Iterator[RingSlot | None]:
-        """Every slot of the ring, the empty ones as None."""
+        """Iterate over all slots, yielding None for empty ones."""
         return iter(self._slots)
 
     def receive(self, ltime: int, name: str, payload: bytes, clock: int) -> Reception:
-        """Remember an event unless it is old or known; `clock` is the event clock's time."""
+        """Record an event unless it is too old or a duplicate. `clock` is the event clock."""
         size = len(self._slots)
         if ltime < self.ltime_min:
             return Reception.BEFORE_MINIMUM
         slot = self._slots[ltime % size]
-        # The slot can hold a newer event only when the clock has reached its end and stands still.
-        # If the older one replaced it, the two would displace each other and be passed on for ever.
+        # The slot can hold a newer event only if the clock has saturated. Replacing it would make
+        # the two events evict each other and be rebroadcast forever.
         if clock - size > ltime or (slot is not None and slot.ltime > ltime):
             return Reception.TOO_OLD
         if slot is not None and slot.ltime == ltime and (name, payload) in slot.events:
@@ -110,12 +110,12 @@ class UserEventBuffer:
         return Reception.NEW
 
     def resume(self, newest: int) -> None:
-        """Go on after an event of this Lamport time: it and older ones are known."""
+        """Treat all events up to and including this Lamport time as already seen."""
         self.newest = max(self.newest, newest)
         self.ltime_min = max(self.ltime_min, min(newest + 1, LTIME_MAX))
 
     def _renew(self, ltime: int) -> RingSlot:
-        """Clear the slot of `ltime` for its events."""
+        """Reset the slot for `ltime`, discarding the older events in it."""
         index = ltime % len(self._slots)
         replaced = self._slots[index]
         if replaced is not None:
@@ -127,7 +127,7 @@ class UserEventBuffer:
 
 
 class UserEvents:
-    """The user events of one node."""
+    """Sends and receives a node's user events."""
 
     def __init__(self, context: SerfContext) -> None:
         config = context.config
@@ -135,7 +135,7 @@ class UserEvents:
         self.buffer = UserEventBuffer(config.event_buffer, config.event_buffer_bytes_max)
 
     def send(self, command: SendUserEvent) -> None:
-        """Broadcast an event of our own; `UserEventFinished` reports the outcome."""
+        """Broadcast a user event. `UserEventFinished` reports the outcome."""
         context = self._context
         error = "" if is_writable(command.name) else f"the name {command.name!r} is not text"
         if not error:
@@ -151,12 +151,12 @@ class UserEvents:
         context.emit(UserEventFinished(command.operation, error))
 
     def on_event(self, event: UserEvent, payload: bytes, now: float) -> None:
-        """An event came by gossip; `payload` is passed on byte for byte."""
+        """Handle a gossiped user event, and rebroadcast `payload` unchanged if it is new."""
         if self.receive(event):
             self._context.queues.events.queue(payload)
 
     def receive(self, event: UserEvent) -> bool:
-        """Witness, remember and announce an event; return whether it is new."""
+        """Witness an event, deliver it if it is new, and return whether it was."""
         context = self._context
         clock = context.clocks.event
         clock.witness(event.ltime)

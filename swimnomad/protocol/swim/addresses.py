@@ -1,4 +1,4 @@
-"""Addresses as people write them, and lists of allowed networks.
+"""Parsing of join addresses, and the allowlist of networks.
 
 Source: memberlist v0.5.1, memberlist.go, resolveAddr; config.go, IPAllowed.
 """
@@ -15,7 +15,7 @@ _CACHE_MAX = 4096
 
 
 def split_address(text: str, default_port: int) -> tuple[str, str, int]:
-    """Take apart `[name/]host[:port]`, as join addresses are written.
+    """Split a join address of the form `[name/]host[:port]`.
 
     An IPv6 address needs brackets if a port follows. The host is not resolved.
 
@@ -23,7 +23,7 @@ def split_address(text: str, default_port: int) -> tuple[str, str, int]:
         Node name (empty if not given), host without brackets, port.
 
     Raises:
-        UsageError: If the name before a slash, the host or the port is missing or wrong.
+        UsageError: If the name, host or port is empty or invalid.
     """
     name, slash, rest = text.rpartition("/")
     if slash and not name:
@@ -34,25 +34,27 @@ def split_address(text: str, default_port: int) -> tuple[str, str, int]:
     if port_text is None:
         return name, host, default_port
     if not (port_text.isascii() and port_text.isdigit() and 0 < int(port_text) <= PORT_MAX):
-        raise UsageError(f"address {text!r} has port {port_text!r}; allowed is 1 to {PORT_MAX}")
+        raise UsageError(
+            f"address {text!r}: expected a port from 1 to {PORT_MAX}, got {port_text!r}"
+        )
     return name, host, int(port_text)
 
 
 def _split_port(text: str) -> tuple[str, str | None]:
-    """Host without brackets and the text of the port, None if there is none."""
+    """Return the host without brackets, and the port as text or None."""
     if text.startswith("["):
         host, bracket, tail = text[1:].partition("]")
         if not bracket or (tail and not tail.startswith(":")):
-            raise UsageError(f"address {text!r} has brackets that do not match")
+            raise UsageError(f"address {text!r} has mismatched brackets")
         return host, tail[1:] if tail else None
     if text.count(":") > 1:
-        return text, None  # A bare IPv6 address: its last part is no port.
+        return text, None  # A bare IPv6 address: the last group is not a port.
     host, colon, port = text.partition(":")
     return host, port if colon else None
 
 
 def is_public(host: str) -> bool:
-    """Whether the internet can reach this IP address; see RFC 6890 for those it cannot."""
+    """Return whether the IP address is globally routable (RFC 6890)."""
     return ipaddress.ip_address(host).is_global
 
 
@@ -74,7 +76,7 @@ class AllowedNetworks:
         self._answers: dict[str, bool] = {}
 
     def allow_host(self, host: str) -> bool:
-        """Whether a node may have this IP address, given as text."""
+        """Return whether the IP address, given as text, is in an allowed network."""
         if not self.is_restricted:
             return True
         answer = self._answers.get(host)
@@ -87,5 +89,5 @@ class AllowedNetworks:
         return answer
 
     def allow_ip(self, ip: bytes) -> bool:
-        """Whether a node may have this IP address, given as 4 or 16 bytes."""
+        """Return whether the IP address, given as 4 or 16 bytes, is in an allowed network."""
         return not self.is_restricted or self.allow_host(host_of_ip(ip))

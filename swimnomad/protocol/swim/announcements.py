@@ -1,9 +1,8 @@
-"""Leaving and changing metadata: claims about ourselves whose callers wait for an outcome.
+"""Graceful leaves and metadata updates, and the callers waiting for them to finish.
 
-Both take effect here at once, but the others learn of them by gossip, which has no acknowledgement.
-So an operation counts as finished when its broadcast has been sent as often as the retransmit limit
-allows, or when `leave_timeout` is over. A process that stopped earlier would be seen as failed and
-not as left.
+Both take effect locally at once, but peers learn of them by gossip, which is not acknowledged. An
+operation therefore finishes when its broadcast reaches the retransmit limit or `leave_timeout`
+expires. A process that exited earlier would be marked failed instead of left.
 
 Source: memberlist v0.5.1, memberlist.go, UpdateNode, Leave.
 """
@@ -21,7 +20,7 @@ from swimnomad.protocol.wire.messages import Dead
 
 
 class Announcements:
-    """The leave and the metadata updates that are not heard yet."""
+    """Tracks leaves and metadata updates whose broadcasts are still queued."""
 
     def __init__(self, context: SwimContext, membership: Membership) -> None:
         self._context = context
@@ -29,10 +28,10 @@ class Announcements:
         self._waiting: dict[Operation, type[LeaveFinished] | type[UpdateFinished]] = {}
 
     def leave(self, operation: Operation) -> None:
-        """Leave the pool on purpose.
+        """Leave the pool gracefully.
 
-        The node goes on answering and gossiping until it is shut down: nobody else would spread the
-        news in the first moments, and probes that fail would turn the leave into a failure.
+        The node keeps answering probes and gossiping until it is shut down. At first it is the
+        only source of the news, and a failed probe would turn the leave into a failure.
         """
         context = self._context
         if context.rules.has_left:
@@ -40,25 +39,26 @@ class Announcements:
             return
         context.rules.has_left = True
         own = context.own
-        # A death claimed by the member itself: that is how the protocol spells a leave.
+        # The protocol has no leave message: a node declares itself dead instead.
         claim = Dead(own.name, own.incarnation, own.name)
         self._membership.apply_dead(claim, own.address, notify=operation)
         self._wait(operation, LeaveFinished)
 
     def update(self, operation: Operation, meta: bytes) -> None:
-        """Replace our metadata.
+        """Replace the local node's metadata and broadcast the change.
 
         Raises:
-            UsageError: If it is too long, we have left, or no higher incarnation is left.
+            UsageError: If the metadata is too long, the node has left, or its incarnation is at
+                the maximum.
         """
         context = self._context
         if len(meta) > META_BYTES_MAX:
-            raise UsageError(f"metadata has {len(meta)} bytes; allowed are {META_BYTES_MAX}")
+            raise UsageError(f"metadata must be at most {META_BYTES_MAX} bytes, got {len(meta)}")
         if context.rules.has_left:
             raise UsageError("a node that has left cannot change its metadata")
         own = context.own
         if own.incarnation >= INCARNATION_MAX:
-            raise UsageError("the incarnation of this node cannot be raised any more")
+            raise UsageError("cannot update metadata: the incarnation number is at its maximum")
         has_changed = meta != own.meta
         self._membership.announce(own.incarnation + 1, meta, notify=operation)
         if has_changed:
@@ -70,7 +70,7 @@ class Announcements:
     ) -> None:
         context = self._context
         if not context.has_others():
-            # Nobody to gossip to: the broadcast would never be sent.
+            # With no peers to gossip to, the broadcast would never be sent.
             context.emit(outcome(operation, True))
             return
         self._waiting[operation] = outcome
@@ -79,7 +79,7 @@ class Announcements:
             context.set_timer(OperationDeadline(operation), context.now + timeout)
 
     def on_broadcast_finished(self, token: object) -> None:
-        """The broadcast of an operation is gone from the queue."""
+        """Complete the operation whose broadcast has left the queue."""
         assert isinstance(token, Operation)
         outcome = self._waiting.pop(token, None)
         if outcome is not None:
@@ -87,13 +87,13 @@ class Announcements:
             self._context.emit(outcome(token, True))
 
     def on_deadline(self, timer: OperationDeadline) -> None:
-        """An operation waited long enough."""
+        """Report that an operation timed out before its broadcast finished."""
         outcome = self._waiting.pop(timer.operation, None)
         if outcome is not None:
             self._context.emit(outcome(timer.operation, False))
 
     def give_up(self) -> None:
-        """The node is shut down and sends nothing more: report every operation as not heard."""
+        """Report all pending operations as unsuccessful. Called on shutdown."""
         waiting, self._waiting = self._waiting, {}
         for operation, outcome in waiting.items():
             self._context.emit(outcome(operation, False))

@@ -1,14 +1,14 @@
-"""Local health: how much a node trusts its own view (Lifeguard's local health multiplier).
+"""Lifeguard's local health multiplier: a node's estimate of its own reliability.
 
-A node that is short of processor time, or whose network loses packets, reads acks too late. Plain
-SWIM then makes it accuse healthy members, and a single such node can keep a whole pool busy with
-suspicions and refutations. So each node counts signs that the fault is its own, and waits longer
-before it accuses while there are some:
+A node that is starved of CPU, or whose network drops packets, reads acks too late. In plain SWIM
+it then suspects healthy members, and one such node can flood the pool with suspicions and
+refutations. Each node therefore scores the evidence that it is at fault itself, and waits longer
+before suspecting others while the score is high:
 
-    +1  a probe failed and no helper could have sent a nack
-    +n  a probe failed and n of the expected nacks are missing: the helpers should have answered
-    +1  others accused this node although it is alive
-    -1  a probe was answered
+    +1  a probe failed, and no helper was expected to send a nack
+    +n  a probe failed, and n expected nacks are missing
+    +1  the node had to refute a claim about itself
+    -1  a probe succeeded
 """
 
 from __future__ import annotations
@@ -28,12 +28,12 @@ class Awareness:
         self.score = 0
 
     def apply_delta(self, delta: int) -> bool:
-        """Add `delta`, clamped; return whether the score changed."""
+        """Add `delta` to the score, clamp it, and return whether it changed."""
         score = min(max(self.score + delta, 0), self._max - 1)
         has_changed = score != self.score
         self.score = score
         return has_changed
 
     def scale(self, timeout: float) -> float:
-        """`timeout` (seconds) stretched by the present score: times score + 1."""
+        """Return `timeout` multiplied by the health score plus one."""
         return timeout * (self.score + 1)

@@ -1,16 +1,16 @@
-"""The transmit-limited queue: messages still to be gossiped, least transmitted first.
+"""The transmit-limited queue of messages waiting to be gossiped.
 
-Gossip spreads like an infection: each node passes a message on a few times and then stops, because
-by then nearly everybody has it. How often follows from the size of the pool (`retransmit_limit`).
-Nodes that are missed by chance learn the same from a push/pull.
+Gossip spreads like an infection: each node retransmits a message a few times and then stops,
+because by then almost all nodes have it. The count depends on the pool size (`retransmit_limit`).
+Nodes that gossip happens to miss catch up through push/pull.
 
-New messages go first. In a busy pool old ones would otherwise fill every datagram, and the news of
-a failure would wait behind what most nodes know already. A newer message about the same member
-replaces the older one for the same reason: the older claim has lost.
+The least transmitted messages go first. Otherwise old messages would fill every packet in a busy
+pool and delay news of a failure. For the same reason, a new message about a member replaces any
+queued message about that member.
 
-Within a tier (equal number of transmissions) longer messages come first, then newer ones. Short
-ones fit into the space that is left. Tiers are sorted lists: a fetch bisects for the longest item
-that still fits instead of scanning, which matters when thousands of items wait.
+Within a tier (messages with the same transmit count), longer messages go first, then newer ones,
+so that short ones fill the remaining space. Tiers are sorted lists, which lets a fetch bisect for
+the longest message that fits. This matters when thousands are queued.
 
 Source: memberlist v0.5.1, queue.go; Das, Gupta, Motivala: SWIM (DSN 2002), section 4.1.
 """
@@ -25,10 +25,10 @@ from typing import Final
 
 @lru_cache(maxsize=4096)
 def retransmit_limit(multiplier: int, nodes: int) -> int:
-    """How often one broadcast is sent: multiplier * ceil(log10(nodes + 1)).
+    """Return how many times a broadcast is sent: multiplier * ceil(log10(nodes + 1)).
 
-    The number of rounds in which an infection reaches a whole pool grows with the logarithm of its
-    size. The multiplier pays for lost packets: twice as many repetitions, far fewer nodes missed.
+    An infection needs a logarithmic number of rounds to reach the whole pool. The multiplier
+    compensates for packet loss.
 
     Source: memberlist v0.5.1, util.go, retransmitLimit.
     """
@@ -36,8 +36,8 @@ def retransmit_limit(multiplier: int, nodes: int) -> int:
 
 
 _NUMBER_BITS: Final = 44
-"""An item's key is its length above a running number of so many bits, negated: so keys sort longer
-first, then newer. A join storm queues millions, and integers are small and quick to compare."""
+"""Width of the serial number in a queue key. A key is `-(length << bits | serial)`, so keys sort
+longest first, then newest. A join storm queues millions, and integers are cheap to compare."""
 
 
 class TransmitLimitedQueue:
@@ -45,7 +45,7 @@ class TransmitLimitedQueue:
 
     Args:
         multiplier: `retransmit_mult` of the profile.
-        items_max: Items held; beyond, the most transmitted are finished first.
+        items_max: Capacity. On overflow, the most transmitted messages are dropped first.
     """
 
     __slots__ = (
@@ -74,28 +74,27 @@ class TransmitLimitedQueue:
         self._tokens: dict[int, object] = {}
         self._by_name: dict[str, int] = {}
         self.count = 0
-        """Items waiting."""
+        """Number of queued messages."""
         self._bytes = 0
-        """Length of all messages waiting."""
+        """Total size of the queued messages in bytes."""
         self._shortest = 0
-        """No waiting message is shorter."""
+        """Lower bound on the length of any queued message."""
         self._numbers = 0
         self.finished: list[object] = []
-        """What `take_finished` will give."""
+        """Tokens to be returned by the next `take_finished` call."""
         self._dropped = 0
 
     def __len__(self) -> int:
-        """Number of items waiting."""
         return self.count
 
     def queue(self, message: bytes, *, name: str | None = None, notify: object = None) -> None:
-        """Add a message with no transmissions yet.
+        """Queue a message with a transmit count of zero.
 
         Args:
-            message: Never empty.
-            name: If given, an older item of the same name is finished and replaced.
-            notify: If given, handed out by `take_finished` once the item is gone for any reason:
-                sent often enough, replaced or pruned.
+            message: The encoded message. Must not be empty.
+            name: If given, the message replaces any queued message with the same name.
+            notify: A token that `take_finished` returns once the message leaves the queue,
+                whether it reached the retransmit limit or was replaced or pruned.
         """
         assert message
         self._numbers += 1
@@ -119,12 +118,12 @@ class TransmitLimitedQueue:
             self.prune(self._items_max)
 
     def fetch(self, overhead: int, budget: int, nodes: int) -> list[bytes]:
-        """Take the messages for one datagram; each counts as transmitted once.
+        """Return the messages for one packet and increment their transmit counts.
 
         Args:
-            overhead: Bytes that each message costs on top of its own length.
-            budget: Bytes to fill.
-            nodes: Present cluster size, which sets the retransmit limit.
+            overhead: Framing bytes per message.
+            budget: Bytes available in the packet.
+            nodes: Current cluster size, which determines the retransmit limit.
         """
         if not self.count or budget - overhead < self._shortest:
             return []
@@ -138,14 +137,14 @@ class TransmitLimitedQueue:
         sent: list[tuple[int, int]] = []  # Moved at the end, so no item is sent twice in one fetch.
         free, shortest = budget - overhead, self._shortest
         for transmits, tier in enumerate(tiers, 1):
-            # Within a tier lengths fall from left to right, so what was skipped as too long stays
-            # too long and the search can go on from `at`.
+            # Lengths decrease within a tier, so a message skipped as too long stays too long
+            # and the search can resume at `at`.
             at = 0
             while tier and free >= shortest:
                 at = bisect_left(tier, -(free + 1 << _NUMBER_BITS), at)
                 if at == len(tier):
                     break
-                # Those behind the first that fits are no longer, so this many fit for certain.
+                # Later messages are at most as long as this one, so this many are sure to fit.
                 end = at + (free + overhead) // (len(messages[tier[at]]) + overhead)
                 for key in tier[at:end]:
                     message = messages[key]
@@ -163,9 +162,10 @@ class TransmitLimitedQueue:
         return taken
 
     def _fetch_all(self, limit: int) -> list[bytes]:
-        """`fetch` if there is room for everything, as nearly always: each tier moves up by one."""
+        """Fetch every queued message. This is the fast path for when they all fit."""
         tiers, messages = self._tiers, self._messages
         taken = [messages[key] for tier in tiers if tier for key in tier]
+        # Prepending an empty tier increments every transmit count at once.
         tiers.insert(0, [])
         for tier in tiers[limit:]:
             for key in tier:
@@ -176,21 +176,21 @@ class TransmitLimitedQueue:
     def prune(self, keep: int) -> None:
         """Drop items until `keep` are left: most transmitted first, then shortest, then oldest.
 
-        The most transmitted have reached most nodes, so the least news is lost.
+        The most transmitted messages have reached the most nodes, so they are the cheapest to lose.
         """
         for tier in reversed(self._tiers):
             while tier and self.count > keep:
                 self._finish(tier.pop())
 
     def take_finished(self) -> list[object]:
-        """The `notify` tokens of items finished since the last call, in order."""
+        """Return the `notify` tokens of the messages finished since the last call, in order."""
         if not self.finished:
             return []
         finished, self.finished = self.finished, []
         return finished
 
     def take_dropped(self) -> int:
-        """How many items had to make room for others since the last call."""
+        """Return the number of messages dropped on overflow since the last call."""
         dropped, self._dropped = self._dropped, 0
         return dropped
 
@@ -202,7 +202,7 @@ class TransmitLimitedQueue:
                 return
 
     def _finish(self, key: int) -> None:
-        """Forget an item that was taken out of its tier."""
+        """Discard a message that has already been removed from its tier."""
         self.count -= 1
         self._bytes -= len(self._messages.pop(key))
         if key in self._names:

@@ -1,7 +1,6 @@
-"""The codecs of a node, made from its settings: some that compress and some that do not.
+"""Builds a node's compressing and non-compressing codecs from its configuration.
 
-All read the same messages. The plain ones are for moments in which the node has no time to spare,
-see `gossip`.
+Both decode the same messages. An overloaded node sends with the non-compressing ones; see `gossip`.
 """
 
 from __future__ import annotations
@@ -23,7 +22,7 @@ _SAME_NAMES = (
 def codecs(
     config: SwimConfig, keyring: Keyring, nonces: Callable[[], bytes], *, compression: bool
 ) -> tuple[PacketCodec, StreamCodec]:
-    """One codec for datagrams and one for streams."""
+    """Return a packet codec and a stream codec for the configuration."""
     shared: dict[str, Any] = {name: getattr(config, name) for name in _SAME_NAMES}
     shared["compression"] = compression
     shared["encryption_version"] = 0 if config.versions[2] < 2 else 1

@@ -1,4 +1,4 @@
-"""Settings of one gossip node and the profiles: sets of timings that belong together."""
+"""Gossip node settings and the built-in timing profiles."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ META_BYTES_MAX = 512
 PROTOCOL_MAX = 5
 PACKET_BYTES_MIN = 128
 DATAGRAM_BYTES_MAX = 65_507
-"""The most a UDP datagram over IPv4 can carry."""
+"""Maximum payload of a UDP packet over IPv4, in bytes."""
 
 
 class SwimConfig(Value, frozen=True):
@@ -31,48 +31,48 @@ class SwimConfig(Value, frozen=True):
     meta: bytes = b""
 
     tcp_timeout: float = 10.0
-    """Longest a stream may take, from connecting or accepting to its end; renewed for an answer."""
+    """Time limit for a TCP connection, from connect or accept. Restarts when a reply is sent."""
     indirect_checks: int = 3
-    """Helpers asked to probe a node that did not answer."""
+    """Number of peers asked to probe a node that did not answer a direct ping."""
     retransmit_mult: int = 4
-    """How often a broadcast is repeated, see `broadcasts.retransmit_limit`."""
+    """Multiplier for the number of retransmissions; see `broadcasts.retransmit_limit`."""
     suspicion_mult: int = 4
-    """The shortest suspicion in probe intervals, for pools of up to ten."""
+    """Minimum suspicion timeout in probe intervals, for pools of up to ten nodes."""
     suspicion_max_timeout_mult: int = 6
-    """The longest suspicion, which nobody confirms, in multiples of the shortest."""
+    """Timeout of an unconfirmed suspicion, as a multiple of the minimum timeout."""
     push_pull_interval: float = 30.0
-    """0 turns periodic push/pull off."""
+    """Seconds between full state syncs. 0 disables periodic push/pull."""
     probe_interval: float = 1.0
-    """0 turns probing off."""
+    """Seconds between probes. 0 disables probing."""
     probe_timeout: float = 0.5
-    """Wait for a direct ack before helpers are asked. Should exceed nearly all round trips."""
+    """Seconds to wait for a direct ack before probing indirectly. Should exceed most RTTs."""
     stream_pings: bool = True
-    """Whether a probe falls back to TCP. Members behind a firewall that drops UDP would otherwise
-    be declared dead again and again, and learn of it by push/pull each time."""
+    """Whether a probe falls back to TCP. Without this, members behind a firewall that drops UDP
+    are repeatedly declared dead and only find out through push/pull."""
     awareness_max_multiplier: int = 8
-    """Health scores are 0 … this minus 1; 1 turns local health awareness off."""
+    """Exclusive upper bound of the health score. 1 disables local health awareness."""
     gossip_nodes: int = 3
-    """0 turns gossip off."""
+    """Number of peers to gossip to in each interval. 0 disables gossip."""
     gossip_interval: float = 0.2
     gossip_to_the_dead_time: float = 30.0
-    """So long dead members still get gossip, and stay in the table. A member that was declared dead
-    by mistake hears of it this way, and can refute."""
+    """Seconds for which dead members stay in the table and still receive gossip. This lets a member
+    that was wrongly declared dead find out and refute."""
     dead_node_reclaim_time: float = 0.0
-    """After this long dead, a name may be claimed from another address; 0: never.
+    """Seconds after which another address may reclaim a dead node's name. 0 means never.
 
-    Without a wait, a second node with the name of a paused one would take its place at once."""
+    Without a delay, a second node with the name of a paused one would replace it immediately."""
     compression: bool = True
     compress_when_late: bool = False
-    """Whether a node that lags behind its own ticks goes on compressing; see `Gossiper`."""
+    """Whether a node keeps compressing while its gossip ticks run late; see `gossip`."""
     packet_bytes_max: int = 1400
-    """Budget of a datagram, before compression. 1,400 fits into an Ethernet frame with headers to
-    spare: a fragmented datagram is lost if any fragment is."""
+    """Maximum packet size in bytes, before compression. 1,400 fits in an Ethernet frame, which
+    avoids fragmentation: losing any fragment loses the whole packet."""
     label: str = ""
     skip_inbound_label_check: bool = False
     verify_incoming: bool = True
     verify_outgoing: bool = True
     cidrs_allowed: tuple[str, ...] | None = None
-    """Networks members may come from; None: all."""
+    """Networks that members may connect from. None allows all."""
     leave_timeout: float = 5.0
     """How long a leave or metadata update waits for its broadcast (Serf's BroadcastTimeout)."""
 
@@ -81,54 +81,52 @@ class SwimConfig(Value, frozen=True):
     lha_probe_timeout: bool = False
     """Lifeguard as published: scale the probe timeout too (memberlist does not)."""
     lha_suspicion: bool = True
-    """Lifeguard: suspicions start long and shrink with confirmations. Off: always the minimum."""
+    """Lifeguard: start with a long suspicion timeout and shrink it with each confirmation."""
     buddy: bool = True
     """Lifeguard's buddy system: the ping to a suspect carries the suspicion, so it can refute."""
     nack_fraction: float = 1.0
-    """A helper sends its nack after this share of the probe timeout (memberlist 1, paper 0.8)."""
+    """Fraction of the probe timeout after which a helper nacks (memberlist 1, paper 0.8)."""
     round_robin: bool = True
-    """Probe each member once in a shuffled round, so that every failure is found within one round.
-    False draws each target at random, as in the first analysis of SWIM."""
+    """Whether to probe members in shuffled round-robin order, which bounds the detection time.
+    If false, each target is picked at random, as in the basic SWIM protocol."""
     suspicion_confirmations: int | None = None
-    """Accusers after the first that bring a suspicion to its minimum; None: suspicion_mult - 2."""
+    """Confirmations needed to reach the minimum suspicion timeout. None: `suspicion_mult` - 2."""
     suspicion_min_fixed: float | None = None
-    """Seconds that replace the computed minimum suspicion timeout; for reproducing papers."""
+    """Fixed minimum suspicion timeout in seconds, for reproducing published experiments."""
     compat: Literal["safe", "upstream"] = "safe"
     """`upstream` reproduces known memberlist bugs; see docs/explanation/safe-rules.md."""
 
     inflight_push_pulls_max: int = 127
-    """Inbound push/pulls served at one time; the next is dropped. Each may hold a whole state in
-    memory while it arrives."""
+    """Maximum number of concurrent inbound push/pulls. Each may buffer a full state in memory."""
     streams_max: int = 512
-    """Inbound streams open at one time; the next is dropped."""
+    """Maximum number of open inbound TCP connections. Further ones are dropped."""
     nodes_max: int = 1_048_576
-    """Node records in one push/pull, and entries in the node table."""
+    """Maximum number of records in a push/pull, and of entries in the member table."""
     user_state_bytes_max: int = 20 * 1024 * 1024
     decompressed_bytes_max: int = 40 * 1024 * 1024
     broadcasts_max: int = 65_536
-    """Membership broadcasts queued; the most transmitted are dropped first."""
+    """Capacity of the membership broadcast queue. The most transmitted are dropped first."""
     relays_max: int = 4096
-    """Indirect pings of others that we wait for; the next is dropped."""
+    """Maximum number of pending indirect pings on behalf of peers. Further ones are dropped."""
     name_bytes_max: int = 1024
-    """Longest node name accepted from others; a longer one would not fit into a datagram."""
+    """Maximum length of a peer's name in bytes. A longer name would not fit in a packet."""
 
     def validate(self) -> None:
         """Check every field.
 
         Raises:
-            UsageError: Naming the field, what was found and what is allowed.
+            UsageError: If a field is invalid. The message names it and the valid range.
         """
         for fields, is_allowed, allowed in _LIMITS:
             for field in fields.split():
                 value = getattr(self, field)
                 if not is_allowed(value):
-                    raise UsageError(f"{field} is {value!r}; allowed is {allowed}")
+                    raise UsageError(f"{field}: expected {allowed}, got {value!r}")
         if not 0 < len(self.name.encode(errors="surrogateescape")) <= self.name_bytes_max:
             allowed = f"1 to {self.name_bytes_max} bytes"
-            raise UsageError(f"name is {self.name!r}; allowed is {allowed}")
+            raise UsageError(f"name: expected {allowed}, got {self.name!r}")
         if len(self.meta) > META_BYTES_MAX:
-            found = f"{len(self.meta)} bytes"
-            raise UsageError(f"meta is {found}; allowed is at most {META_BYTES_MAX} bytes")
+            raise UsageError(f"meta: expected at most {META_BYTES_MAX} bytes, got {len(self.meta)}")
         AllowedNetworks(self.cidrs_allowed)
 
 
@@ -175,7 +173,7 @@ _LIMITS: tuple[tuple[str, Callable[[Any], bool], str], ...] = (
         f"at most {LABEL_BYTES_MAX} bytes",
     ),
     ("suspicion_confirmations", lambda value: value is None or value >= 0, "0 or more, or none"),
-    ("nack_fraction", lambda value: 0 < value <= 1, "above 0, at most 1"),
+    ("nack_fraction", lambda value: 0 < value <= 1, "a number above 0 and at most 1"),
     ("compat", lambda value: value in ("safe", "upstream"), "safe or upstream"),
     (
         "packet_bytes_max",
@@ -189,7 +187,7 @@ _LIMITS: tuple[tuple[str, Callable[[Any], bool], str], ...] = (
         f"six bytes PMin PMax PCur DMin DMax DCur, P within 1 to {PROTOCOL_MAX}, Cur in range",
     ),
 )
-"""Fields, whether a value is allowed, and what is, in words."""
+"""Validation rules: field names, a predicate, and a description of the valid values."""
 
 _WAN: dict[str, object] = {
     "tcp_timeout": 30.0,
@@ -217,7 +215,7 @@ PROFILES: Mapping[str, Mapping[str, object]] = MappingProxyType(
             "gossip_interval": 0.1,
             "gossip_to_the_dead_time": 15.0,
         },
-        # What a real Nomad server runs: memberlist's WAN column.
+        # Nomad servers use memberlist's WAN defaults.
         "nomad": _WAN,
         "paper": {
             "suspicion_mult": 5,
@@ -230,7 +228,7 @@ PROFILES: Mapping[str, Mapping[str, object]] = MappingProxyType(
         },
     }
 )
-"""Profile name to the fields in which it differs from the defaults (LAN)."""
+"""Each profile's overrides of the default (LAN) settings, by profile name."""
 
 DURATIONS = (
     "tcp_timeout",
@@ -244,15 +242,15 @@ DURATIONS = (
 
 
 def profile_settings(profile: str, scale: float = 1.0) -> dict[str, object]:
-    """Fields of a profile, all durations multiplied by `scale`.
+    """Return a profile's settings, with all durations multiplied by `scale`.
 
     Raises:
         UsageError: If the profile is unknown or the scale is not above 0.
     """
     if profile not in PROFILES:
-        raise UsageError(f"unknown profile {profile!r}: allowed are {', '.join(PROFILES)}")
+        raise UsageError(f"unknown profile {profile!r}: expected one of {', '.join(PROFILES)}")
     if not scale > 0:
-        raise UsageError(f"profile scale must be above 0, not {scale}")
+        raise UsageError(f"profile scale must be greater than 0, got {scale}")
     base = SwimConfig(name="")
     settings: dict[str, object] = dict(PROFILES[profile])
     for field in DURATIONS:

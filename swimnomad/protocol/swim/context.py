@@ -1,8 +1,8 @@
-"""The state that the parts of a node share, and the effects that they ask for.
+"""State shared by the components of a node, and the effects they request.
 
-A part does no I/O and reads no clock: it looks at `now`, changes the shared state, and asks for
-effects through the methods here. `SwimNode.handle` returns them. That is why a journal of inputs
-replays a node, and why a test can compare a list instead of waiting for packets.
+Components do no I/O and never read a clock. They read `now`, update the shared state and request
+effects, which `SwimNode.handle` returns. This is why a journal of inputs can replay a node, and
+why a test can compare lists instead of waiting for packets.
 """
 
 from __future__ import annotations
@@ -26,33 +26,32 @@ from swimnomad.protocol.swim.sent_kinds import SentCounts
 
 SEQUENCE_MASK: Final = 0xFFFF_FFFF
 REASON_CHARS_MAX: Final = 400
-"""A reason may quote what a peer sent; logs must not grow with it."""
+"""Maximum length of a drop reason, which may quote peer input and ends up in logs."""
 
 
 NoteSample = Callable[[str, float], None]
-"""Called with the name of a metric, as in HashiCorp's agents, and a new value of it."""
+"""Callback that receives a metric name (as in HashiCorp's agents) and a sample."""
 
 
 class SwimContext:
     """The shared state of one node.
 
     Attributes:
-        now: The node's clock (seconds) while an input is handled.
-        own: Our own entry in the table; set by `Start`.
-        effects: Asked for so far while an input is handled.
-        counters: Name to number, for observers. Those that change with every datagram are
-            attributes, see `udp_counters`.
-        note_sample: Called with each measurement; None: not measured.
-        note_remark: Called with each remark; None: not made.
-        sent: Counters of sent messages by kind, see `sent_kinds`; None: not counted.
+        now: The node's clock in seconds while an input is being handled.
+        own: The local node's table entry. Set by `Start`.
+        effects: Effects requested so far for the current input.
+        counters: Counters by name. Per-packet counters are attributes; see `udp_counters`.
+        note_sample: Optional callback for metric samples.
+        note_remark: Optional callback for diagnostics.
+        sent: Optional counters of sent messages by kind; see `sent_kinds`.
         state_bytes: Size of the last push/pull message sent.
-        timers: Armed timers, in the order of their arming. A dict, because the order of a set
-            differs from process to process, and a shutdown cancels them in this order.
-        is_stopped: Whether the node was shut down.
-        is_compressing: Whether the node has the time to compress, see `gossip`.
-        has_application: Whether there is a delegate; if not, a probe saves the time to ask it.
-        can_remind: Whether the next claim that is too old draws a reminder. Set for each datagram,
-            so that a crowd of such claims draws one and not a flood.
+        timers: Armed timers. A dict rather than a set, because shutdown cancels them in
+            iteration order and that order must be deterministic.
+        is_stopped: Whether the node has been shut down.
+        is_compressing: Whether outgoing messages are currently compressed; see `gossip`.
+        has_application: Whether there is a delegate. If not, probes skip calling it.
+        can_remind: Whether the next stale claim triggers a reminder. Reset for each packet, so
+            that a packet full of stale claims triggers only one.
     """
 
     __slots__ = (
@@ -118,25 +117,21 @@ class SwimContext:
         self._sequence = 0
 
     def emit(self, event: Event) -> None:
-        """Announce an event."""
         self.effects.append(Emit(event))
 
     def set_timer(self, timer: Timer, at: float) -> None:
-        """Arm a timer."""
         self.timers[timer] = True
         self.effects.append(SetTimer(timer, at))
 
     def cancel_timer(self, timer: Timer) -> None:
-        """Disarm a timer."""
         if self.timers.pop(timer, False):
             self.effects.append(CancelTimer(timer))
 
     def count(self, counter: str, by: int = 1) -> None:
-        """Add to a counter."""
         self.counters[counter] = self.counters.get(counter, 0) + by
 
     def udp_counters(self) -> dict[str, int]:
-        """Bytes received and sent, and datagrams sent; as with all counters, 0 is left out."""
+        """Return the non-zero UDP counters: bytes received, bytes sent and packets sent."""
         found = {
             "udp.received": self.udp_received,
             "udp.sent": self.udp_sent,
@@ -145,45 +140,45 @@ class SwimContext:
         return {name: number for name, number in found.items() if number}
 
     def sample(self, metric: str, value: float) -> None:
-        """Report a measured value."""
+        """Record a metric sample."""
         if self.note_sample is not None:
             self.note_sample(metric, value)
 
     def measure(self, metric: str, since: float) -> None:
-        """Report the milliseconds since `since`."""
+        """Record the milliseconds elapsed since `since` as a metric sample."""
         if self.note_sample is not None:
             self.note_sample(metric, (self.now - since) * 1000)
 
     def remark(self, remark: Remark) -> None:
-        """Pass a remark to the listener."""
+        """Pass a diagnostic to the listener, if there is one."""
         if self.note_remark is not None:
             self.note_remark(remark)
 
     def drop(self, source: Address, kind: str, reason: str) -> None:
-        """Announce and count that a peer's input was dropped.
+        """Count a dropped peer input and emit `InputDropped`.
 
         Args:
-            source: Where it came from.
-            kind: One of a few words, each with a counter of its own.
-            reason: What exactly was wrong, for people.
+            source: The sender's address.
+            kind: A short category name. Each has its own counter.
+            reason: A human-readable description of the problem.
         """
         self.count(f"dropped.{kind}")
         self.emit(InputDropped(source, reason[:REASON_CHARS_MAX], kind))
 
     def apply_health(self, delta: int) -> None:
-        """Move the health score and announce a change."""
+        """Adjust the health score and emit `HealthChanged` if it changed."""
         if self.awareness.apply_delta(delta):
             self.emit(HealthChanged(self.awareness.score))
 
     def next_sequence(self) -> int:
-        """A fresh sequence number; the first is 1."""
+        """Return the next sequence number, starting at 1."""
         self._sequence = (self._sequence + 1) & SEQUENCE_MASK
         return self._sequence
 
     def port_of(self, port: int) -> int:
-        """The port of a member: before protocol 2 messages had none, and a pool shared one."""
+        """Return a member's effective port. Before protocol 2, all members shared one port."""
         return port if port and self.protocol >= 2 else self.own.port
 
     def has_others(self) -> bool:
-        """Whether any other member is alive or suspect."""
+        """Return whether any other member is alive or suspect."""
         return self.table.live_count > (1 if self.own.is_live else 0)

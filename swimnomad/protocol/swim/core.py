@@ -1,4 +1,4 @@
-"""The boundary between protocol and world: one method that every driver calls."""
+"""The interface between a protocol core and the driver that performs its I/O."""
 
 from __future__ import annotations
 
@@ -10,8 +10,8 @@ from swimnomad.protocol.swim.effects import Effect
 class Core(Protocol):
     """A protocol stack that does no I/O: inputs and the time go in, effects come out.
 
-    `SwimNode` is one, `SerfNode` wraps it and is one, `NomadCore` wraps that. Drivers (`live`,
-    `sim`) know this method and nothing else of the protocol.
+    `SwimNode`, `SerfNode` and `NomadCore` implement it, each wrapping the previous one. The
+    drivers (`live` and `sim`) depend only on this interface.
     """
 
     def handle(self, incoming: Any, now: float) -> list[Effect]:  # noqa: ANN401 - each core has its own union

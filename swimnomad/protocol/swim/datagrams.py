@@ -1,9 +1,9 @@
-"""Sending datagrams: one message alone, a message with broadcasts, or broadcasts only.
+"""Sends UDP packets and piggybacks broadcasts on them.
 
-Pings and acks travel all the time, in datagrams that are mostly empty. Broadcasts fill them
-(piggybacking), so that news spreads without packets of its own. The primary message comes first:
-it is the one whose round trip is measured. Membership broadcasts go before those of the
-application, so that a busy application cannot delay the news of a failure.
+Pings and acks are sent constantly and leave most of a packet empty. Broadcasts fill that space, so
+news spreads without extra packets. The primary message goes first because its round trip is being
+measured. Membership broadcasts go before application broadcasts, so that a busy application cannot
+delay news of a failure.
 
 Source: memberlist v0.5.1, net.go, sendMsg, rawSendMsgPacket; broadcast.go, getBroadcasts.
 """
@@ -30,7 +30,7 @@ _USER_OVERHEAD: Final = PART_OVERHEAD_BYTES + len(USER_PREFIX)
 
 
 class Sender:
-    """Puts messages into datagrams and asks for them to be sent."""
+    """Packs messages into UDP packets and requests their transmission."""
 
     __slots__ = ("_codec", "_context", "_plain_codec")
 
@@ -46,14 +46,14 @@ class Sender:
         entry: NodeEntry | None = None,
         parts: list[bytes] | None = None,
     ) -> None:
-        """Send one message alone.
+        """Send a message without piggybacking.
 
         Args:
-            to: Where to.
-            message: Its bytes; may be a compound.
-            entry: The receiver if it is known. Older members cannot read a checksum, so an unknown
-                receiver gets none.
-            parts: The messages in it, needed if it is a compound.
+            to: The destination address.
+            message: The encoded message, which may be a compound.
+            entry: The receiver, if known. Older members cannot parse a checksum, so packets to
+                an unknown receiver omit it.
+            parts: The component messages. Required for a compound.
         """
         context = self._context
         codec = self._codec if context.is_compressing else self._plain_codec
@@ -65,7 +65,7 @@ class Sender:
         context.effects.append(SendDatagram(to, data))
 
     def send_piggybacked(self, to: Address, message: bytes) -> None:
-        """Send a message with as many broadcasts as fit behind it."""
+        """Send a message together with as many broadcasts as fit in the packet."""
         context = self._context
         if context.queue.count or (context.has_application and context.delegate.has_broadcasts()):
             budget = context.config.packet_bytes_max - HEADER_BYTES - self._codec.overhead
@@ -82,11 +82,11 @@ class Sender:
         return bool(parts)
 
     def has_news(self) -> bool:
-        """Whether any broadcast waits to be sent."""
+        """Return whether any broadcast is queued."""
         return self._context.queue.count > 0 or self._context.delegate.has_broadcasts()
 
     def fetch(self, budget: int) -> list[bytes]:
-        """The broadcasts for one datagram with `budget` bytes left."""
+        """Return the broadcasts that fit in `budget` bytes, membership messages first."""
         context = self._context
         parts = context.queue.fetch(PART_OVERHEAD_BYTES, budget, len(context.table.order))
         left = budget - sum(map(len, parts)) - PART_OVERHEAD_BYTES * len(parts)
@@ -96,7 +96,7 @@ class Sender:
         return parts
 
     def send_parts(self, to: Address, parts: list[bytes], entry: NodeEntry | None) -> None:
-        """Send these messages together, and no broadcasts besides."""
+        """Send the messages as a compound, without adding broadcasts."""
         while len(parts) > PARTS_MAX:  # only if the application has many tiny messages
             self.send_parts(to, parts[:PARTS_MAX], entry)
             parts = parts[PARTS_MAX:]

@@ -9,40 +9,40 @@ from swimnomad.protocol.swim.events import NodeView
 
 
 class Delegate(Protocol):
-    """Questions that need an answer while an input is handled.
+    """Synchronous hooks that the gossip layer calls while handling an input.
 
-    None may raise or call back into the node, which is in the middle of a change. Everything that
-    needs no answer (joins, leaves, user messages) is an event instead.
+    A hook must not raise or call back into the node, which is in the middle of an update.
+    Notifications that need no answer (joins, leaves, user messages) are events instead.
     """
 
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
-        """Application messages for a datagram with `limit` bytes left, each `overhead` longer.
+        """Return application messages that fit in `limit` bytes, at `overhead` extra bytes each.
 
-        Called for each datagram with room left, after the membership broadcasts.
+        Called for each packet that still has space after the membership broadcasts.
         """
         ...
 
     def has_broadcasts(self) -> bool:
-        """Whether any application message waits to be gossiped."""
+        """Return whether any application message is waiting to be gossiped."""
         ...
 
     def local_state(self, is_join: bool) -> bytes:
-        """The application part of an outgoing push/pull; may be empty."""
+        """Return the application state for an outgoing push/pull. May be empty."""
         ...
 
     def ack_payload(self) -> bytes:
-        """Payload for the ack of a direct UDP ping; empty for none."""
+        """Return the payload for the ack to a direct UDP ping. May be empty."""
         ...
 
     def refuse_alive(self, node: NodeView) -> str:
-        """Why this alive message must be ignored; empty to accept. Also called for this node."""
+        """Return a reason to ignore an alive message, or "". Also called for the local node."""
         ...
 
     def refuse_merge(self, nodes: Sequence[NodeView], states: Sequence[int]) -> str:
-        """Why a join exchange with these records must be refused; empty to accept.
+        """Return a reason to reject a join with these nodes, or "" to accept it.
 
-        Refusing one member later would not help: by then two pools would have mixed. So the whole
-        exchange is refused before anything of it is merged.
+        The whole exchange is rejected before anything is merged. Rejecting single members later
+        would not help, because the two pools would already have mixed.
 
         `states` are the wire states (0 alive, 1 suspect, 2 dead, 3 left), one for each node.
         """
@@ -50,28 +50,22 @@ class Delegate(Protocol):
 
 
 class NoDelegate:
-    """The delegate of a node without an application: nothing to say, everything accepted."""
+    """The default delegate, which sends nothing and accepts every node."""
 
     def broadcasts(self, overhead: int, limit: int, now: float) -> list[bytes]:
-        """Return nothing to gossip."""
         return []
 
     def has_broadcasts(self) -> bool:
-        """Have nothing to gossip."""
         return False
 
     def local_state(self, is_join: bool) -> bytes:
-        """Return an empty state."""
         return b""
 
     def ack_payload(self) -> bytes:
-        """Return no payload."""
         return b""
 
     def refuse_alive(self, node: NodeView) -> str:
-        """Accept every node."""
         return ""
 
     def refuse_merge(self, nodes: Sequence[NodeView], states: Sequence[int]) -> str:
-        """Accept every merge."""
         return ""

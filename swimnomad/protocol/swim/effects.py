@@ -1,7 +1,7 @@
-"""Effects: what a core asks its driver to do, in this order.
+"""Effects: the actions that a core asks its driver to perform, in order.
 
-They are values, so tests compare lists of them and journals record them. The driver needs no rule
-of the protocol to carry them out.
+Effects are plain values, so tests can compare them and journals can record them. A driver needs no
+knowledge of the protocol to execute them.
 """
 
 from __future__ import annotations
@@ -11,21 +11,21 @@ from swimnomad.protocol.swim.inputs import Timer
 
 
 class Event(Value, frozen=True):
-    """Base of everything a core announces to the layer above or to an observer."""
+    """Base class of the events that a core emits to the layer above and to observers."""
 
 
 class SendDatagram(Value, frozen=True, gc=False):
-    """Send `data` as one UDP datagram. A failure to send is a lost packet, nothing more."""
+    """Send `data` as one UDP packet. A send error is treated as packet loss."""
 
     to: Address
     data: bytes
 
 
 class OpenStream(Value, frozen=True):
-    """Connect to `to` by TCP and write `data`; then pass on what arrives, or `StreamFailed`.
+    """Open a TCP connection to `to` and write `data`. Errors are reported as `StreamFailed`.
 
-    Deadlines are the core's own: it sends `CloseStream` when it has waited enough, also while the
-    driver is still connecting.
+    The core enforces its own deadlines by emitting `CloseStream`, possibly while the driver is
+    still connecting.
     """
 
     stream: Stream
@@ -41,29 +41,29 @@ class WriteStream(Value, frozen=True):
 
 
 class CloseStream(Value, frozen=True):
-    """Close the stream once what was written is out; nothing more about it may come back."""
+    """Flush and close the stream. The driver must deliver no further inputs for it."""
 
     stream: Stream
 
 
 class SetTimer(Value, frozen=True, gc=False):
-    """Feed `TimerFired(timer)` at `at` (seconds, the node's clock). Replaces the same timer."""
+    """Deliver `TimerFired(timer)` at time `at` on the node's clock. Replaces an equal timer."""
 
     timer: Timer
     at: float
 
 
 class CancelTimer(Value, frozen=True, gc=False):
-    """Forget the timer; cancelling an unknown one is fine."""
+    """Cancel the timer. Cancelling an unknown timer has no effect."""
 
     timer: Timer
 
 
 class Emit(Value, frozen=True, gc=False):
-    """Announce an event."""
+    """Publish an event."""
 
     event: Event
 
 
 Effect = SendDatagram | OpenStream | WriteStream | CloseStream | SetTimer | CancelTimer | Emit
-"""Everything a core may ask for."""
+"""Union of all effects that a core can request."""

@@ -1,7 +1,7 @@
-"""Events that the gossip layer announces to the layer above and to observers.
+"""Events that the gossip layer emits to the layer above and to observers.
 
-They are effects as well, so journals contain them. A new kind of event would make recorded journals
-differ; information that no rule depends on is therefore a remark (`remarks`).
+Events are effects, so journals record them, and a new event type would change existing journals.
+Purely informational output is therefore a diagnostic instead; see `remarks`.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from swimnomad.protocol.swim.inputs import JoinTarget
 
 
 class NodeView(Event, frozen=True, gc=False):
-    """A member as the gossip layer saw it at the moment of an event; base of the node events.
+    """Snapshot of a member at the time of an event. Base class of the node events.
 
     `ip` is 4 or 16 bytes exactly as received, `versions` the six bytes PMin PMax PCur DMin DMax
     DCur, `meta` at most 512 bytes (empty if none).
@@ -27,11 +27,11 @@ class NodeView(Event, frozen=True, gc=False):
 
 
 class NodeJoined(NodeView, frozen=True):
-    """A member became alive that was unknown, dead or left before."""
+    """A previously unknown, dead or departed member became alive."""
 
 
 class NodeLeft(NodeView, frozen=True):
-    """A member became dead or left. `on_purpose` is true for left."""
+    """A member was declared dead, or left gracefully if `on_purpose` is true."""
 
     on_purpose: bool
 
@@ -41,17 +41,17 @@ class NodeUpdated(NodeView, frozen=True):
 
 
 class NodeSuspected(NodeView, frozen=True):
-    """A live member became suspect because of `accuser`. For observers: no rule depends on it."""
+    """`accuser` reported a live member as suspect. Informational only."""
 
     accuser: str
 
 
 class NodeRecovered(NodeView, frozen=True):
-    """A suspect member is alive again. For observers: no rule depends on it."""
+    """A suspect member is alive again. Informational only."""
 
 
 class SelfRefuted(Event, frozen=True):
-    """A claim about this node was wrong; it answered with `incarnation`."""
+    """The local node refuted a claim about itself by advancing to `incarnation`."""
 
     incarnation: int
     claim: str
@@ -59,14 +59,14 @@ class SelfRefuted(Event, frozen=True):
 
 
 class NameConflictSeen(Event, frozen=True):
-    """Two nodes claim one name. `existing` is what we hold, `other` what was refused."""
+    """Two nodes claim the same name. `existing` was kept and `other` was rejected."""
 
     existing: NodeView
     other: NodeView
 
 
 class UserMessageReceived(Event, frozen=True, gc=False):
-    """An opaque application message, whole, never empty. `by_stream` if it came over TCP."""
+    """A non-empty application message arrived, over TCP if `by_stream` is true."""
 
     payload: bytes
     source: Address
@@ -74,14 +74,14 @@ class UserMessageReceived(Event, frozen=True, gc=False):
 
 
 class UserStateReceived(Event, frozen=True):
-    """The application part of a push/pull that was accepted and merged; never empty."""
+    """A merged push/pull carried non-empty application state."""
 
     state: bytes
     is_join: bool
 
 
 class PingCompleted(Event, frozen=True, gc=False):
-    """A direct probe was acknowledged after `rtt` seconds; `payload` as the target sent it."""
+    """A direct probe was acknowledged after `rtt` seconds, with the target's `payload`."""
 
     node: str
     rtt: float
@@ -89,7 +89,7 @@ class PingCompleted(Event, frozen=True, gc=False):
 
 
 class JoinFinished(Event, frozen=True):
-    """All targets of a `Join` were tried: `joined` of them answered, the others failed and why."""
+    """A `Join` has tried all targets. `joined` counts the successes; `failures` lists the rest."""
 
     operation: Operation
     joined: int
@@ -97,30 +97,30 @@ class JoinFinished(Event, frozen=True):
 
 
 class LeaveFinished(Event, frozen=True):
-    """The node has left. `heard` is false if the broadcast was not out within the time allowed."""
+    """The node has left. `heard` is false if the broadcast timed out."""
 
     operation: Operation
     heard: bool
 
 
 class UpdateFinished(Event, frozen=True):
-    """New metadata is in effect. `heard` is false if its broadcast was not out in time."""
+    """New metadata is in effect. `heard` is false if the broadcast timed out."""
 
     operation: Operation
     heard: bool
 
 
 class ExchangeFailed(Event, frozen=True):
-    """A push/pull (periodic or answered) failed. Joins report their failures themselves."""
+    """A periodic or inbound push/pull failed. Join failures are reported by `JoinFinished`."""
 
     peer: Address
     reason: str
 
 
 class InputDropped(Event, frozen=True):
-    """Bytes from a peer were counted and thrown away: `reason` says what was wrong.
+    """Input from a peer was discarded for the given `reason`.
 
-    `kind` is one of a fixed, short list of words; the counter `dropped.<kind>` counts it.
+    `kind` is a short category name, counted as `dropped.<kind>`.
     """
 
     source: Address

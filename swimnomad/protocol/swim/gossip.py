@@ -1,12 +1,12 @@
-"""The gossip tick: broadcasts to a few random members.
+"""The gossip tick, which sends queued broadcasts to a few random members.
 
-Probes carry broadcasts as well, but reach one member each second. The tick spreads news several
-times faster, and costs nothing while there is none.
+Probes also carry broadcasts, but reach only one member per second. The gossip tick spreads news
+several times faster and costs nothing while the queue is empty.
 
-A late tick also shows that the node has too little processor time. Members then suspect it, which
-makes more messages to handle, and it falls further behind. Compression is the most expensive part
-of sending and only saves bytes, and every peer reads plain messages too. So a late node sends plain
-ones until it has caught up. memberlist has no such rule.
+A late tick is a sign of CPU starvation. Peers then suspect the node, which gives it more messages
+to handle, and it falls further behind. Compression is the most expensive part of sending, and every
+peer accepts uncompressed messages, so a late node stops compressing until it has caught up.
+memberlist has no such rule.
 
 Source: memberlist v0.5.1, state.go, gossip.
 """
@@ -21,8 +21,8 @@ from swimnomad.protocol.swim.ticker import Ticker
 from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.protocol.wire.messages import NodeState
 
-LATE_SHARE = 0.5
-"""A tick that comes later than this share of the interval is late."""
+LATE_FRACTION = 0.5
+"""Fraction of the gossip interval by which a tick must be delayed to count as late."""
 
 
 class Gossiper:
@@ -37,10 +37,10 @@ class Gossiper:
         self._sender = sender
         self._may_rest = False
         self.is_resting = False
-        """Whether no tick is armed, because there was nothing to send at the last one."""
+        """Whether ticks are suspended because the last one had nothing to send."""
 
     def start(self) -> None:
-        """Begin to tick, at a random phase so that nodes do not gossip in step."""
+        """Start ticking, at a random phase so that nodes do not gossip in lockstep."""
         context = self._context
         interval = context.config.gossip_interval
         if interval > 0 and context.config.gossip_nodes > 0:
@@ -48,7 +48,7 @@ class Gossiper:
             context.set_timer(GossipTick(), self._ticker.due)
 
     def on_tick(self) -> None:
-        """Gossip to some members; each gets its own share of the queue."""
+        """Gossip to a few random members, with a separate fetch from the queue for each."""
         context = self._context
         is_late = self._check_lateness(context.now - self._ticker.due)
         due = self._ticker.advance(context.now)
@@ -59,30 +59,30 @@ class Gossiper:
             return
         context.set_timer(GossipTick(), due)
         if not has_news:
-            return  # No draws: then it does not matter how many empty ticks there were.
+            return  # Consume no randomness, so skipping idle ticks cannot change the run.
         count = context.config.gossip_nodes
         for entry in select_random(context.table, count, self._gets_gossip, context.rng):
             if not self._sender.gossip(entry):
                 break
 
     def let_rest(self, allowed: bool) -> None:
-        """Allow or forbid the node to skip ticks with nothing to send."""
+        """Enable or disable skipping of ticks that have nothing to send."""
         self._may_rest = allowed
         if self.is_resting and not allowed:
             self.wake()
 
     def stop(self) -> None:
-        """Tick no more."""
+        """Prevent a suspended tick from being rearmed."""
         self.is_resting = False
 
     def wake(self) -> None:
-        """Arm the tick again. Call only while resting."""
+        """Rearm the gossip tick. Call only while ticks are suspended."""
         self.is_resting = False
         self._context.set_timer(GossipTick(), self._ticker.catch_up(self._context.now))
 
     def _check_lateness(self, lateness: float) -> bool:
         config = self._context.config
-        is_late = lateness > LATE_SHARE * config.gossip_interval
+        is_late = lateness > LATE_FRACTION * config.gossip_interval
         self._context.is_compressing = config.compression and (
             config.compress_when_late or not is_late
         )

@@ -1,6 +1,6 @@
-"""Inputs of a core: facts in the past tense, commands in the imperative.
+"""Inputs to a core. Facts are named in the past tense, commands in the imperative.
 
-Each is a value, so a journal of `(now, input)` replays a node.
+Inputs are plain values, so a journal of `(now, input)` pairs can replay a node.
 """
 
 from __future__ import annotations
@@ -11,14 +11,14 @@ from swimnomad.base.names import Address, Operation, Stream, Value
 
 
 class Timer(Value, frozen=True, gc=False):
-    """Base of timer keys. A core's timers are values; setting one again replaces it."""
+    """Base class of timer keys. Setting a timer replaces any timer with an equal key."""
 
 
 class Start(Value, frozen=True):
-    """The node's sockets are bound; must be the first input, and comes once.
+    """Start the node once its sockets are bound. Must be sent exactly once, as the first input.
 
-    `advertise` is the address the others shall use, its port never 0. `incarnation` is 1 for a
-    fresh node.
+    `advertise` is the address that peers should use, with a non-zero port. `incarnation` is 1 for
+    a new node.
     """
 
     advertise: Address
@@ -26,7 +26,7 @@ class Start(Value, frozen=True):
 
 
 class KnownNode(Value, frozen=True):
-    """A member as a claim that it is alive would describe it; fields as in `NodeView`."""
+    """A member as described by an alive message. The fields match `NodeView`."""
 
     name: str
     ip: bytes
@@ -37,31 +37,31 @@ class KnownNode(Value, frozen=True):
 
 
 class Roster(Value, frozen=True, eq=False):
-    """The members of a pool. Compared by identity: its nodes share one, and what follows from it.
+    """The members of a pool, with unique names.
 
-    No name stands in it twice.
+    Compared by identity, so that nodes sharing a roster also share the data cached for it.
     """
 
     nodes: tuple[KnownNode, ...]
 
 
 class Converge(Value, frozen=True):
-    """Begin in the middle: be a member that has long known everybody in `roster` as alive.
+    """Start in a converged state, with every member of `roster` already known to be alive.
 
-    Comes right after `Start`, with a roster that holds this node too. Nothing is announced or
-    left to gossip, and the periodic exchanges are spread over their whole interval, as after a
-    long time. No protocol has this: a simulation begins so without a storm of joins.
+    Must directly follow `Start`, and the roster must include the local node. No events or
+    broadcasts result, and push/pulls are spread over their whole interval, as in a long-running
+    cluster. This is not part of the protocol: it lets a simulation skip the initial join storm.
     """
 
     roster: Roster
 
 
 class LetTicksRest(Value, frozen=True):
-    """The driver delivers timers on time from now on, so gossip ticks may rest (or no more).
+    """Allow or forbid skipping idle gossip ticks. Requires a driver whose timers are never late.
 
-    A node with nothing to gossip then sleeps through its ticks; once there is something it is
-    awake for the very tick that it would have had anyway. It does the same as one that never
-    rests, so a simulation may allow it: virtual time is never late, unless a fault makes it so.
+    A node with nothing to gossip suspends its ticks and later resumes on the original schedule, so
+    its behaviour is unchanged. The simulator enables this, because virtual timers are only late
+    during a fault.
     """
 
     allowed: bool
@@ -90,15 +90,15 @@ class StreamReceived(Value, frozen=True):
 
 
 class StreamEnded(Value, frozen=True):
-    """The peer will send no more on this stream. We may still write."""
+    """The peer closed its side of the stream. Writing is still possible."""
 
     stream: Stream
 
 
 class StreamFailed(Value, frozen=True):
-    """A stream could not be opened, or broke: `reason` is text for people, as the system gave it.
+    """A stream could not be opened or was broken. `reason` is the system's error message.
 
-    The stream is gone; the driver needs no `CloseStream` for it.
+    The stream is already closed, so no `CloseStream` follows.
     """
 
     stream: Stream
@@ -106,12 +106,12 @@ class StreamFailed(Value, frozen=True):
 
 
 class DeferrableTimer(Timer, frozen=True):
-    """A timer for work that no peer waits for. A busy driver does everything else first."""
+    """A timer for low-priority work, which a busy driver may run after everything else."""
 
 
 @final
 class TimerFired(Value, frozen=True, gc=False):
-    """A deadline set by `SetTimer` has come. May be late; never early, twice or lost."""
+    """A timer set by `SetTimer` expired. Delivered exactly once, possibly late but never early."""
 
     timer: Timer
 
@@ -133,20 +133,20 @@ class Join(Value, frozen=True):
 
 
 class Leave(Value, frozen=True):
-    """Leave the pool on purpose; `LeaveFinished` reports when the others had time to hear it."""
+    """Leave the pool gracefully. `LeaveFinished` follows once the leave has been broadcast."""
 
     operation: Operation
 
 
 class UpdateMeta(Value, frozen=True):
-    """Replace the node's metadata (at most 512 bytes) and tell the others; `UpdateFinished`."""
+    """Replace and broadcast the node's metadata (at most 512 bytes). Emits `UpdateFinished`."""
 
     operation: Operation
     meta: bytes
 
 
 class SendUserMessage(Value, frozen=True):
-    """Send an application message to one node as one datagram of its own, without piggyback.
+    """Send an application message to one node in its own UDP packet, without piggybacking.
 
     `node` is the receiver's name if known, else empty.
     """
@@ -157,7 +157,7 @@ class SendUserMessage(Value, frozen=True):
 
 
 class Shutdown(Value, frozen=True):
-    """Stop at once without telling the others: close every stream, cancel every timer."""
+    """Stop immediately without notifying peers. Closes all streams and cancels all timers."""
 
 
 SwimInput = (
@@ -176,4 +176,4 @@ SwimInput = (
     | SendUserMessage
     | Shutdown
 )
-"""Everything `SwimNode.handle` takes."""
+"""Union of all inputs that `SwimNode.handle` accepts."""

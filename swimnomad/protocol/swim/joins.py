@@ -1,7 +1,7 @@
-"""Joins: push/pulls with a list of addresses, one after the other.
+"""Joining a pool through sequential push/pulls with a list of addresses.
 
-Every target is tried, also after a success: each of them may be in another part of a pool that was
-split, and one exchange with each part makes it one pool again.
+Every target is tried, even after one succeeds. The targets may be in different parts of a split
+pool, and one exchange with each part reunites it.
 
 Source: memberlist v0.5.1, memberlist.go, Join.
 """
@@ -17,7 +17,7 @@ SHUT_DOWN = "this node is shut down"
 
 
 class Joins:
-    """The joins under way."""
+    """Runs join operations."""
 
     def __init__(self, context: SwimContext, exchanger: Exchanger) -> None:
         self._context = context
@@ -25,9 +25,9 @@ class Joins:
 
     def start(self, join: Join) -> None:
         """Try the targets of a join in order; `JoinFinished` reports the outcome."""
-        self._go_on(join, 0, [])
+        self._try_next(join, 0, [])
 
-    def _go_on(self, join: Join, place: int, failures: list[tuple[JoinTarget, str]]) -> None:
+    def _try_next(self, join: Join, place: int, failures: list[tuple[JoinTarget, str]]) -> None:
         if self._context.is_stopped:
             failures += [(target, SHUT_DOWN) for target in join.targets[place:]]
             place = len(join.targets)
@@ -40,6 +40,6 @@ class Joins:
         def on_done(problem: str) -> None:
             if problem:
                 failures.append((target, problem))
-            self._go_on(join, place + 1, failures)
+            self._try_next(join, place + 1, failures)
 
         self._exchanger.exchange(target.address, True, on_done)

@@ -1,18 +1,18 @@
-"""The member table, and `judge`, which decides whether a claim wins.
+"""The member table, and `judge`, which decides whether a claim overrides it.
 
-A claim (alive, suspect, dead) is about one node *as of an incarnation*, a number that only that
-node raises. Within an incarnation a member only worsens:
+A claim (alive, suspect or dead) refers to a specific *incarnation* of a node, a counter that only
+that node increments. Within one incarnation, a member's state can only get worse:
 
     alive ──suspect──▶ suspect ──dead──▶ dead      (dead of itself: left)
       └────────────────dead─────────────▲
 
-and only a higher incarnation, which the accused itself made, brings it back. Gossip delivers claims
-late, twice and in any order. With this rule nodes that have heard the same claims agree whatever
-the order was. Without it, an old alive message that is still on its way would revive a dead member
-in some tables, and those would infect the others again.
+Only a higher incarnation, issued by the member itself, makes it alive again. Gossip delivers claims
+late, duplicated and out of order. With this rule, nodes that have received the same claims agree
+regardless of the order. Without it, a delayed alive message would revive a dead member in some
+tables, which would then reinfect the rest.
 
-The deadline of a suspicion can race with a refutation that is on its way. It carries the
-incarnation that it was armed for, and does nothing once a higher one is known.
+A suspicion timer can race with a refutation in flight. The timer therefore carries the incarnation
+it was set for, and does nothing once a higher one is known.
 
 With `compat = "safe"` a claim that is not newer never revives a member. memberlist lets an alive
 message from a new address do so if the name may be reclaimed. See `docs/explanation/safe-rules.md`.
@@ -45,7 +45,7 @@ PROTOCOL_CRC: Final = 5
 
 
 class NodeEntry:
-    """What we hold about one node. Only the room `swim` writes to it.
+    """The local record of one node. Only the `swim` package modifies it.
 
     `ip` is 4 or 16 bytes exactly as received and is never normalised; `versions` is PMin PMax
     PCur DMin DMax DCur; `state_change` is the node's clock (seconds) at the last change of state.
@@ -87,7 +87,7 @@ class NodeEntry:
         self.address = address_at(ip, port)
 
     def record(self, *, is_own: bool = False) -> NodeRecord:
-        """The entry in a push/pull; an empty `meta` is nil in those about others."""
+        """Return the entry as a push/pull record. For peers, empty metadata is encoded as nil."""
         return NodeRecord(
             self.name,
             self.incarnation,
@@ -99,45 +99,44 @@ class NodeEntry:
         )
 
     def move(self, ip: bytes, port: int) -> None:
-        """Change the address."""
+        """Update the node's address."""
         if ip != self.ip or port != self.port:
             self.ip = ip
             self.port = port
             self.address = address_at(ip, port)
 
     def __repr__(self) -> str:
-        """For failing tests."""
         return f"<{self.name} {self.state.name} {self.incarnation} at {self.address}>"
 
     @property
     def is_live(self) -> bool:
-        """Alive or suspect: a member, as applications count."""
+        """Whether the node is alive or suspect. Applications count both as members."""
         return self.state <= _SUSPECT
 
     @property
     def protocol_max(self) -> int:
-        """The newest gossip protocol the node understands: what features it may be offered."""
+        """The highest protocol version the node supports, which determines the usable features."""
         return self.versions[1]
 
 
 class TableRecords(NamedTuple):
-    """Every entry of a table as a push/pull has it, sorted by name."""
+    """All entries of a member table as push/pull records, sorted by name."""
 
     nodes: tuple[NodeRecord, ...]
     not_alive: tuple[NodeRecord, ...]
-    """The only ones that can have an effect on a table that says the same."""
+    """Records of non-alive nodes, the only ones that can affect an identical table."""
     has_conflict: bool
-    """Whether some nodes have versions that others do not understand."""
+    """Whether the nodes have incompatible protocol versions."""
 
 
 class MemberTable:
-    """Every known node, this one included, in random order.
+    """All known nodes, including the local one, in random order.
 
-    Each node probes along its own order. If all had the same one, a pool would probe the same
-    member at the same time and leave the others unwatched.
+    Each node probes in its own table order. With a common order, all nodes would probe the same
+    member at once and leave the rest unmonitored.
 
-    Tables that were filled from one roster share its entries, and each copies an entry when it
-    changes it (`edit`). Only the order takes memory for every pair of nodes, 8 bytes.
+    Tables filled from the same roster share its entries and copy them on write (`edit`). Only the
+    order needs memory per pair of nodes: 8 bytes.
     """
 
     __slots__ = ("_by_name", "_rng", "_shared", "get", "live_count", "order", "records")
@@ -145,38 +144,35 @@ class MemberTable:
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
         self.order: list[NodeEntry] = []
-        """The entries in table order, only to be read."""
+        """The entries in probe order. Read-only."""
         self._by_name: MutableMapping[str, NodeEntry] = {}
         self._shared: Mapping[str, NodeEntry] = {}
         self.get: Callable[[str], NodeEntry | None] = self._by_name.get
-        """The entry of a name, only to be read."""
+        """Look up an entry by name. Call `edit` before modifying the result."""
         self.live_count = 0
         self.records: TableRecords | None = None
-        """The table as push/pulls have it; None if it has changed since it was written down."""
+        """Cached push/pull records, or None if the table has changed since they were built."""
 
     def __len__(self) -> int:
-        """Number of entries in any state: memberlist's estimate of the cluster size."""
+        """Return the number of entries in any state, memberlist's estimate of the cluster size."""
         return len(self.order)
 
     def __iter__(self) -> Iterator[NodeEntry]:
-        """Iterate in table order."""
         return iter(self.order)
 
     def __getitem__(self, index: int) -> NodeEntry:
-        """The entry at a place of the table order."""
         return self.order[index]
 
     def __contains__(self, name: object) -> bool:
-        """Whether a node of this name is known."""
         return name in self._by_name
 
     def changed_names(self) -> list[str]:
-        """Names whose entries are not the roster's any more; without a roster, all."""
+        """Return the names of entries that differ from the roster, or all if there is none."""
         by_name = self._by_name
         return by_name.changed_keys() if isinstance(by_name, Overlay) else list(by_name)
 
     def edit(self, entry: NodeEntry) -> NodeEntry:
-        """The entry to change in place of `entry`: itself, or a copy if other tables share it."""
+        """Return a writable version of `entry`, copying it if other tables share it."""
         self.records = None
         if self._shared.get(entry.name) is not entry:
             return entry
@@ -185,7 +181,7 @@ class MemberTable:
         return own
 
     def insert(self, entry: NodeEntry) -> None:
-        """Add a new entry at a random place, so that probe rounds differ from node to node."""
+        """Insert an entry at a random position, so that each node has its own probe order."""
         assert entry.name not in self._by_name
         self.records = None
         self._by_name[entry.name] = entry
@@ -196,7 +192,7 @@ class MemberTable:
         self.live_count += entry.state <= _SUSPECT
 
     def fill(self, entries: Mapping[str, NodeEntry]) -> None:
-        """Share `entries`, all live, with other tables; this node's own entry stays."""
+        """Fill the table with shared live entries, keeping the local node's own entry."""
         (own,) = self.order
         self._shared = entries
         self._by_name = Overlay(entries)
@@ -208,23 +204,21 @@ class MemberTable:
         self.records = None
 
     def set_state(self, entry: NodeEntry, state: NodeState, now: float) -> None:
-        """Move an entry to another state."""
+        """Change an entry's state and update the live count."""
         self.live_count += (state <= _SUSPECT) - (entry.state <= _SUSPECT)
         entry = self.edit(entry)
         entry.state = state
         entry.state_change = now
 
     def compact(self, now: float, keep: float) -> int:
-        """Forget entries dead or left for longer than `keep` seconds, shuffle the others.
-
-        They must stay for a while: a late alive message about a forgotten member would look like a
-        new member.
+        """Remove entries that have been dead or left for over `keep` seconds; shuffle the rest.
 
         Returns:
-            How many were forgotten.
+            The number of entries removed.
         """
         kept: list[NodeEntry] = []
         for entry in self.order:
+            # Keep recent tombstones: without one, a delayed alive would look like a new member.
             if entry.state <= _SUSPECT or now - entry.state_change <= keep:
                 kept.append(entry)
             else:
@@ -245,50 +239,48 @@ def _alive_entry(node: KnownNode | NodeEntry, since: float) -> NodeEntry:
 
 @lru_cache(maxsize=4)
 def entries_of(roster: Roster, now: float) -> Mapping[str, NodeEntry]:
-    """Entries by name for the members of a roster, alive since `now`: shared by their tables.
+    """Return shareable entries by name for the roster's members, all alive since `now`.
 
     Raises:
-        UsageError: If a name stands in it twice.
+        UsageError: If the roster contains a duplicate name.
     """
     entries = {node.name: _alive_entry(node, now) for node in roster.nodes}
     if len(entries) != len(roster.nodes):
-        raise UsageError("a roster names each node once")
+        raise UsageError("the roster contains a duplicate node name")
     return entries
 
 
-class ClaimVerdict(enum.Enum):
-    """What to do with a claim."""
+class ClaimDecision(enum.Enum):
+    """The action to take in response to a claim."""
 
     STALE = "stale"
-    """Nothing: we know as much or more."""
+    """Ignore the claim: the table has the same or newer information."""
     UNKNOWN = "unknown"
-    """Nothing: it accuses an unknown node. Only alive messages have the address and metadata that
-    an entry needs."""
+    """Ignore the claim: the node is unknown, and only an alive message can create an entry."""
     ADD = "add"
-    """A node we did not know is alive."""
+    """Add a previously unknown node as alive."""
     PLACEHOLDER = "placeholder"
     """Remember the name as dead, as memberlist does for incarnation 0 (compat `upstream`)."""
     ACCEPT = "accept"
-    """It changes our entry."""
+    """Update the entry from the claim."""
     CONFIRM = "confirm"
-    """One more accuser of a node that is suspect already."""
+    """Count the claim as a confirmation of an existing suspicion."""
     REFUTE = "refute"
-    """It is about us and wrong."""
+    """Refute a false claim about the local node."""
     CONFLICT = "conflict"
-    """Another address claims a name that is taken."""
+    """Report a conflict: the name is already in use at another address."""
     REMIND = "remind"
-    """Not newer, about a member that is suspect, dead or left here: tell the sender, so that the
-    member can refute."""
+    """Send our view to a member whose alive claim is too old to revive it, so it can refute."""
 
 
-# Nearly all verdicts are these, and a member of an enumeration is slow to look up.
-STALE: Final = ClaimVerdict.STALE
-ADD: Final = ClaimVerdict.ADD
-REFUTE: Final = ClaimVerdict.REFUTE
+# Module-level aliases for the most common results, because enum attribute lookup is slow.
+STALE: Final = ClaimDecision.STALE
+ADD: Final = ClaimDecision.ADD
+REFUTE: Final = ClaimDecision.REFUTE
 
 
 class Rules:
-    """What `judge` needs to know about this node."""
+    """The local settings and state that `judge` depends on."""
 
     __slots__ = ("dead_node_reclaim_time", "has_left", "is_safe", "own_name")
 
@@ -302,58 +294,60 @@ class Rules:
 Claim = Alive | Suspect | Dead
 
 
-def judge(entry: NodeEntry | None, claim: Claim, rules: Rules, now: float) -> ClaimVerdict:
-    """Decide whether a claim wins against what we hold about its node.
+def judge(entry: NodeEntry | None, claim: Claim, rules: Rules, now: float) -> ClaimDecision:
+    """Decide how a claim affects the entry of the node it refers to.
 
-    Changes nothing. Network lists, hooks and version checks are the caller's: they can only turn
-    a winning claim away.
+    This function has no side effects. The caller applies allowlists, hooks and version checks,
+    which can only reject a claim that would otherwise win.
     """
     if isinstance(claim, Alive):
         return judge_alive(entry, claim, rules, now)
     if entry is None:
-        return ClaimVerdict.UNKNOWN
+        return ClaimDecision.UNKNOWN
+    # Suspect and dead win at an equal incarnation, whereas alive needs a higher one. That is
+    # why a refutation has to increment the incarnation.
     if claim.incarnation < entry.incarnation:
         return STALE
     if isinstance(claim, Suspect):
         if entry.suspicion is not None:
-            return ClaimVerdict.CONFIRM
+            return ClaimDecision.CONFIRM
         if entry.state is not _ALIVE:
             return STALE
-        return ClaimVerdict.REFUTE if claim.node == rules.own_name else ClaimVerdict.ACCEPT
+        return ClaimDecision.REFUTE if claim.node == rules.own_name else ClaimDecision.ACCEPT
     # Dead never becomes left, or left dead, without an alive in between: the first claim stays.
     if not entry.is_live:
         return STALE
     if claim.node == rules.own_name and not rules.has_left:
-        return ClaimVerdict.REFUTE
-    return ClaimVerdict.ACCEPT
+        return ClaimDecision.REFUTE
+    return ClaimDecision.ACCEPT
 
 
-def judge_alive(entry: NodeEntry | None, claim: Alive, rules: Rules, now: float) -> ClaimVerdict:
-    """`judge` for an alive message."""
+def judge_alive(entry: NodeEntry | None, claim: Alive, rules: Rules, now: float) -> ClaimDecision:
+    """Decide how an alive message affects the entry of the node it refers to."""
     if entry is None:
         if claim.incarnation > 0:
             return ADD
-        return STALE if rules.is_safe else ClaimVerdict.PLACEHOLDER
+        return STALE if rules.is_safe else ClaimDecision.PLACEHOLDER
     is_self = claim.node == rules.own_name
     if is_self and rules.has_left:
         return STALE
     has_moved = claim.ip != entry.ip or claim.port != entry.port
     if has_moved and not _is_reclaimable(entry, rules, now):
-        return ClaimVerdict.CONFLICT
+        return ClaimDecision.CONFLICT
     if is_self:
         return _judge_own_alive(entry, claim)
     if claim.incarnation > entry.incarnation or (has_moved and not rules.is_safe):
-        return ClaimVerdict.ACCEPT
+        return ClaimDecision.ACCEPT
     if entry.state is not _ALIVE and rules.is_safe:
-        return ClaimVerdict.REMIND
+        return ClaimDecision.REMIND
     return STALE
 
 
-def _judge_own_alive(entry: NodeEntry, claim: Alive) -> ClaimVerdict:
-    """An alive about ourselves from others: our own one that came back, or one of another life.
+def _judge_own_alive(entry: NodeEntry, claim: Alive) -> ClaimDecision:
+    """Judge an incoming alive message about the local node.
 
-    The second kind comes from a process that had our name before, or has it now. It must be
-    refuted, or others would go on with its metadata and address.
+    It is either an echo of our own broadcast or comes from another process with our name. The
+    latter must be refuted, or peers would keep using that process's metadata and address.
     """
     if claim.incarnation < entry.incarnation:
         return STALE
@@ -362,11 +356,11 @@ def _judge_own_alive(entry: NodeEntry, claim: Alive) -> ClaimVerdict:
         and (claim.meta or b"") == entry.meta
         and claim.versions == entry.versions
     )
-    return STALE if is_echo else ClaimVerdict.REFUTE
+    return STALE if is_echo else ClaimDecision.REFUTE
 
 
 def _is_reclaimable(entry: NodeEntry, rules: Rules, now: float) -> bool:
-    """Whether a name may be taken by another address: it left, or is dead long enough."""
+    """Return whether another address may take over the name of a departed or long-dead node."""
     if entry.state is NodeState.LEFT:
         return True
     reclaim = rules.dead_node_reclaim_time

@@ -1,7 +1,7 @@
-"""Applies claims to the member table: what a verdict changes, announces and passes on.
+"""Applies claims to the member table, emits the resulting events and queues broadcasts.
 
-`members.judge` decides, this file acts. Only claims that were news here are queued as broadcasts.
-That ends an infection once everybody has the news.
+`members.judge` decides and this module acts. A claim is rebroadcast only if it was new to this
+node, so gossip dies out once all nodes have it.
 
 Source: memberlist v0.5.1, state.go, aliveNode, suspectNode, deadNode, refute.
 """
@@ -30,7 +30,7 @@ from swimnomad.protocol.swim.members import (
     ADD,
     REFUTE,
     STALE,
-    ClaimVerdict,
+    ClaimDecision,
     NodeEntry,
     judge,
     judge_alive,
@@ -51,7 +51,7 @@ _View = TypeVar("_View", bound=NodeView)
 
 
 def view_of(entry: NodeEntry, cls: type[_View], **more: object) -> _View:
-    """What an event says about an entry."""
+    """Return an event of type `cls` that describes the entry."""
     return cls(
         entry.name,
         entry.ip,
@@ -64,7 +64,7 @@ def view_of(entry: NodeEntry, cls: type[_View], **more: object) -> _View:
 
 
 class Membership:
-    """Applies claims to the table and refutes those about ourselves."""
+    """Applies claims to the member table and refutes false claims about the local node."""
 
     __slots__ = ("_context", "_sender")
 
@@ -75,9 +75,9 @@ class Membership:
     # --- alive ------------------------------------------------------------------------------------
 
     def announce(self, incarnation: int, meta: bytes, notify: object = None) -> None:
-        """Claim to be alive with this incarnation and metadata, and tell the others.
+        """Broadcast that the local node is alive, with the given incarnation and metadata.
 
-        Unlike claims of others it is not judged: a node has the last word about itself.
+        This bypasses `judge`, because a node is the authority on its own state.
         """
         own = self._context.table.edit(self._context.own)
         own.incarnation = incarnation
@@ -86,49 +86,49 @@ class Membership:
         self._broadcast_own_alive(notify)
 
     def apply_alive(self, claim: Alive, source: Address) -> None:
-        """Apply an alive that came in a datagram or a push/pull from `source`."""
+        """Apply an alive message received from `source` in a packet or push/pull."""
         context = self._context
         if not claim.port or context.protocol < 2:
             claim = replace(claim, port=context.port_of(claim.port))
         entry = context.table.get(claim.node)
-        verdict = judge_alive(entry, claim, context.rules, context.now)
-        if verdict is STALE:
+        decision = judge_alive(entry, claim, context.rules, context.now)
+        if decision is STALE:
             return
-        if verdict is REFUTE and len(claim.versions or b"") < 3:
-            # We cannot use it, but others store it as ours and then refuse every push/pull. Only a
-            # higher incarnation replaces it there.
+        if decision is REFUTE and len(claim.versions or b"") < 3:
+            # Peers would store this truncated version vector as ours and then reject every
+            # push/pull. Only a higher incarnation replaces it.
             self._refute(claim.incarnation, "alive", claim.node, source)
             return
         if self._is_refused(claim, entry, source):
             return
-        if verdict is ADD:
+        if decision is ADD:
             entry = self._add(claim, claim.meta or b"", claim.incarnation, _ALIVE, context.now)
             self._pass_on(claim)
             context.emit(view_of(entry, NodeJoined))
             return
-        match verdict:
-            case ClaimVerdict.PLACEHOLDER:
+        match decision:
+            case ClaimDecision.PLACEHOLDER:
                 self._add(claim, b"", 0, _DEAD, _NEVER)
-            case ClaimVerdict.ACCEPT:
+            case ClaimDecision.ACCEPT:
                 assert entry is not None
                 self._accept_alive(entry, claim)
-            case ClaimVerdict.REFUTE:
+            case ClaimDecision.REFUTE:
                 self._refute(claim.incarnation, "alive", claim.node, source)
-            case ClaimVerdict.CONFLICT:
+            case ClaimDecision.CONFLICT:
                 assert entry is not None
                 context.count("conflicts")
                 existing = view_of(entry, NodeView)
                 context.emit(NameConflictSeen(existing, _view_of_claim(claim)))
             case _:
-                assert verdict is ClaimVerdict.REMIND
+                assert decision is ClaimDecision.REMIND
                 assert entry is not None
                 self._remind(claim, entry)
 
     def _is_refused(self, claim: Alive, entry: NodeEntry | None, source: Address) -> bool:
-        """Whether a claim that would have an effect must not have it; says why."""
+        """Return whether a winning claim must be rejected, and report the drop if so."""
         context = self._context
         kind = "alive"
-        problem = _find_fault(claim, context.config.name_bytes_max)
+        problem = _validate_alive(claim, context.config.name_bytes_max)
         if not problem and not context.allowed.allow_ip(claim.ip or b""):
             kind, problem = "network", "an address in no allowed network"
         if not problem and entry is None and len(context.table.order) >= context.config.nodes_max:
@@ -142,7 +142,7 @@ class Membership:
     def _add(
         self, claim: Alive, meta: bytes, incarnation: int, state: NodeState, since: float
     ) -> NodeEntry:
-        """A new entry with the name, address and versions of a claim."""
+        """Insert and return an entry with the claim's name, address and versions."""
         assert claim.ip is not None
         assert claim.versions is not None
         versions = claim.versions[:VERSIONS_BYTES]
@@ -177,16 +177,16 @@ class Membership:
             context.emit(view_of(entry, NodeUpdated))
 
     def _pass_on(self, claim: Alive) -> None:
-        # A received empty meta goes on as nil, as the reference passes it on; the rest as it came.
+        # Like memberlist, relay empty metadata as nil and everything else unchanged.
         relayed = replace(claim, meta=None) if claim.meta == b"" else claim
         self._context.queue.queue(encode(relayed), name=claim.node)
         self._context.count("msg.alive")
 
     def _remind(self, claim: Alive, entry: NodeEntry) -> None:
-        """Send our view to the member that an outdated alive is about, so that it can refute.
+        """Send our view of a member to that member, so that it can refute it.
 
-        A restarted node begins at incarnation 1 while the pool remembers a higher one. Its claims
-        lose everywhere, and it would not learn why before the next push/pull.
+        A restarted node starts at incarnation 1 while the pool remembers a higher one. Its alive
+        messages are ignored everywhere, and it would not find out until the next push/pull.
         """
         if not self._context.can_remind:
             return
@@ -208,22 +208,22 @@ class Membership:
         """Apply a suspicion from a datagram, a push/pull, or our own failed probe."""
         context = self._context
         entry = context.table.get(claim.node)
-        verdict = judge(entry, claim, context.rules, context.now)
-        if verdict is STALE or verdict is ClaimVerdict.UNKNOWN:
+        decision = judge(entry, claim, context.rules, context.now)
+        if decision is STALE or decision is ClaimDecision.UNKNOWN:
             return
         assert entry is not None
-        match verdict:
-            case ClaimVerdict.CONFIRM:
+        match decision:
+            case ClaimDecision.CONFIRM:
                 self._confirm(entry, claim)
-            case ClaimVerdict.REFUTE:
+            case ClaimDecision.REFUTE:
                 self._refute(claim.incarnation, "suspect", claim.accuser, source)
             case _:
-                assert verdict is ClaimVerdict.ACCEPT
+                assert decision is ClaimDecision.ACCEPT
                 self._suspect(entry, claim)
 
     def _accuser_of(self, claim: Suspect) -> str | None:
-        # No node suspects itself. A suspicion signed so comes from a push/pull, whose records do
-        # not say who the accuser was.
+        # A node never suspects itself. Such a claim comes from a push/pull, whose records do not
+        # name the accuser, so it must not count as an independent confirmation.
         is_hearsay = claim.accuser == claim.node and self._context.rules.is_safe
         return None if is_hearsay else claim.accuser
 
@@ -246,7 +246,7 @@ class Membership:
         assert suspicion is not None
         if not suspicion.confirm(self._accuser_of(claim)):
             return
-        # Passed on once for each new accuser: the others count accusers as well.
+        # Rebroadcast once per new accuser, because peers count confirmations too.
         context.queue.queue(encode(claim), name=claim.node)
         if suspicion.deadline > context.now:
             timer = SuspicionTimeout(entry.name, entry.incarnation)
@@ -284,15 +284,16 @@ class Membership:
     # --- dead -------------------------------------------------------------------------------------
 
     def apply_dead(self, claim: Dead, source: Address, notify: object = None) -> None:
-        """Apply a death or departure; our own departure carries the token of its operation."""
+        """Apply a dead message. For a local leave, `notify` is the operation's token."""
         context = self._context
         entry = context.table.get(claim.node)
-        verdict = judge(entry, claim, context.rules, context.now)
-        if verdict is ClaimVerdict.REFUTE:
+        decision = judge(entry, claim, context.rules, context.now)
+        if decision is ClaimDecision.REFUTE:
             self._refute(claim.incarnation, "dead", claim.accuser, source)
-        if verdict is not ClaimVerdict.ACCEPT:
+        if decision is not ClaimDecision.ACCEPT:
             return
         assert entry is not None
+        # A graceful leave is encoded as a dead message that the node sent about itself.
         has_left = claim.accuser == claim.node
         self._end_suspicion(entry, "left" if has_left else "failed")
         context.queue.queue(encode(claim), name=claim.node, notify=notify)
@@ -306,22 +307,20 @@ class Membership:
     # --- ourselves --------------------------------------------------------------------------------
 
     def _refute(self, accused: int, claim: str, accuser: str, source: Address) -> None:
-        """Answer a wrong claim about ourselves with a higher incarnation.
-
-        Higher than the claim, not only than our own: a restarted node meets claims about its former
-        life. It costs a point of health, since a node that answers in time is rarely accused.
-        """
+        """Refute a false claim about the local node by broadcasting a higher incarnation."""
         context = self._context
         own = context.own
+        # Exceed the claim too: a restarted node hears incarnations from its previous run.
         incarnation = max(own.incarnation, accused) + 1
         if incarnation > INCARNATION_MAX:
             if context.rules.is_safe:
-                # There is no higher number, and falling back to 0 would silence us for ever.
+                # Wrapping around to 0 would make peers ignore this node forever.
                 reason = f"{claim} of ourselves by {accuser!r} with the highest incarnation"
                 context.drop(source, "incarnation", reason)
                 return
             incarnation &= INCARNATION_MAX
         context.table.edit(own).incarnation = incarnation
+        # A responsive node is rarely accused, so an accusation counts against local health.
         context.apply_health(1)
         context.count(f"msg.{claim}.refuted")
         self._broadcast_own_alive(None)
@@ -344,11 +343,11 @@ def _view_of_claim(claim: Alive) -> NodeView:
     )
 
 
-def _find_fault(claim: Alive, name_bytes_max: int) -> str:
-    """What makes an alive unusable; empty if nothing does.
+def _validate_alive(claim: Alive, name_bytes_max: int) -> str:
+    """Return why an alive message is invalid, or "" if it is valid.
 
-    A vector that is short or zero must never be stored: one such node makes every version check
-    in the pool fail, and with it every push/pull.
+    A truncated or zero version vector must never be stored. One such entry fails every version
+    check in the pool, and therefore every push/pull.
     """
     versions = claim.versions or b""
     if len(versions) < VERSIONS_BYTES:

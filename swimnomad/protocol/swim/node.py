@@ -1,14 +1,14 @@
-"""The gossip node: passes each input to the part that it concerns and returns the effects.
+"""The gossip node, which dispatches each input to a component and returns the effects.
 
-The protocol is SWIM with Lifeguard's changes, as memberlist has it. Three cycles run at the same
-time, and each makes up for a weakness of the others:
+The protocol is SWIM with the Lifeguard extensions, as implemented by memberlist. Three cycles run
+concurrently and complement each other (LAN timings):
 
-    probe      every second    finds failures: one member is pinged, directly and through others
-    gossip     every 200 ms    spreads claims about members; fast, but misses some nodes by chance
-    push/pull  every 30 s      two nodes exchange everything: heals what gossip missed
+    probe      every second    detects failures by pinging one member, directly and indirectly
+    gossip     every 200 ms    spreads claims quickly, but may miss some nodes
+    push/pull  every 30 s      syncs the full state of two nodes, repairing what gossip missed
 
-(LAN timings.) Rules are in the parts: `members` judges claims, `membership` applies them, `probe`,
-`relays`, `gossip` and `pushpull` hold the cycles, `streams` and `datagrams` send messages.
+`members` judges claims and `membership` applies them. `probe`, `relays`, `gossip` and `pushpull`
+implement the cycles. `streams` and `datagrams` send the messages.
 
 Source: Das, Gupta, Motivala: SWIM (DSN 2002); Dadgar, Phillips, Currey: Lifeguard (arXiv
 1707.00788).
@@ -102,12 +102,12 @@ class SwimNode:
 
     Args:
         config: Settings; validated here.
-        rng: Where all randomness comes from.
-        delegate: The layer above.
+        rng: The source of all randomness.
+        delegate: Hooks into the layer above.
         keyring: Encryption keys, which may change at any time; None for no encryption.
 
     Raises:
-        UsageError: If the configuration is wrong.
+        UsageError: If the configuration is invalid.
     """
 
     __slots__ = (
@@ -157,8 +157,8 @@ class SwimNode:
         self._joins = Joins(self._context, self._exchanger)
         self._announcements = Announcements(self._context, self._membership)
         self._is_active = False
-        """Whether it was started, and not shut down."""
-        # Tables and not `match`: a node does little else than to look up what a thing is for.
+        """Whether the node has been started and not yet shut down."""
+        # Dispatch is the hot path, and a dict lookup is faster than `match`.
         self._on_message: dict[type[PacketMessage], Callable[[Any, Address], None]] = {
             Ping: self._on_ping,
             Ack: self._on_ack,
@@ -189,57 +189,56 @@ class SwimNode:
 
     @property
     def config(self) -> SwimConfig:
-        """Its settings."""
         return self._context.config
 
     @property
     def table(self) -> MemberTable:
-        """Every node we know; iterate over it, never change it."""
+        """The table of all known nodes. Read-only."""
         return self._context.table
 
     @property
     def own(self) -> NodeEntry:
-        """Our own entry; only once started."""
+        """The local node's table entry. Available after `Start`."""
         return self._context.own
 
     @property
     def address(self) -> Address:
-        """Our advertised address; only once started."""
+        """The advertised address. Available after `Start`."""
         return self._context.own.address
 
     @property
     def health_score(self) -> int:
-        """Local health: 0 is healthy."""
+        """The local health score, where 0 is healthy."""
         return self._context.awareness.score
 
     @property
     def node_count(self) -> int:
-        """Entries of the table in any state."""
+        """The number of known nodes in any state."""
         return len(self._context.table)
 
     @property
     def live_count(self) -> int:
-        """Members alive or suspect, ourselves included."""
+        """The number of alive or suspect members, including the local node."""
         return self._context.table.live_count
 
     @property
     def queue_length(self) -> int:
-        """Membership broadcasts waiting."""
+        """The number of queued membership broadcasts."""
         return len(self._context.queue)
 
     @property
     def state_bytes(self) -> int:
-        """Size of the state as it was last sent in a push/pull; 0 before."""
+        """The size in bytes of the last push/pull sent, or 0 before the first."""
         return self._context.state_bytes
 
     @property
     def is_resting(self) -> bool:
-        """Whether it skips its gossip ticks, see `LetTicksRest`."""
+        """Whether idle gossip ticks are currently suspended; see `LetTicksRest`."""
         return self._gossiper.is_resting
 
     @property
     def counters(self) -> Mapping[str, int]:
-        """Name to number: messages, bytes, drops (`dropped.…`), failures."""
+        """Counters by name: messages, bytes, drops (`dropped.*`) and failures."""
         context = self._context
         counters = context.counters | context.udp_counters()
         if context.sent is not None:
@@ -247,14 +246,14 @@ class SwimNode:
         return MappingProxyType(counters)
 
     def tell_samples(self, note_sample: NoteSample) -> None:
-        """Call `note_sample` with each measured value: milliseconds, or bytes.
+        """Register a callback for metric samples, which are in milliseconds or bytes.
 
-        It is called while an input is handled, and must neither raise nor call back.
+        The callback runs while an input is being handled. It must not raise or call the node.
         """
         self._context.note_sample = note_sample
 
     def tell_remarks(self, note_remark: NoteRemark) -> None:
-        """Call `note_remark` with each remark, while an input is handled."""
+        """Register a callback for diagnostics. It runs while an input is being handled."""
         self._context.note_remark = note_remark
 
     def count_kinds(self, counts: SentCounts | None = None) -> None:
@@ -262,21 +261,21 @@ class SwimNode:
         self._context.sent = counts or SentCounts()
 
     def open_datagram(self, data: bytes) -> tuple[bytes, ...]:
-        """The messages in a datagram of this node's pool, not decoded; none if it is not."""
+        """Return the undecoded messages in a packet, or () if it cannot be unpacked."""
         try:
             return self._packets.unpack_untrusted(data).messages
         except MalformedMessage:
             return ()
 
     def read_stream(self, data: bytes, *, is_answer: bool) -> StreamMessage | None:
-        """The message that one side wrote to a connection; None if it cannot be read."""
+        """Decode the message that one side wrote to a connection; return None if malformed."""
         try:
             return self._streams.read(data, is_answer=is_answer)
         except MalformedMessage:
             return None
 
     def check_queue(self) -> None:
-        """Remark on what had to be dropped of the membership broadcasts since the last check."""
+        """Report any membership broadcasts dropped since the last check."""
         context = self._context
         if dropped := context.queue.take_dropped():
             context.count("queue.dropped", dropped)
@@ -288,17 +287,17 @@ class SwimNode:
         """Apply one input at `now` (seconds, monotonic); return the effects in order.
 
         Raises:
-            UsageError: If a command makes no sense; nothing has changed. Never for what a peer
-                sent.
+            UsageError: If a command is invalid, in which case the state is unchanged. Input
+                from a peer never raises.
         """
         context = self._context
         context.now = now
         if not self._is_active:
             self._handle_when_inactive(incoming)
-        elif type(incoming) is DatagramReceived:  # `isinstance` is slow to say no of a struct
+        elif type(incoming) is DatagramReceived:  # A failing `isinstance` is slow on structs.
             data = incoming.data
             context.udp_received += len(data)
-            # A ping or an ack alone, as nearly all datagrams of a quiet pool are.
+            # Fast path: almost every packet in a quiet pool is a single ping or ack.
             probe = _find_probe(data) if self._takes_bare else None
             if probe is not None and self._keyring.primary is None:
                 self._on_message[type(probe)](probe, incoming.source)
@@ -322,7 +321,7 @@ class SwimNode:
         return effects
 
     def _handle_when_inactive(self, incoming: SwimInput) -> None:
-        """Handle an input before the start or after the shutdown: nearly all are ignored."""
+        """Handle an input before start or after shutdown. Most inputs are ignored."""
         match incoming:
             case Start() if not self._context.is_stopped:
                 self._on_start(incoming)
@@ -330,11 +329,11 @@ class SwimNode:
                 self._joins.start(incoming)
             case Start() | Converge() | Join() | Leave() | UpdateMeta() | SendUserMessage():
                 state = "shut down" if self._context.is_stopped else "not started"
-                raise UsageError(f"{type(incoming).__name__} on a node that is {state}")
+                raise UsageError(f"cannot handle {type(incoming).__name__}: the node is {state}")
             case Shutdown():
                 self._context.is_stopped = True
             case _:
-                pass  # A late datagram or stream, a timer that was on its way.
+                pass  # A packet, stream or timer that was already in flight.
 
     def _on_other(self, incoming: _StreamInput | _Command) -> None:
         match incoming:
@@ -361,7 +360,7 @@ class SwimNode:
             case Converge(roster):
                 self._on_converge(roster)
             case Start():
-                raise UsageError("a node starts once")
+                raise UsageError("the node is already started")
             case _:
                 assert_never(incoming)
 
@@ -369,7 +368,9 @@ class SwimNode:
         context = self._context
         config = context.config
         if not 0 < start.incarnation <= INCARNATION_MAX:
-            raise UsageError(f"incarnation {start.incarnation} is not 1 to {INCARNATION_MAX}")
+            raise UsageError(
+                f"incarnation must be from 1 to {INCARNATION_MAX}, got {start.incarnation}"
+            )
         if not start.advertise.port:
             raise UsageError("the advertised port must not be 0")
         own = NodeEntry(
@@ -384,7 +385,7 @@ class SwimNode:
         )
         refusal = context.delegate.refuse_alive(view_of(own, NodeView))
         if refusal:
-            raise UsageError(f"this node's own delegate refuses it: {refusal}")
+            raise UsageError(f"the delegate rejected the local node: {refusal}")
         self._is_active = True
         context.own = own
         context.table.insert(own)
@@ -399,10 +400,10 @@ class SwimNode:
     def _on_converge(self, roster: Roster) -> None:
         context = self._context
         if len(context.table) != 1:
-            raise UsageError("a node that knows others already cannot begin converged")
+            raise UsageError("cannot start converged: the node already knows other members")
         entries = entries_of(roster, context.now)
         if context.own.name not in entries:
-            raise UsageError(f"the roster does not name this node, {context.own.name!r}")
+            raise UsageError(f"the roster does not include the local node {context.own.name!r}")
         context.table.fill(entries)
         context.queue.prune(0)
         self._exchanger.settle(roster)
@@ -431,7 +432,7 @@ class SwimNode:
             context.drop(source, "datagram", str(error))
             return
         context.can_remind = True
-        # A message that cannot be read costs only itself; the rest of the datagram counts.
+        # Skip a malformed message but still process the rest of the packet.
         for raw in packet.messages:
             try:
                 message = _find_claim(raw) or decode_untrusted(raw)
@@ -451,6 +452,7 @@ class SwimNode:
             self._context.drop(source, "network", reason)
 
     def _on_ack(self, ack: Ack, _: Address) -> None:
+        # Probes and relayed pings share one sequence, so an ack matches at most one of them.
         if not self._prober.on_ack(ack):
             self._relays.on_ack(ack.sequence)
 
@@ -464,7 +466,7 @@ class SwimNode:
     def _is_for_us(self, ping: Ping, source: Address) -> bool:
         if not ping.node or ping.node == self._context.config.name:
             return True
-        # The address belonged to another node before. An ack from us would keep that one alive.
+        # The ping is for a previous owner of this address. Our ack would keep that node alive.
         self._context.drop(source, "ping", f"ping for {ping.node!r}")
         return False
 
@@ -488,9 +490,9 @@ class SwimNode:
                     message, peer, lambda state: self._streams.answer(stream, state)
                 )
             case _:
-                assert isinstance(message, UserMessage)  # The reader takes nothing else.
+                assert isinstance(message, UserMessage)  # The reader accepts no other type.
                 self._on_user_message(message, peer, True)
 
 
 def _refuse_timer(timer: Timer) -> None:
-    raise UsageError(f"the gossip layer has no timer {timer!r}")
+    raise UsageError(f"unknown gossip timer {timer!r}")

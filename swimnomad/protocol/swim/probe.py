@@ -1,17 +1,17 @@
-"""The probe cycle: one member at a time, first directly, then through helpers and a stream.
+"""Failure detection: probe one member at a time, directly, then through helpers and over TCP.
 
-A round moves through these states, and any ack of its sequence number ends it well:
+A round moves through these states, and succeeds on any ack with its sequence number:
 
     direct ──ProbeTimeout──▶ indirect (helpers asked, stream ping opened) ──ProbeDeadline──▶ judged
 
-Helpers show whether the target has failed or only the path to it. The stream gets through where a
-firewall drops datagrams. A failed round makes the target suspect and not dead: only `suspicion`
-decides that.
+Helpers (the peers asked to ping indirectly) distinguish a failed target from a failed path to it.
+The TCP ping gets through firewalls that drop UDP. A failed round only makes the target suspect; it
+is declared dead when the suspicion times out.
 
-The deadline grows with this node's health score, the timeout does not (unless configured as in the
-paper). A slow node waits longer before it accuses, but asks helpers as early as a healthy one:
-waiting does not bring back a lost datagram. While a round is under way no other begins. One missed
-tick is remembered, so the next round follows at once.
+The deadline grows with the local health score, but the timeout does not (except in the `paper`
+profile). A slow node therefore waits longer before suspecting a target, but asks helpers just as
+early, because waiting cannot recover a lost packet. Rounds never overlap. If a tick arrives during
+a round, the next round starts as soon as that one ends.
 
 Source: memberlist v0.5.1, state.go, probe, probeNode; Das, Gupta, Motivala: SWIM (DSN 2002),
 section 3.1.
@@ -49,10 +49,10 @@ _TICK: Final = ProbeTick()
 
 
 class ProbeRound(msgspec.Struct, gc=False):
-    """One round as plain data.
+    """The state of one probe round.
 
-    Address and incarnation are those of the target when the round began. If the target refutes
-    meanwhile, this round's suspicion is about an old incarnation and has no effect.
+    The target's address and incarnation are captured at the start. If the target refutes in the
+    meantime, a suspicion from this round refers to an old incarnation and has no effect.
     """
 
     sequence: int
@@ -68,14 +68,14 @@ class ProbeRound(msgspec.Struct, gc=False):
     nacks: int = 0
     stream: Stream | None = None
     has_contact: bool = False
-    """Whether the stream ping was answered: the target lives, though datagrams fail."""
+    """Whether the TCP ping was answered, which shows that the target is alive even if UDP fails."""
 
 
 class Prober:
     """Probes every live member once in each pass over the table, in random order.
 
-    Targets drawn anew each time would leave some member unwatched for long by bad luck. In a pass,
-    the wait is bounded by twice the size of the table (SWIM, section 4.3).
+    Picking each target independently could leave a member unprobed for a long time. With passes,
+    the gap is at most twice the table size, in probe intervals (SWIM, section 4.3).
     """
 
     __slots__ = (
@@ -103,7 +103,7 @@ class Prober:
         self._index = 0
 
     def start(self) -> None:
-        """Begin to tick, at a random phase so that nodes do not probe in step."""
+        """Start ticking, at a random phase so that nodes do not probe in lockstep."""
         context = self._context
         interval = context.config.probe_interval
         if interval > 0:
@@ -111,7 +111,7 @@ class Prober:
             context.set_timer(_TICK, self._ticker.due)
 
     def on_tick(self, _: ProbeTick) -> None:
-        """Start a round, or remember that one is due if another is under way."""
+        """Start a probe round, or defer it if one is still in progress."""
         context = self._context
         context.set_timer(_TICK, self._ticker.advance(context.now))
         if self._round is not None:
@@ -125,7 +125,7 @@ class Prober:
         context = self._context
         table = context.table
         checked = 0
-        # The wrap counts as a check, as in the reference: in a pool of two a round may find nobody.
+        # As in memberlist, wrapping counts as a check, so a pool of two may skip a round.
         while checked < (size := len(table.order)):
             checked += 1
             index = self._index
@@ -136,9 +136,9 @@ class Prober:
                 continue
             self._index = index + 1
             if not context.config.round_robin:
-                # The index only says when the table is due for compaction.
-                drawn = select_random(table, 1, self._is_probeable, context.rng)
-                return drawn[0] if drawn else None
+                # In this mode the index only schedules table compaction.
+                picked = select_random(table, 1, self._is_probeable, context.rng)
+                return picked[0] if picked else None
             entry = table.order[index]
             if entry.state <= _SUSPECT and entry is not context.own:
                 return entry
@@ -158,6 +158,7 @@ class Prober:
         interval = config.probe_interval
         timeout = config.probe_timeout
         if context.awareness.score:
+            # Lifeguard: we may be the slow node ourselves, so give the target more time.
             if config.lha_probe:
                 interval = context.awareness.scale(interval)
                 context.count("degraded.probe")
@@ -176,7 +177,7 @@ class Prober:
         )
         ping = encode_ping(Ping(sequence, target.name, own.ip, own.port, own.name))
         if target.state is _SUSPECT and config.buddy:
-            # Gossip may not have reached the accused. It can refute as soon as it gets the ping.
+            # Buddy system: gossip may not have reached the suspect, so notify it with the ping.
             suspect = Suspect(target.name, target.incarnation, own.name)
             self._sender.send_parts(target.address, [ping, encode(suspect)], target)
         else:
@@ -186,13 +187,13 @@ class Prober:
         context.set_timer(probe.deadline_timer, probe.deadline)
 
     def on_timeout(self, timer: ProbeTimeout) -> None:
-        """No direct ack in time: ask helpers, and try a stream."""
+        """Fall back to indirect and TCP pings after the direct ping timed out."""
         probe = self._round
         if probe is None or probe.sequence != timer.sequence:
             return
         context = self._context
         probe.is_indirect = True
-        # Looked up again: an entry that has changed meanwhile may have been replaced by a copy.
+        # Look the target up again, because copy-on-write may have replaced its entry.
         own, target = context.own, context.table.get(probe.target.name) or probe.target
         helpers = select_random(
             context.table,
@@ -201,6 +202,7 @@ class Prober:
             context.rng,
         )
         for helper in helpers:
+            # Older helpers never nack, and their silence must not count against our health.
             wants_nack = helper.protocol_max >= PROTOCOL_NACK
             probe.expected_nacks += wants_nack
             request = IndirectPing(
@@ -226,31 +228,31 @@ class Prober:
             return ""
 
         def on_failure(_reason: str) -> None:
-            probe.stream = None  # No contact: that the port is closed is no error.
+            probe.stream = None  # A refused connection is an expected probe result.
 
         own = self._context.own
         ping = Ping(probe.sequence, probe.target.name, own.ip, own.port, own.name)
         probe.stream = self._streams.open(probe.address, ping, on_reply, on_failure, probe.deadline)
 
     def on_ack(self, ack: Ack) -> bool:
-        """Take an ack; return False if it is not for the present round."""
+        """Handle an ack and return whether it belongs to the current round."""
         probe = self._round
         if probe is None or probe.sequence != ack.sequence:
             return False
         if not probe.is_indirect:
-            # Later the ack may be a helper's, and says nothing about our distance to the target.
+            # Only a direct ack gives a valid RTT. A later one may have come through a helper.
             rtt = self._context.now - probe.started
             self._context.emit(PingCompleted(probe.target.name, rtt, ack.payload or b""))
         self._succeed(probe)
         return True
 
     def on_nack(self, sequence: int) -> None:
-        """A helper could not reach the target either: so our path to the helper works."""
+        """Count a nack, which shows that a helper is reachable but could not reach the target."""
         if self._round is not None and self._round.sequence == sequence:
             self._round.nacks += 1
 
     def on_deadline(self, timer: ProbeDeadline) -> None:
-        """Judge a round without an ack."""
+        """End a round that got no UDP ack. Suspect the target unless it answered over TCP."""
         probe = self._round
         if probe is None or probe.sequence != timer.sequence:
             return

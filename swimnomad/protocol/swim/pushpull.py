@@ -1,12 +1,12 @@
-"""Push/pull: two nodes exchange their whole state and merge it.
+"""Push/pull: two nodes exchange and merge their full state (anti-entropy).
 
-Gossip misses some nodes by chance, and all on the other side of a partition. Each push/pull removes
-the differences between two nodes, so a pool agrees in the end, whatever was lost. A join is a
-push/pull, too.
+Gossip randomly misses some nodes, and misses all nodes across a partition. Each push/pull removes
+the differences between two nodes, so the pool eventually converges whatever was lost. A join is
+also a push/pull.
 
-The responder sends its own state before it merges, so the answer to a first join never contains
-the newcomer. A remote death becomes a suspicion here, because it may be old or wrong, and a member
-that is alive must get the time to refute it.
+The responder sends its state before merging, so the reply to a first join never contains the new
+node. A member that the peer lists as dead is only marked suspect, because the information may be
+stale and a live member needs time to refute it.
 
 Source: memberlist v0.5.1, state.go, pushPullNode, verifyProtocol, mergeState.
 """
@@ -39,14 +39,14 @@ from swimnomad.protocol.wire.messages import (
 )
 
 SCALE_THRESHOLD = 32
-"""Nodes up to which the interval is not stretched."""
+"""Largest pool size that uses the unscaled push/pull interval."""
 _NO_VERSIONS = bytes(6)
 _ALIVE: Final = NodeState.ALIVE
 _NO_ROSTER: Final = Roster(())
 
 
 def push_pull_interval(interval: float, nodes: int) -> float:
-    """Seconds between periodic push/pulls in a pool of this size.
+    """Return the seconds between periodic push/pulls in a pool of this size.
 
     Each doubling beyond 32 nodes adds one `interval`. Each exchange carries the whole table, so at
     a fixed interval the pool's traffic would grow with the square of its size.
@@ -59,16 +59,16 @@ def push_pull_interval(interval: float, nodes: int) -> float:
 
 
 def find_version_conflict(remote: Collection[NodeRecord], local: Iterable[NodeEntry]) -> str:
-    """The first node that the others could not understand in one pool; empty if there is none.
+    """Describe the first node with an incompatible protocol version, or return "".
 
-    Every node's current versions must be within what all *alive* nodes understand. Checked before
-    anything is merged, since a pool that has mixed cannot be taken apart.
+    Every node's current versions must be in the range that all *alive* nodes support. This is
+    checked before merging, because two pools cannot be separated once they have mixed.
     """
     spoken = {record.versions for record in remote}
     spoken.update([entry.versions for entry in local])
     if len(spoken) == 1 and _is_consistent(next(iter(spoken))):
         return ""
-    # Even now few nodes differ. One name for each vector is enough for the error text.
+    # Few distinct version vectors exist, and one name for each is enough for the error message.
     known: dict[tuple[bytes | None, bool], str] = {}
     for record in remote:
         known.setdefault((record.versions, record.state == NodeState.ALIVE), record.name)
@@ -100,13 +100,13 @@ def find_version_conflict(remote: Collection[NodeRecord], local: Iterable[NodeEn
 
 
 @lru_cache(maxsize=8)
-def _written_down(
+def _build_records(
     roster: Roster, changed: tuple[NodeRecord, ...], forgotten: tuple[str, ...]
 ) -> TableRecords:
-    """What a table says, by its differences from a roster.
+    """Build a table's push/pull records from its differences to a roster.
 
-    Nodes of one process that know the same share the result. In a simulation those are thousands,
-    and the records are then encoded and read once for all.
+    The cache lets nodes with identical tables share one result. A simulation has thousands of such
+    nodes, and their records are then encoded and decoded only once.
     """
     records = {**_records_of_roster(roster), **{record.name: record for record in changed}}
     for name in forgotten:
@@ -133,7 +133,7 @@ def _records_of_roster(roster: Roster) -> Mapping[str, NodeRecord]:
 
 
 def _is_consistent(versions: bytes | None) -> bool:
-    """Whether nodes that all announce the same understand each other: nearly always."""
+    """Return whether nodes that all have this version vector are compatible."""
     return (
         versions is not None
         and len(versions) >= len(_NO_VERSIONS)
@@ -143,7 +143,7 @@ def _is_consistent(versions: bytes | None) -> bool:
 
 
 class Exchanger:
-    """Makes, answers and schedules push/pulls."""
+    """Initiates, answers and schedules push/pulls."""
 
     def __init__(self, context: SwimContext, membership: Membership, streams: Streams) -> None:
         self._context = context
@@ -155,14 +155,14 @@ class Exchanger:
     # --- schedule ---------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Begin to tick: a random delay first, then waits that grow with the pool."""
+        """Schedule the first push/pull tick after a random delay."""
         context = self._context
         interval = context.config.push_pull_interval
         if interval > 0:
             context.set_timer(PushPullTick(), context.now + context.rng.random() * interval)
 
     def settle(self, roster: Roster) -> None:
-        """Enter the schedule in the middle: the next tick exchanges, at a random time."""
+        """Schedule the next push/pull at a random time, as if the node had long been running."""
         context = self._context
         self._roster = roster
         wait = push_pull_interval(context.config.push_pull_interval, len(context.table))
@@ -193,7 +193,7 @@ class Exchanger:
     # --- exchanges --------------------------------------------------------------------------------
 
     def exchange(self, to: Address, is_join: bool, on_done: Callable[[str], None]) -> None:
-        """Send our state, receive and merge theirs; `on_done` gets the problem, or nothing."""
+        """Run a push/pull with `to`, then call `on_done` with an error message or ""."""
         started = self._context.now
 
         def finish(problem: str) -> None:
@@ -212,7 +212,7 @@ class Exchanger:
         self._streams.open(to, self._local_state(is_join), on_reply, finish)
 
     def answer(self, remote: PushPull, peer: Address, reply: Callable[[PushPull], None]) -> None:
-        """Serve a peer's push/pull: first our state as it is, then the merge."""
+        """Answer a peer's push/pull with the local state, then merge the peer's state."""
         reply(self._local_state(remote.is_join))
         problem = self._merge(remote, remote.is_join, peer)
         if problem:
@@ -220,21 +220,21 @@ class Exchanger:
 
     def _local_state(self, is_join: bool) -> PushPull:
         context = self._context
-        # Periodic exchanges are sorted by name, so that an unchanged state gives the same bytes and
-        # need not be encoded and compressed again. A newcomer gets our random order: it gossips
-        # each record on, and several newcomers would otherwise all begin with the same ones.
+        # Sort periodic exchanges by name, so that an unchanged state yields the same bytes and
+        # hits the encoding cache. Joins use our random order: the new node gossips each record,
+        # and several new nodes would otherwise all start with the same ones.
         nodes = self._records_of(context.table) if is_join else self._records().nodes
         return PushPull(is_join, nodes, context.delegate.local_state(is_join))
 
     def _records(self) -> TableRecords:
-        """The table in order of names, written down anew if it has changed."""
+        """Return the table's records sorted by name, rebuilding them if it has changed."""
         table = self._context.table
         if table.records is None:
             first, names = _records_of_roster(self._roster), sorted(table.changed_names())
             records = self._records_of(filter(None, map(table.get, names)))
             changed = tuple([one for one in records if one != first.get(one.name)])
             forgotten = tuple([name for name in names if name not in table])
-            table.records = _written_down(self._roster, changed, forgotten)
+            table.records = _build_records(self._roster, changed, forgotten)
         return table.records
 
     def _records_of(self, entries: Iterable[NodeEntry]) -> tuple[NodeRecord, ...]:
@@ -244,10 +244,10 @@ class Exchanger:
     # --- merge ------------------------------------------------------------------------------------
 
     def _merge(self, remote: PushPull, is_join: bool, peer: Address) -> str:
-        """Merge the peer's state, or refuse all of it and return why."""
+        """Merge the peer's state and return "", or reject all of it and return the reason."""
         known = self._context.table.records
         if known and known.nodes is remote.nodes and not (known.has_conflict or is_join):
-            # It says exactly what we know: usual among the nodes of one simulation.
+            # Fast path: the peer's records are identical to ours, as is usual in a simulation.
             for record in known.not_alive:
                 self._merge_record(record, peer)
         elif problem := self._find_problem(remote, is_join):
@@ -269,7 +269,7 @@ class Exchanger:
         find, own = self._context.table.get, self._context.own
         for record in records:
             entry = find(record.name)
-            # Most records of most exchanges say nothing new: `members.judge` calls them stale.
+            # Fast path: skip records that `members.judge` would find stale, which is most of them.
             if (
                 entry is not None
                 and entry is not own
@@ -290,9 +290,9 @@ class Exchanger:
         elif record.state == NodeState.LEFT:
             self._membership.apply_dead(Dead(name, incarnation, name), peer)
         elif record.state in (NodeState.SUSPECT, NodeState.DEAD):
-            # The record does not say who suspects the member. memberlist signs with its own name,
-            # which others count as one more witness although this node probed nobody. The name of
-            # the accused counts as no witness.
+            # The record does not name the accuser. memberlist substitutes the local name, which
+            # peers count as a confirmation although this node never probed the member. Using the
+            # suspect's own name marks the claim as second-hand.
             is_safe = self._context.rules.is_safe
             accuser = name if is_safe else self._context.own.name
             self._membership.apply_suspect(Suspect(name, incarnation, accuser), peer)

@@ -1,7 +1,7 @@
-"""Indirect pings: we probe a node for another one and pass on its ack, or send a nack.
+"""The helper's side of an indirect probe: ping the target, then relay its ack or send a nack.
 
-The nack says: your request arrived, the target did not answer. Without it the other node could not
-tell a dead target from a network of its own that loses everything (see `awareness`).
+A nack means "your request arrived, but the target did not answer". It lets the requester
+distinguish a dead target from a failure of its own network (see `awareness`).
 
 Source: memberlist v0.5.1, net.go, handleIndirectPing.
 """
@@ -17,7 +17,7 @@ from swimnomad.protocol.wire.messages import IndirectPing, Nack, Ping
 
 
 class _Relay:
-    """One indirect ping: the requester and its sequence number."""
+    """A pending indirect ping, with the requester's address and sequence number."""
 
     __slots__ = ("deadline", "requester", "sequence", "wants_nack")
 
@@ -31,17 +31,15 @@ class _Relay:
 
 
 def reply_address(ip: bytes | None, port: int, source: Address) -> Address:
-    """Where to answer: the address in the message if it has one, else its source.
-
-    The source can be another interface, or the address of a router in between.
-    """
+    """Return the reply address given in a message, falling back to the packet's source."""
+    # Prefer the address in the message: the source may be another interface or a NAT router.
     if ip is not None and port and len(ip) in (4, 16):
         return address_at(ip, port)
     return source
 
 
 class Relays:
-    """The indirect pings we are working on, by the sequence number of our own ping."""
+    """Pending indirect pings, keyed by the sequence number of the ping we sent."""
 
     def __init__(self, context: SwimContext, sender: Sender) -> None:
         self._context = context
@@ -49,7 +47,7 @@ class Relays:
         self._relays: dict[int, _Relay] = {}
 
     def on_request(self, request: IndirectPing, source: Address) -> None:
-        """Probe a node for another."""
+        """Ping a target on behalf of the requester."""
         context = self._context
         config = context.config
         if request.target_ip is None or len(request.target_ip) not in (4, 16):
@@ -62,6 +60,7 @@ class Relays:
             context.drop(source, "full", f"more than {config.relays_max} indirect pings")
             return
         requester = reply_address(request.source_ip, request.source_port, source)
+        # Use our own sequence number, because the requester's could collide with one of ours.
         sequence = context.next_sequence()
         deadline = context.now + config.probe_timeout
         self._relays[sequence] = _Relay(
@@ -75,18 +74,15 @@ class Relays:
         self._sender.send_piggybacked(target, encode(ping))
 
     def on_ack(self, sequence: int) -> None:
-        """Pass on the ack of a node that we probed for another.
-
-        Without the payload: that is the target's coordinate, and belongs to a round trip that the
-        requester did not measure.
-        """
+        """Relay the target's ack to the node that requested the indirect ping."""
         relay = self._relays.pop(sequence, None)
         if relay is not None:
             self._context.cancel_timer(RelayTimeout(sequence))
+            # Drop the payload: the target's coordinate is useless without a measured RTT.
             self._sender.send_piggybacked(relay.requester, encode_ack(relay.sequence))
 
     def on_timeout(self, timer: RelayTimeout) -> None:
-        """Send the nack. If it is early (`nack_fraction`), go on waiting for the ack."""
+        """Send the nack. If `nack_fraction` made it early, keep waiting for the ack."""
         relay = self._relays.get(timer.sequence)
         if relay is None:
             return

@@ -1,7 +1,7 @@
-"""Remarks: information for logs and records that no rule depends on.
+"""Diagnostics for logs and recordings. The protocol does not depend on them.
 
-They go to a listener and are not events. Events are effects, and journals contain every effect:
-with a new kind of event, journals of earlier versions would no longer replay equal.
+They go to a listener instead of being emitted as events. Journals record every event, so a new
+event type would make journals from earlier versions replay differently.
 """
 
 from __future__ import annotations
@@ -13,32 +13,32 @@ from swimnomad.base.names import Address, Value
 
 
 class Remark(Value, frozen=True):
-    """Base of all remarks."""
+    """Base class of all diagnostics."""
 
 
 NoteRemark = Callable[[Remark], None]
-"""Called with each remark; must neither raise nor call back."""
+"""Callback for diagnostics. It must not raise or call the node."""
 
 
 class StreamOnlyContact(Remark, frozen=True):
-    """A member answered a probe over TCP, and none of the datagrams before it."""
+    """A member answered a probe over TCP but not over UDP."""
 
     node: str
     address: Address
 
 
 class PublicWithoutKey(Remark, frozen=True):
-    """This node gossips in the clear from an address of the public internet."""
+    """The local node is gossiping unencrypted from a public IP address."""
 
     address: Address
 
 
 class SuspicionEnded(Remark, frozen=True):
-    """This node no longer suspects `node`, which refuted, or is now `failed` or has `left`.
+    """The suspicion of `node` ended because it refuted, was marked failed or left.
 
-    `confirmations`: distinct accusers after the first; `left`: how many seconds later it would have
-    been declared failed; `reserve`: the same if twice as many accusers had confirmed and one more,
-    below 0 if it would have been earlier.
+    `confirmations` is the number of distinct accusers after the first. `left` is the number of
+    seconds that remained until the timeout. `reserve` is what would have remained with
+    2 * `confirmations` + 1 confirmations, and is negative if that timeout had already passed.
     """
 
     node: str
@@ -49,7 +49,7 @@ class SuspicionEnded(Remark, frozen=True):
 
 
 class BroadcastsDropped(Remark, frozen=True):
-    """`count` membership broadcasts were dropped because `limit` of them waited."""
+    """`count` membership broadcasts were dropped because the queue reached `limit`."""
 
     count: int
     limit: int

@@ -1,4 +1,4 @@
-"""Drawing some members at random.
+"""Random selection of members.
 
 Source: memberlist v0.5.1, util.go, kRandomNodes.
 """
@@ -14,16 +14,16 @@ from swimnomad.protocol.swim.members import MemberTable, NodeEntry
 def select_random(
     table: MemberTable, count: int, accept: Callable[[NodeEntry], bool], rng: random.Random
 ) -> list[NodeEntry]:
-    """Up to `count` distinct entries for which `accept` is true, uniformly at random.
+    """Return up to `count` distinct entries that satisfy `accept`, chosen uniformly at random.
 
-    All of them if the table is small. In a large table drawing gives up after three draws for each
-    entry, so that a tick stays cheap when hardly any entry is acceptable.
+    A small table is searched exhaustively. In a large table, sampling stops after three attempts
+    per entry, so that a tick stays cheap when few entries qualify.
     """
     order = table.order
     size = len(order)
     chosen: list[NodeEntry] = []
-    # Small pools are shuffled instead. With three members and one possible helper, nine draws would
-    # miss it once in forty times (memberlist, pull request 350).
+    # Shuffle small pools instead of sampling. With three members and one possible helper, nine
+    # samples would miss it one time in forty (memberlist pull request 350).
     if size <= 3 * count:
         shuffled = list(table)
         rng.shuffle(shuffled)

@@ -1,13 +1,13 @@
-"""Streams: requests over TCP to others and from others, with their deadlines.
+"""Inbound and outbound TCP requests ("streams") and their deadlines.
 
-One side connects and writes one message, the other answers with at most one and closes. The core
-sees raw bytes in both directions and owns every deadline:
+One side connects and writes one message. The other replies with at most one message and closes the
+connection. The core sees raw bytes in both directions and enforces all deadlines:
 
-    outbound:  opened ──first byte of the answer (deadline renewed)──▶ whole ──▶ closed by us
-    inbound:   accepted ──bytes──▶ whole ──▶ answered ──▶ closed by us
+    outbound:  opened ──first byte of the reply (deadline reset)──▶ complete ──▶ closed by us
+    inbound:   accepted ──bytes──▶ complete ──▶ answered ──▶ closed by us
 
-A stream that breaks, ends early, is malformed or takes too long is closed in any state. Every
-limit here is for peers that mean harm or hang: a stream costs them little and us memory.
+A stream is closed in any state if it breaks, ends early, is malformed or times out. The limits
+protect against hung or malicious peers, for whom a connection is cheap while it costs us memory.
 
 Source: memberlist v0.5.1, net.go, handleConn, sendAndReceiveState.
 """
@@ -26,13 +26,13 @@ from swimnomad.protocol.wire.frames import StreamCodec, StreamReader, UnwrapFail
 from swimnomad.protocol.wire.messages import ErrorReply, PushPull, StreamMessage
 
 OnReply = Callable[[StreamMessage], str]
-"""Takes the answer; returns why it is unusable, or nothing."""
+"""Callback for a reply. Returns an error message, or "" if the reply is valid."""
 OnFailure = Callable[[str], None]
 OnRequest = Callable[[Stream, Address, StreamMessage], None]
 
 
-class _Conversation:
-    """One open stream."""
+class _Connection:
+    """The state of one open stream."""
 
     __slots__ = (
         "is_answered",
@@ -56,21 +56,21 @@ class _Conversation:
         self.on_reply = on_reply
         self.on_failure = on_failure
         self.received = 0
-        """Bytes."""
+        """Number of bytes received."""
         self.is_answered = False
-        """Outbound: the answer has begun to arrive."""
+        """Whether the reply to an outbound request has started to arrive."""
         self.is_partial = False
-        """Inbound: a request has begun to arrive and is not whole."""
+        """Whether an inbound request has been received only in part."""
 
 
 class Streams:
-    """All streams of a node.
+    """Manages all TCP streams of a node.
 
     Args:
         context: The node's shared state.
         codec: Frames and unframes messages.
-        plain_codec: The same without compression.
-        on_request: Takes each whole inbound message; it answers with `answer`, or not at all.
+        plain_codec: The equivalent codec without compression.
+        on_request: Called with each complete inbound message. It may reply by calling `answer`.
     """
 
     def __init__(
@@ -84,7 +84,7 @@ class Streams:
         self._codec = codec
         self._plain_codec = plain_codec
         self._on_request = on_request
-        self._open: dict[Stream, _Conversation] = {}
+        self._open: dict[Stream, _Connection] = {}
         self._numbers = 0
         self._inbound = 0
         self._partial = 0
@@ -99,22 +99,23 @@ class Streams:
         on_failure: OnFailure,
         deadline: float | None = None,
     ) -> Stream:
-        """Connect, write a message and wait for the answer.
+        """Connect to a peer, send a request and register callbacks for the outcome.
 
         Args:
             to: The peer's address.
             message: The request.
-            on_reply: Called with the answer, unless `on_failure` is called.
-            on_failure: Called with the reason if there is no answer.
-            deadline: When to give up. None for `tcp_timeout` from now, renewed when the answer
-                begins: a large state may take its time as long as it arrives.
+            on_reply: Called with the reply.
+            on_failure: Called instead with the reason if no reply arrives.
+            deadline: When to give up. The default is `tcp_timeout` from now, reset once when the
+                reply starts to arrive so that a large state has time to transfer.
         """
         context = self._context
         self._numbers += 1
         stream = Stream(inbound=False, number=self._numbers)
-        conversation = _Conversation(to, self._codec.reader(True), on_reply, on_failure)
-        conversation.is_answered = deadline is not None
-        self._open[stream] = conversation
+        connection = _Connection(to, self._codec.reader(True), on_reply, on_failure)
+        # Marking the stream as answered keeps an explicit deadline from being reset.
+        connection.is_answered = deadline is not None
+        self._open[stream] = connection
         data = self._pack(message, True)
         context.count("tcp.connect")
         context.count("tcp.sent", len(data))
@@ -125,36 +126,36 @@ class Streams:
         return stream
 
     def abandon(self, stream: Stream) -> None:
-        """Close a stream without calling anyone back."""
+        """Close a stream without invoking its callbacks."""
         if stream in self._open:
             self._close(stream)
 
     def close_all(self, reason: str) -> None:
-        """Close every stream and report `reason` to those that wait for an answer."""
-        for stream, conversation in list(self._open.items()):
+        """Close all streams and fail any pending requests with `reason`."""
+        for stream, connection in list(self._open.items()):
             self._close(stream)
-            if conversation.on_failure is not None:
-                conversation.on_failure(reason)
+            if connection.on_failure is not None:
+                connection.on_failure(reason)
 
     def answer(self, stream: Stream, message: StreamMessage) -> None:
-        """Write the answer to an inbound stream and close it."""
+        """Write the reply to an inbound stream and close it."""
         data = self._pack(message, False)
         self._context.count("tcp.sent", len(data))
         self._context.effects.append(WriteStream(stream, data))
         self._close(stream)
 
     def read(self, data: bytes, *, is_answer: bool) -> StreamMessage | None:
-        """The message in the bytes of one side; None if it is not whole.
+        """Decode the bytes that one side sent. Return None if the message is incomplete.
 
         Raises:
-            MalformedMessage: If the bytes are no message.
+            MalformedMessage: If the bytes are not a valid message.
         """
         return self._codec.reader(is_answer).feed(data)
 
     # --- inputs -----------------------------------------------------------------------------------
 
     def on_opened(self, stream: Stream, peer: Address) -> None:
-        """A peer connected."""
+        """Accept an inbound connection, unless too many are open."""
         context = self._context
         context.count("tcp.accept")
         if self._inbound >= context.config.streams_max:
@@ -162,61 +163,61 @@ class Streams:
             context.drop(peer, "full", f"more than {context.config.streams_max} streams")
             return
         self._inbound += 1
-        self._open[stream] = _Conversation(peer, self._codec.reader(False))
+        self._open[stream] = _Connection(peer, self._codec.reader(False))
         context.set_timer(StreamDeadline(stream), context.now + context.config.tcp_timeout)
 
     def on_received(self, stream: Stream, data: bytes) -> None:
-        """The next bytes arrived."""
-        conversation = self._open.get(stream)
-        if conversation is None:
-            return  # Closed by us; these bytes were on their way.
-        conversation.received += len(data)
+        """Buffer received bytes and dispatch the message once it is complete."""
+        connection = self._open.get(stream)
+        if connection is None:
+            return  # We already closed the stream; these bytes were in flight.
+        connection.received += len(data)
         try:
-            message = conversation.reader.feed(data)
+            message = connection.reader.feed(data)
         except MalformedMessage as error:
             if stream.inbound and isinstance(error, UnwrapFailed):
-                # Perhaps a member with another key: its operator should see the reason.
+                # The peer may have a different key. Reply so that its operator sees why.
                 self.answer(stream, ErrorReply(str(error)))
             else:
                 self._close(stream)
-            self._report(conversation, "stream", str(error))
+            self._report(connection, "stream", str(error))
             return
         if isinstance(message, PushPull):
-            self._context.sample("memberlist.size.remote", conversation.received)
+            self._context.sample("memberlist.size.remote", connection.received)
         if message is None:
-            self._go_on(stream, conversation)
-        elif conversation.on_reply is not None:
+            self._on_partial(stream, connection)
+        elif connection.on_reply is not None:
             self._close(stream)
-            problem = conversation.on_reply(message)
+            problem = connection.on_reply(message)
             if problem:
-                self._context.drop(conversation.peer, "stream", problem)
+                self._context.drop(connection.peer, "stream", problem)
         else:
-            self._on_request(stream, conversation.peer, message)
-            self.abandon(stream)  # Closed without an answer if there was none.
+            self._on_request(stream, connection.peer, message)
+            self.abandon(stream)  # Close the stream if the handler did not reply.
 
     def on_ended(self, stream: Stream) -> None:
-        """The peer will send no more."""
-        conversation = self._open.get(stream)
-        if conversation is None:
+        """Handle end of file from the peer."""
+        connection = self._open.get(stream)
+        if connection is None:
             return
-        if _is_port_check(stream, conversation):
+        if _is_port_check(stream, connection):
             self._close(stream)
         else:
-            self._fail(stream, conversation, "stream", "the peer closed the stream too early")
+            self._fail(stream, connection, "stream", "the peer closed the stream too early")
 
     def on_failed(self, stream: Stream, reason: str) -> None:
-        """The stream broke or could not be opened; the driver has forgotten it."""
-        conversation = self._open.get(stream)
-        if conversation is not None:
-            self._forget(stream, conversation)
-            if not _is_port_check(stream, conversation):
-                self._report(conversation, "stream", reason)
+        """Handle a stream that broke or could not be opened. The driver already closed it."""
+        connection = self._open.get(stream)
+        if connection is not None:
+            self._forget(stream, connection)
+            if not _is_port_check(stream, connection):
+                self._report(connection, "stream", reason)
 
     def on_deadline(self, timer: StreamDeadline) -> None:
-        """The stream took too long."""
-        conversation = self._open.get(timer.stream)
-        if conversation is not None:
-            self._fail(timer.stream, conversation, "timeout", "i/o timeout")
+        """Close a stream that timed out."""
+        connection = self._open.get(timer.stream)
+        if connection is not None:
+            self._fail(timer.stream, connection, "timeout", "i/o timeout")
 
     # --- helpers ----------------------------------------------------------------------------------
 
@@ -229,42 +230,42 @@ class Streams:
             self._context.sent.add(type_on_stream(message), len(data))
         return data
 
-    def _go_on(self, stream: Stream, conversation: _Conversation) -> None:
-        """Part of a message is here: renew the deadline for an answer, count a request."""
+    def _on_partial(self, stream: Stream, connection: _Connection) -> None:
+        """Handle a partial message: reset a reply's deadline, or count a request as in flight."""
         context = self._context
         if not stream.inbound:
-            if not conversation.is_answered:
-                conversation.is_answered = True
+            if not connection.is_answered:
+                connection.is_answered = True
                 context.set_timer(StreamDeadline(stream), context.now + context.config.tcp_timeout)
-        elif not conversation.is_partial:
-            # Requests that arrive in one piece, as pings do, are served whatever the load.
-            conversation.is_partial = True
+        elif not connection.is_partial:
+            # Only partial requests count towards the limit, so pings are served under any load.
+            connection.is_partial = True
             self._partial += 1
             limit = context.config.inflight_push_pulls_max
             if self._partial > limit:
-                self._fail(stream, conversation, "full", f"more than {limit} exchanges at a time")
+                self._fail(stream, connection, "full", f"more than {limit} exchanges at a time")
 
-    def _fail(self, stream: Stream, conversation: _Conversation, kind: str, reason: str) -> None:
+    def _fail(self, stream: Stream, connection: _Connection, kind: str, reason: str) -> None:
         self._close(stream)
-        self._report(conversation, kind, reason)
+        self._report(connection, kind, reason)
 
-    def _report(self, conversation: _Conversation, kind: str, reason: str) -> None:
-        if conversation.on_failure is not None:
-            conversation.on_failure(reason)
+    def _report(self, connection: _Connection, kind: str, reason: str) -> None:
+        if connection.on_failure is not None:
+            connection.on_failure(reason)
         else:
-            self._context.drop(conversation.peer, kind, reason)
+            self._context.drop(connection.peer, kind, reason)
 
     def _close(self, stream: Stream) -> None:
         self._forget(stream, self._open[stream])
         self._context.effects.append(CloseStream(stream))
 
-    def _forget(self, stream: Stream, conversation: _Conversation) -> None:
+    def _forget(self, stream: Stream, connection: _Connection) -> None:
         del self._open[stream]
         self._inbound -= stream.inbound
-        self._partial -= conversation.is_partial
+        self._partial -= connection.is_partial
         self._context.cancel_timer(StreamDeadline(stream))
 
 
-def _is_port_check(stream: Stream, conversation: _Conversation) -> bool:
-    """Whether the peer sent nothing, as load balancers do to check a port. Not worth a report."""
-    return stream.inbound and conversation.reader.is_empty
+def _is_port_check(stream: Stream, connection: _Connection) -> bool:
+    """Return whether the peer connected but sent nothing, like a load balancer's health check."""
+    return stream.inbound and connection.reader.is_empty

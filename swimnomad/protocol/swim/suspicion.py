@@ -1,12 +1,11 @@
-"""Suspicion: the time that a suspect has to refute. It shrinks as other accusers confirm.
+"""The suspicion timeout: how long a suspect has to refute. It shrinks with each confirmation.
 
-A single accuser may be the faulty one, so a suspicion starts at its longest. Each further, distinct
-accuser makes it shorter, the first ones most, until `k` have confirmed. So a real failure, which
-all notice, is declared quickly, and a single node that accuses everybody is refuted in time. With
-one fixed timeout a pool has to choose between slow detection and false deaths.
+A lone accuser may itself be the faulty node, so the timeout starts at its maximum. Each additional
+accuser shortens it, with diminishing effect, until `k` have confirmed. A real failure, which every
+node notices, is therefore declared quickly, while the victims of one faulty accuser have time to
+refute. A fixed timeout would force a choice between slow detection and false positives.
 
-The arithmetic is done in whole nanoseconds and milliseconds like memberlist's, so that both agree
-on every deadline.
+The arithmetic uses whole nanoseconds and milliseconds, so that deadlines match memberlist's.
 
 Source: memberlist v0.5.1, suspicion.go; Dadgar, Phillips, Currey: Lifeguard (arXiv 1707.00788),
 LHA-Suspicion.
@@ -23,17 +22,16 @@ _NS = 1_000_000_000
 
 
 def suspicion_timeout_min(nodes: int, probe_interval: float, multiplier: int) -> float:
-    """Shortest time a suspect may stay unrefuted before it is declared dead.
+    """Return the minimum time a suspect has to refute before it is declared dead.
 
     Args:
-        nodes: Entries of the node table, this node included; below 1 counts as 1.
+        nodes: Size of the member table, including the local node. 0 counts as 1.
         probe_interval: Seconds between probe rounds.
         multiplier: `suspicion_mult` of the profile.
 
     Returns:
-        Seconds: multiplier * max(1, log10(nodes)) * probe_interval. It grows with the pool because
-        gossip needs longer to reach the suspect and to bring back its refutation. The logarithm is
-        cut to three decimals, as in memberlist.
+        multiplier * max(1, log10(nodes)) * probe_interval, in seconds. It grows with the pool
+        because gossip needs longer to reach the suspect and bring back its refutation.
 
     Raises:
         UsageError: If `nodes` or `probe_interval` is negative.
@@ -42,8 +40,9 @@ def suspicion_timeout_min(nodes: int, probe_interval: float, multiplier: int) ->
     """
     if nodes < 0 or probe_interval < 0:
         raise UsageError(
-            f"nodes and probe interval must not be negative: {nodes}, {probe_interval}"
+            f"nodes and probe interval must not be negative, got {nodes} and {probe_interval}"
         )
+    # Truncate the logarithm to three decimals, as memberlist does.
     scale_thousandths = int(1000 * max(1.0, math.log10(max(1, nodes))))
     interval_ns = round(probe_interval * _NS)
     return multiplier * scale_thousandths * interval_ns // 1000 / _NS
@@ -52,45 +51,43 @@ def suspicion_timeout_min(nodes: int, probe_interval: float, multiplier: int) ->
 def remaining_suspicion(
     confirmations: int, needed: int, elapsed: float, shortest: float, longest: float
 ) -> float:
-    """Seconds left of a suspicion; negative if it should have ended already.
+    """Return the seconds until a suspicion times out, negative if it is overdue.
 
     Args:
         confirmations: Distinct accusers after the first.
-        needed: How many of them bring the timeout to `shortest`; 0 means it is there already.
-        elapsed: Seconds since the suspicion began.
-        shortest: Seconds at `needed` confirmations.
-        longest: Seconds at none.
+        needed: Confirmations that reduce the timeout to `shortest`. With 0, it starts there.
+        elapsed: Seconds since the suspicion started.
+        shortest: The timeout in seconds with `needed` confirmations.
+        longest: The timeout in seconds with no confirmations.
 
     Source: memberlist v0.5.1, suspicion.go, remainingSuspicionTime.
     """
     if needed < 1:
         return shortest - elapsed
+    # Logarithmic, because the first independent confirmation is the strongest evidence.
     fraction = math.log(confirmations + 1) / math.log(needed + 1)
     raw = longest - fraction * (longest - shortest)
     return max(math.floor(1000 * raw) / 1000, shortest) - elapsed
 
 
 def confirmations_needed(config: SwimConfig, nodes: int) -> int:
-    """How many accusers after the first bring a suspicion to its shortest.
-
-    0 when LHA-Suspicion is off, and in pools that are too small for so many: without the suspect
-    and the first accuser, nobody might be left to confirm, and each failure would take the longest
-    time.
-    """
+    """Return the number of confirmations that reduce a suspicion timeout to its minimum."""
     if not config.lha_suspicion:
         return 0
     needed = config.suspicion_confirmations
     if needed is None:
         needed = config.suspicion_mult - 2
+    # Only nodes other than the suspect and the first accuser can confirm. If there are too few,
+    # start at the minimum, or every failure in a small pool would take longer to detect.
     return 0 if nodes - 2 < needed else max(needed, 0)
 
 
 class Suspicion:
-    """One running suspicion. It knows its deadline; the node arms the timer.
+    """An active suspicion. It computes its deadline, and the caller sets the timer.
 
-    `accuser` is None if the suspicion comes from a push/pull, which does not name the accuser. The
-    first accuser with a name is then passed on but does not count as a confirmation: it may be the
-    one that the push/pull was about.
+    `accuser` is None if the suspicion came from a push/pull, which does not name one. The first
+    named accuser is then rebroadcast but not counted as a confirmation, because it may be the
+    source of that same suspicion.
     """
 
     __slots__ = ("_accusers", "_confirmations", "_longest", "_needed", "_shortest", "_started")
@@ -104,28 +101,28 @@ class Suspicion:
         self._needed = confirmations_needed(config, nodes)
         self._started = now
         self._confirmations = 0
-        # A dict, not a set, for its order; never longer than `_needed` + 1.
+        # A dict serves as an ordered set. It holds at most `_needed` + 1 names.
         self._accusers: dict[str, None] = {} if accuser is None else {accuser: None}
 
     @property
     def deadline(self) -> float:
-        """When the suspect is to be declared dead, by the confirmations so far. May be past."""
+        """The time at which the suspect will be declared dead. May be in the past."""
         return self.deadline_with(self._confirmations)
 
     def deadline_with(self, confirmations: int) -> float:
-        """The same if so many accusers had confirmed; more than are needed change nothing."""
+        """Return the deadline that would apply with the given number of confirmations."""
         counted = min(confirmations, self._needed)
         timeout = remaining_suspicion(counted, self._needed, 0.0, self._shortest, self._longest)
         return self._started + timeout
 
     @property
     def accusers(self) -> tuple[str, ...]:
-        """Who accuses, in the order they were heard; those that change nothing are left out."""
+        """The accusers that were counted, in order of arrival."""
         return tuple(self._accusers)
 
     @property
     def confirmations(self) -> int:
-        """Distinct accusers after the first, at most as many as are needed."""
+        """The number of distinct accusers after the first, capped at the number needed."""
         return self._confirmations
 
     @property
@@ -134,10 +131,10 @@ class Suspicion:
         return self._confirmations < self._needed
 
     def confirm(self, accuser: str | None) -> bool:
-        """Take another accusation into account.
+        """Record another accusation.
 
         Returns:
-            Whether it was news: then it should be passed on and `deadline` may have moved.
+            Whether it was counted. If so, rebroadcast it and check `deadline` again.
         """
         if accuser is None or accuser in self._accusers:
             return False

@@ -1,7 +1,7 @@
-"""Regular ticks. A late node skips the ticks that it missed.
+"""A periodic ticker that drops missed ticks.
 
-If it made up for them, a process that was paused for a minute would send a minute of probes at
-once, and the others would suffer for it.
+If it caught up instead, a process paused for a minute would flood its peers with a minute's worth
+of probes.
 
 Source: memberlist v0.5.1, state.go, triggerFunc; Go's time.Ticker.
 """
@@ -12,7 +12,7 @@ import math
 
 
 class Ticker:
-    """Times `first`, `first` + `interval`, … (seconds on the node's clock)."""
+    """Generates the times `first`, `first` + `interval`, and so on, in seconds."""
 
     __slots__ = ("_interval", "due")
 
@@ -22,17 +22,15 @@ class Ticker:
         self._interval = interval
 
     def catch_up(self, now: float) -> float:
-        """The next tick after `now` for a node that rested.
-
-        Added up tick by tick: one multiplication would round differently, and a node that rests
-        must send at exactly the times of one that does not.
-        """
+        """Return the first tick after `now`, for a ticker that was suspended."""
+        # Add one interval at a time. Multiplying would round differently, and a suspended ticker
+        # must resume at exactly the times of one that kept running.
         while self.due <= now:
             self.due += self._interval
         return self.due
 
     def advance(self, now: float) -> float:
-        """The next time after `now`; ticks that were missed are skipped."""
+        """Advance to the next tick after `now`, skipping any that were missed, and return it."""
         self.due += self._interval
         if self.due <= now:
             self.due += self._interval * (math.floor((now - self.due) / self._interval) + 1)

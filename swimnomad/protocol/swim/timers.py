@@ -1,7 +1,7 @@
-"""Keys of the gossip layer's timers. Equal keys are one timer: setting it again replaces it.
+"""Timer keys of the gossip layer. Setting a timer replaces any timer with an equal key.
 
-Each key names what it was armed for (a sequence number, an incarnation, a stream), so a timer that
-fires after its reason has passed finds nothing and does no harm.
+Each key identifies its subject (a sequence number, an incarnation or a stream), so a timer that
+fires after it has become obsolete matches nothing and is harmless.
 """
 
 from __future__ import annotations
@@ -23,19 +23,19 @@ class PushPullTick(Timer, frozen=True):
 
 
 class ProbeTimeout(Timer, frozen=True):
-    """The direct probe `sequence` had its time: ask helpers."""
+    """Timeout of the direct ping in probe round `sequence`. Triggers indirect pings."""
 
     sequence: int
 
 
 class ProbeDeadline(Timer, frozen=True):
-    """The probe round `sequence` is over, whatever came back."""
+    """Deadline that ends probe round `sequence`."""
 
     sequence: int
 
 
 class RelayTimeout(Timer, frozen=True):
-    """A node that we probe on behalf of another (our ping `sequence`) did not answer in time."""
+    """Timeout of ping `sequence`, which was sent on behalf of another node."""
 
     sequence: int
 
@@ -48,12 +48,12 @@ class SuspicionTimeout(Timer, frozen=True):
 
 
 class StreamDeadline(Timer, frozen=True):
-    """A stream took too long."""
+    """Deadline for a TCP stream to complete."""
 
     stream: Stream
 
 
 class OperationDeadline(Timer, frozen=True):
-    """A leave or metadata update waited long enough for its broadcast."""
+    """Deadline for the broadcast of a leave or metadata update."""
 
     operation: Operation

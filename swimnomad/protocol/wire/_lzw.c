@@ -30,7 +30,7 @@ static void put(Output *out, uint32_t code) {
     out->bit_count = count & 7;
 }
 
-/* Write the code of a piece. Returns whether the codes have run out and begin anew. */
+/* Write one code. Returns whether the table was full and has been cleared. */
 static int put_piece(Output *out, uint32_t code) {
     put(out, code);
     if (++out->counter == 1u << out->width) out->width++;

@@ -1,9 +1,8 @@
-"""A small cache from bytes to what was made of them: compressed, expanded or parsed.
+"""A small cache from bytes to their compressed, decompressed or parsed form.
 
-A node sends the same state many times, and in a simulation, or a cluster inside one process,
-another node of this process soon reads what one has written. Compressing, expanding and parsing
-are most of the cost of a large pool. Keys are whole byte strings, so a message that differs by one
-bit is decoded as usual, and a cache can never change a result.
+A node sends the same state many times, and in a simulation or in-process cluster, the receiver is
+in the same process. Compressing, decompressing and parsing dominate the cost of a large pool. Keys
+are complete byte strings, so the cache can never change a result.
 """
 
 from __future__ import annotations
@@ -15,14 +14,14 @@ T = TypeVar("T")
 
 COUNT_MAX: Final = 8
 BYTES_MAX: Final = 8 << 20
-"""Longer keys are not kept. This is the state of about 30,000 Nomad servers."""
+"""Maximum size of a cached key in bytes, enough for the state of about 30,000 Nomad servers."""
 
 
 class Cache(Generic[T]):
-    """Least recently used values by their bytes. Values are shared, so they must be immutable.
+    """An LRU cache keyed by bytes. Values are shared, so they must be immutable.
 
     Args:
-        count_max: Entries kept.
+        count_max: Maximum number of entries.
     """
 
     __slots__ = ("_count_max", "_values")
@@ -32,7 +31,7 @@ class Cache(Generic[T]):
         self._values: OrderedDict[bytes, T] = OrderedDict()
 
     def put(self, data: bytes, value: T) -> None:
-        """Keep `value` for `data` and drop the least recently used entry."""
+        """Cache `value` for `data`, evicting the least recently used entry if full."""
         if len(data) > BYTES_MAX:
             return
         values = self._values
@@ -42,7 +41,7 @@ class Cache(Generic[T]):
             values.popitem(last=False)
 
     def get(self, data: bytes) -> T | None:
-        """The value for `data`, or None."""
+        """Return the cached value for `data`, or None."""
         value = self._values.get(data)
         if value is not None:
             self._values.move_to_end(data)

@@ -1,4 +1,4 @@
-"""Encodes and decodes messages of the gossip layer in their packet form: type byte, then body.
+"""Encodes and decodes gossip messages in their packet form: a type byte followed by the body.
 
 `packets` adds the layers around them: compound, compression, checksum, encryption, label.
 
@@ -119,9 +119,9 @@ _ENCODERS: Final[dict[type, tuple[bytes, Callable[[Any], bytes]]]] = {
 }
 
 NUMBER_KEY: Final = pack("SeqNo")
-"""Key of the sequence number, as it stands in a message."""
+"""The encoded map key of the sequence number."""
 ACK_START: Final = b"\x02" + ACK.encode(Ack(0))[:-1]
-"""An ack without a payload up to its sequence number, with which it ends."""
+"""The encoding of an ack without a payload, up to its trailing sequence number."""
 _DECODERS: Final[dict[int, Callable[[bytes], Any]]] = {
     int(number): schema.decode_untrusted for number, schema in _SCHEMAS.items()
 }
@@ -133,14 +133,14 @@ _REPEATED_BYTES_MAX: Final = 1024
 _PROBES_KNOWN_MAX: Final = 1024
 
 known_claims: Final[dict[bytes, PacketMessage]] = {}
-"""Gossiped messages by their bytes, only to be read: each arrives several times within a second."""
+"""Cache of decoded gossip messages, which arrive several times each. Read-only for importers."""
 known_probes: Final[dict[bytes, PacketMessage]] = {}
-"""The same of pings and acks. In a simulation a ping is read by another node of the process that
-wrote it, and the acks of all nodes have the same numbers."""
+"""Cache of decoded pings and acks. In a simulation, the receiver of a ping is in the same process,
+and all nodes use the same sequence numbers."""
 
 
 def encode(message: PacketMessage) -> bytes:
-    """The packet form of a message, type byte first."""
+    """Encode a message in its packet form, starting with the type byte."""
     if type(message) is Ping:
         return encode_ping(message)
     if type(message) is UserMessage:
@@ -159,15 +159,15 @@ def encode(message: PacketMessage) -> bytes:
 
 _CLAIMS: Final = (Alive, Suspect, Dead)
 _written_claims: Final[dict[PacketMessage, bytes]] = {}
-"""Each node of a simulation passes on the same claims, and their queues then share the bytes."""
+"""Cache of encoded claims, so that the queues of simulated nodes share the same bytes."""
 
 
-# Pings and acks are nearly everything that a quiet pool sends. Only their sequence numbers are new
-# each time, so they are put together from parts that were encoded before.
+# Pings and acks make up almost all traffic in a quiet pool. Only their sequence numbers change, so
+# they are assembled from pre-encoded parts.
 
 
 def encode_ping(ping: Ping) -> bytes:
-    """`encode` for a ping."""
+    """Encode a ping. Equivalent to `encode`, but faster."""
     if not (ping.source_ip and ping.source_port and ping.source_node):
         return b"\x00" + PING.encode(ping)
     tail = ping_tail(ping.source_ip, ping.source_port, ping.source_node)
@@ -180,27 +180,27 @@ def encode_ping(ping: Ping) -> bytes:
 
 @lru_cache(maxsize=MEMBERS_CACHED)
 def ping_head(node: str) -> bytes:
-    """What stands before the sequence number in a ping for this node."""
+    """Return the bytes that precede the sequence number in a ping to this node."""
     ping = PING.encode(Ping(0, node, b"ip", 1, "source"))
     return b"\x00" + ping[: ping.rindex(NUMBER_KEY) + len(NUMBER_KEY)]
 
 
 @lru_cache(maxsize=MEMBERS_CACHED)
 def ping_tail(ip: bytes, port: int, node: str) -> bytes:
-    """What stands behind it in a ping from this one."""
+    """Return the bytes that follow the sequence number in a ping from this node."""
     return PING.encode(Ping(0, "", ip, port, node)).partition(NUMBER_KEY + b"\x00")[2]
 
 
 def encode_ack(sequence: int, payload: bytes = b"") -> bytes:
-    """`encode` for an ack; an empty payload is sent as nil."""
+    """Encode an ack. An empty payload is sent as nil."""
     return encode(Ack(sequence, payload)) if payload else ACK_START + pack(sequence)
 
 
 def decode_untrusted(data: bytes) -> PacketMessage:
-    """The message in `data`, which is what `PacketCodec.unpack_untrusted` gave.
+    """Decode one of the messages returned by `PacketCodec.unpack_untrusted`.
 
     Raises:
-        MalformedMessage: If the type does not belong into a packet or the body does not decode.
+        MalformedMessage: If the type is not valid in a packet or the body cannot be decoded.
     """
     if not data:
         raise MalformedMessage("empty message")

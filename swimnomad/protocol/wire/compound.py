@@ -1,6 +1,6 @@
-"""Several messages in one datagram: a count, their lengths, then the parts.
+"""Compound messages: a count, a table of lengths, then the parts.
 
-A datagram costs a system call and some headers whatever its size, so gossip fills each one.
+Each packet costs a system call and headers regardless of its size, so gossip fills every one.
 
 Source: memberlist v0.5.1, util.go, makeCompoundMessage, decodeCompoundMessage.
 """
@@ -15,7 +15,7 @@ from swimnomad.errors import MalformedMessage, UsageError
 from swimnomad.protocol.wire.messages import MessageType
 
 PARTS_MAX: Final = 127
-"""Most parts that we send: memberlist up to 0.2.3 misreads 128 and more."""
+"""Maximum number of parts sent in a compound. memberlist up to 0.2.3 misreads 128 or more."""
 
 HEADER_BYTES: Final = 2
 PART_OVERHEAD_BYTES: Final = 2
@@ -25,28 +25,28 @@ _HEADS: Final = tuple(struct.Struct(f">BB{count}H") for count in range(PARTS_MAX
 
 
 def make_compound(parts: Sequence[bytes]) -> bytes:
-    """One message out of several.
+    """Combine several messages into one compound message.
 
     Raises:
-        UsageError: If there is no part, more than 127, an empty one or one over 65,535 bytes.
+        UsageError: Unless there are 1 to 127 parts of 1 to 65,535 bytes each.
     """
     count = len(parts)
     if not 0 < count <= PARTS_MAX:
-        raise UsageError(f"a compound has 1 to {PARTS_MAX} parts, not {count}")
+        raise UsageError(f"a compound must have 1 to {PARTS_MAX} parts, got {count}")
     body = b"".join(parts)
     if not all(parts) or (len(body) > PART_BYTES_MAX and max(map(len, parts)) > PART_BYTES_MAX):
-        raise UsageError(f"a part of a compound has 1 to {PART_BYTES_MAX} bytes")
+        raise UsageError(f"each part of a compound must have 1 to {PART_BYTES_MAX} bytes")
     return _HEADS[count].pack(_TYPE, count, *map(len, parts)) + body
 
 
 def split_compound_untrusted(data: bytes) -> tuple[list[bytes], int]:
-    """The parts of a compound (type byte included) that are whole.
+    """Split a compound message, given with its type byte, into its parts.
 
     Returns:
-        The whole parts in order, and how many were cut off or are missing.
+        The complete parts in order, and the number of truncated or missing parts.
 
     Raises:
-        MalformedMessage: If the count or the table of lengths is not whole.
+        MalformedMessage: If the count or the table of lengths is truncated.
     """
     if len(data) < HEADER_BYTES:
         raise MalformedMessage("missing compound length byte")

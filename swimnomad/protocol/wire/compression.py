@@ -1,8 +1,8 @@
-"""The compress message: an LZW stream of a whole message, its type byte included.
+"""The compress message, which wraps an LZW stream of another message and its type byte.
 
-memberlist compresses each datagram and each state, and sends a datagram as it is if that does not
-make it shorter. Without the encoder in C this would be the most expensive part of sending. So
-results are kept for a moment, and short messages are estimated first (`estimate`).
+memberlist compresses every packet and state, and sends a packet uncompressed if that is no longer.
+Without the C encoder, this would be the most expensive part of sending. Results are therefore
+cached, and short messages are checked with `estimate` first.
 
 Source: memberlist v0.5.1, util.go, compressPayload, decompressBuffer.
 """
@@ -24,7 +24,7 @@ ALGORITHM_LZW: Final = 0
 
 
 class Compressed(NamedTuple):
-    """Body of a compress message; `data` is a stream of `algorithm`."""
+    """The body of a compress message: `data` compressed with `algorithm`."""
 
     algorithm: int
     data: bytes | None
@@ -40,17 +40,17 @@ COMPRESSED: Final = Schema(
 _HEAD: Final = (
     bytes((MessageType.COMPRESS,)) + COMPRESSED.encode(Compressed(ALGORITHM_LZW, b""))[:-1]
 )
-"""A compress message up to the length of its stream."""
+"""The fixed prefix of a compress message, up to the length of its data."""
 _HEAD_BYTES: Final = len(_HEAD)
 
 _SHORT_BYTES_MAX: Final = 200
-"""Longest message that is estimated first: longer ones nearly always become shorter."""
+"""Maximum message length for which an estimate is tried first. Longer ones usually shrink."""
 
 _ACK_BYTES_MAX: Final = len(ACK_START) + 5
-"""Longest ack without a payload, which has hardly any byte twice."""
+"""Maximum length of an ack without a payload. Such acks have too little repetition to shrink."""
 
 _REPEATED_BYTES_MAX: Final = 2048
-"""Longest datagram whose compressed form is kept."""
+"""Maximum length of a packet whose compressed form is cached."""
 
 _REPEATED_COUNT: Final = 256
 
@@ -60,7 +60,7 @@ _REMEMBERED_BYTES_MAX: Final = 16_384
 
 
 def wrap(message: bytes) -> bytes:
-    """A compress message around `message`, even if that makes it longer."""
+    """Wrap `message` in a compress message, even if that makes it longer."""
     stream = _streams.get(message)
     if stream is None:
         stream = lzw.compress(message)
@@ -70,11 +70,11 @@ def wrap(message: bytes) -> bytes:
 
 
 def wrap_if_shorter(message: bytes) -> bytes:
-    """A compress message around `message` if that is shorter, else `message` itself."""
+    """Return `message` compressed if that makes it shorter, and unchanged otherwise."""
     length = len(message)
     if length <= _ACK_BYTES_MAX and message.startswith(ACK_START):
         return message
-    if (compress := lzw.native_compress) is not None:  # quicker than any estimate
+    if (compress := lzw.native_compress) is not None:  # Faster than any estimate.
         stream = compress(message)
         if len(stream) < length - _HEAD_BYTES and len(wrapped := _HEAD + pack(stream)) < length:
             return wrapped
@@ -87,7 +87,7 @@ def wrap_if_shorter(message: bytes) -> bytes:
 
 
 def _needs_more_codes(message: bytes, codes_max: int) -> bool:
-    """Whether the stream certainly has more codes than that; the cheapest check comes first."""
+    """Return whether the message definitely needs more than `codes_max` LZW codes."""
     if type(ping := known_probes.get(message)) is Ping:
         tail = ping_tail(ping.source_ip, ping.source_port, ping.source_node)
         if codes := estimate.ping_codes(ping_head(ping.node), ping.sequence, tail):
@@ -109,20 +109,20 @@ def _wrapped(stream: bytes) -> bytes:
 
 
 def _stream_bytes_max(length: int) -> int:
-    """Longest stream with which a compress message is shorter than `length` bytes."""
-    room = length - 1 - len(_HEAD)  # for the stream and its length
-    # The length of the stream takes 1, 3 or 5 bytes, by its size.
+    """Return the longest LZW stream that keeps a compress message under `length` bytes."""
+    room = length - 1 - len(_HEAD)  # Space for the stream and its length prefix.
+    # The length prefix takes 1, 3 or 5 bytes, depending on the length.
     return max(min(room - 1, 31), min(room - 3, 0xFFFF), room - 5)
 
 
 _CODES_MAX: Final = tuple(
     lzw.code_count_max(_stream_bytes_max(length)) for length in range(_SHORT_BYTES_MAX + 1)
 )
-"""By the length of a message: most codes its stream may have so that compression pays."""
+"""The maximum number of LZW codes for which compression saves space, by message length."""
 
 
 def unwrap_untrusted(body: bytes, limit: int) -> bytes:
-    """The message inside a compress message; `body` is what follows its type byte.
+    """Return the message inside a compress message, given the body after its type byte.
 
     Raises:
         MalformedMessage: If the body does not decode, the algorithm is unknown, or the message is
@@ -138,7 +138,7 @@ def unwrap_untrusted(body: bytes, limit: int) -> bytes:
 
 
 def _decompress_untrusted(data: bytes, limit: int) -> bytes:
-    """`lzw.decompress_untrusted` with a cache for small results."""
+    """Decompress LZW data, caching small results."""
     message = _messages.get(data)
     if message is not None and len(message) <= limit:
         return message
@@ -150,7 +150,7 @@ def _decompress_untrusted(data: bytes, limit: int) -> bytes:
 
 @lru_cache(maxsize=_REPEATED_COUNT)
 def _decompress_repeated(data: bytes) -> bytes | None:
-    """The expanded message; None if it is too long to be kept."""
+    """Return the decompressed message, or None if it is too long to cache."""
     try:
         return lzw.decompress_untrusted(data, _REMEMBERED_BYTES_MAX)
     except ExpandsTooFar:

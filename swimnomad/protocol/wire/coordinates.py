@@ -16,9 +16,9 @@ _PREFIX = bytes((PING_VERSION,))
 
 
 class CoordinatePayload(Value, frozen=True):
-    """A network coordinate in an ack; all numbers are seconds but `error`.
+    """A network coordinate as sent in an ack. All fields except `error` are in seconds.
 
-    Only the types are checked here. The receiver checks dimensions and infinite numbers.
+    Decoding checks only types. The receiver checks the dimensions and that values are finite.
     """
 
     vec: tuple[float, ...]
@@ -44,15 +44,15 @@ _COORDINATE: Final = Schema(
 
 
 def encode_coordinate(coordinate: CoordinatePayload) -> bytes:
-    """The ack payload for a coordinate."""
+    """Encode a coordinate as an ack payload."""
     return _PREFIX + _COORDINATE.encode(coordinate)
 
 
 def decode_coordinate_untrusted(payload: bytes) -> CoordinatePayload:
-    """The coordinate in an ack payload.
+    """Decode the coordinate in an ack payload.
 
     Raises:
-        MalformedMessage: If the first byte is another version or the rest does not decode.
+        MalformedMessage: If the version byte is unknown or the rest cannot be decoded.
     """
     if payload[:1] != _PREFIX:
         raise MalformedMessage("ack payload has an unknown version")

@@ -1,7 +1,7 @@
-"""The checksum header of a datagram: type 12, then the CRC-32 of the rest, big-endian.
+"""The packet checksum header: type byte 12, then the big-endian CRC-32 of the remaining bytes.
 
-UDP's own checksum has 16 bits and misses some damage. A damaged name or address in an alive message
-would be gossiped on as a new member.
+UDP's own 16-bit checksum misses some corruption. A corrupted name or address in an alive message
+would be gossiped as a new member.
 
 Source: memberlist v0.5.1, net.go, ingestPacket, rawSendMsgPacket.
 """
@@ -19,14 +19,14 @@ _HEADER = struct.Struct(">BI")
 
 
 def add_crc(message: bytes) -> bytes:
-    """The message behind a checksum header."""
+    """Return the message prefixed with a checksum header."""
     return _HEADER.pack(_TYPE, zlib.crc32(message)) + message
 
 
 def strip_crc_untrusted(data: bytes) -> bytes:
-    """The message behind the checksum header; `data` itself if it has none.
+    """Verify and remove the checksum header. Return `data` unchanged if it has none.
 
-    An incomplete header counts as none; its type byte is refused later as unknown.
+    A truncated header is treated as absent, and its type byte is later rejected as unknown.
 
     Raises:
         MalformedMessage: If the checksum is wrong.

@@ -1,17 +1,17 @@
-"""The MessagePack dialect of the gossip channel: Go structs in the old raw form.
+"""The MessagePack dialect of the gossip protocol: Go structs in the old "raw" format.
 
-Writing: a record is a map whose keys are in ascending byte order; text and bytes are both written
-raw (`a0…bf`, `da`, `db`), never as str8 or bin; nil and empty differ. Older peers cannot read the
-newer forms. Equal bytes also let tests compare messages with recorded ones.
+Writing: a record is a map with its keys in ascending byte order. Strings and bytes are both written
+as raw (`a0…bf`, `da`, `db`), never as str8 or bin, which older peers cannot read. Nil and empty are
+distinct. Byte-exact output also lets tests compare messages with recorded traffic.
 
-Reading is as lenient as in Go: keys in any order, unknown and missing keys, nil for anything,
-integers of any width, text as bin, records as arrays in declaration order. A stricter reader would
-drop messages that all other members accept. Whatever the bytes, only `MalformedMessage` is raised.
+Reading is as lenient as in Go, because a stricter reader would drop messages that all other members
+accept: keys in any order, unknown or missing keys, nil for any value, integers of any width,
+strings as bin, and records as arrays in declaration order. Only `MalformedMessage` is ever raised.
 
-There are two parsers. The C parser of `msgpack` handles what peers really send. What it refuses
-(unhashable keys, odd extension types, deep nesting, long lists) goes to the parser of this file,
-which is slow but reads any input in linear time and memory. Both give plain objects to the schema,
-which alone decides what is valid.
+There are two parsers. The C parser in `msgpack` handles normal traffic. Input that it rejects
+(unhashable keys, unusual extension types, deep nesting, long lists) falls back to the Python parser
+in this module, which is slow but reads any input in linear time and memory. Both produce plain
+objects, and only the schema decides what is valid.
 
 Source: memberlist v0.2.2, util.go, encode, decode, with go-msgpack v0.5.3.
 """
@@ -32,22 +32,22 @@ T = TypeVar("T")
 Buffer = bytes | bytearray
 
 DEPTH_MAX = 16
-"""Nesting that a schema can read (the deepest record needs 5); deeper values are skipped."""
+"""Maximum nesting depth that is parsed; deeper values are skipped. Real records need 5."""
 
 OBJECTS_MAX = 1 << 20
-"""Objects in one record, nested ones included: a byte on the wire can take many in memory."""
+"""Maximum number of objects in a record, including nested ones. Bounds memory amplification."""
 
 _UNLIMITED = 1 << 62
 
 _FAST_LIST_MAX = 1024
-"""Longest list left to the C parser: it reserves the announced length at each nesting level."""
+"""Maximum list length for the C parser, which preallocates the declared length at each level."""
 
-# A shared packer keeps its buffer; packing builtin types never runs Python code, so it cannot be
-# entered twice.
+# A shared packer reuses its buffer. Packing built-in types never runs Python code, so it cannot
+# be re-entered.
 pack: Final[Callable[[object], bytes]] = msgpack.Packer(
     use_bin_type=False, unicode_errors="surrogateescape"
 ).pack
-"""MessagePack of plain objects in the old raw form; dictionaries keep their order."""
+"""Encode plain objects as MessagePack in the old raw format, preserving dictionary order."""
 _unpack: Final[Callable[..., Any]] = msgpack.unpackb
 
 
@@ -55,10 +55,10 @@ _unpack: Final[Callable[..., Any]] = msgpack.unpackb
 
 
 def _token_table() -> tuple[tuple[int, int, str], ...]:
-    """For each first byte: size of head and fixed body, number of children, what follows.
+    """Build a table from each first byte to (fixed size, number of children, variable part).
 
-    What follows: empty, or `raw` (a length, then as many bytes), `list`, `map` (a length, then as
-    many children), `bad`. For these the size is that of the head alone.
+    The variable part is "", `raw` (a length, then that many bytes), `list` or `map` (a length, then
+    the children), or `bad`. If there is one, the fixed size covers only the header.
     """
     table: list[tuple[int, int, str]] = []
     table += [(1, 0, "")] * 128  # positive fixint
@@ -80,24 +80,24 @@ def _token_table() -> tuple[tuple[int, int, str], ...]:
 
 _TOKENS = _token_table()
 _EXT_HEADS = {0xC7: 1, 0xC8: 2, 0xC9: 4}
-"""Width of the length of the ext forms, whose head has one byte more."""
+"""Width of the length field in each ext format. The header has an additional type byte."""
 
 
 def scan_untrusted(
     data: Buffer, position: int, pending: int, objects_max: int = _UNLIMITED
 ) -> tuple[int, int]:
-    """Walk over `pending` objects that begin at `position`, as far as the bytes reach.
+    """Skip over `pending` objects starting at `position`, as far as the data reaches.
 
-    The objects are complete if the returned number is 0 and the returned position is within `data`.
-    Otherwise call again with the returned values when more bytes are there; so no byte is read
-    twice. The position may be behind the end: it is the number of bytes needed.
+    The objects are complete if the returned count is 0 and the returned position is within `data`.
+    Otherwise, call again with the returned values once more data has arrived, so that no byte is
+    scanned twice. A position past the end is the total number of bytes needed.
 
     Returns:
-        Position behind what was walked, objects still pending.
+        The position reached, and the number of objects still pending.
 
     Raises:
-        MalformedMessage: At a byte that begins no object, or after `objects_max` objects, those
-            inside others counted.
+        MalformedMessage: On an invalid first byte, or after `objects_max` objects, including nested
+            ones.
     """
     end = len(data)
     for _ in range(objects_max + 1):
@@ -109,7 +109,7 @@ def scan_untrusted(
             if follows == "bad":
                 raise MalformedMessage(f"byte {first:#x} begins no MessagePack object")
             if position + size > end:
-                return position, pending  # the length itself is not whole yet
+                return position, pending  # The length field itself is incomplete.
             width = _EXT_HEADS.get(first, size - 1)
             length = int.from_bytes(data[position + 1 : position + 1 + width], "big")
             if follows == "raw":
@@ -125,7 +125,7 @@ def scan_untrusted(
 
 
 class _Opaque:
-    """A value that no field accepts: an extension, or one that is nested too deeply."""
+    """A placeholder for an extension or overly nested value. No field accepts it."""
 
 
 _OPAQUE = _Opaque()
@@ -145,14 +145,14 @@ _CONSTANTS = {0xC0: None, 0xC2: False, 0xC3: True}
 
 
 class _Parser:
-    """Reads one whole object, whose bytes `scan_untrusted` has already walked."""
+    """Parses one complete object that `scan_untrusted` has already checked."""
 
     def __init__(self, data: bytes) -> None:
         self._data = data
         self._position = 0
 
     def value(self, depth: int = 0) -> object:
-        """The object at the present position as plain Python; pairs with odd keys are skipped."""
+        """Parse the next object into plain Python, skipping pairs with unsupported keys."""
         start = self._position
         first = self._data[start]
         size, children, follows = _TOKENS[first]
@@ -197,16 +197,16 @@ class _Parser:
 
 
 def parse_untrusted(data: bytes) -> object:
-    """The first object of `data`, by the parser of this file; what follows it is ignored.
+    """Parse the first object in `data` with the Python parser, ignoring trailing bytes.
 
     Raises:
-        MalformedMessage: If the object is not whole or contains the byte `c1`.
+        MalformedMessage: If the object is truncated or contains the reserved byte `c1`.
     """
     return _take_untrusted(data, 0)[0]
 
 
 def parse_partial_untrusted(data: bytes) -> Iterator[tuple[object, object]]:
-    """The pairs of a map in their order, up to the first that cannot be read."""
+    """Yield the key-value pairs of a map in order, stopping at the first malformed one."""
     with contextlib.suppress(MalformedMessage):
         first = data[0] if data else 0xC0
         size, children, follows = _TOKENS[first]
@@ -229,24 +229,23 @@ def _take_untrusted(data: bytes, start: int) -> tuple[object, int]:
 
 
 def load_untrusted(data: bytes) -> object:
-    """The first object of `data` as plain objects: raw and bin as bytes, keys as bytes.
+    """Parse the first object in `data`. Raw values, bin values and keys become bytes.
 
     Raises:
-        MalformedMessage: If there is no whole object.
+        MalformedMessage: If the data does not start with a complete object.
     """
-    if len(data) > OBJECTS_MAX:  # only then can there be more objects
+    if len(data) > OBJECTS_MAX:  # Each object takes at least one byte.
         scan_untrusted(data, 0, 1, OBJECTS_MAX)
     try:
         return _unpack(data, raw=True, max_array_len=_FAST_LIST_MAX)
-    except Exception:  # of any kind: the lenient parser decides
+    except Exception:  # Whatever the error, the lenient parser has the final say.
         return _load_long_untrusted(data)
 
 
 def _load_long_untrusted(data: bytes) -> object:
-    """As `parse_untrusted`, but with the C parser for long lists that are complete.
+    """Parse like `parse_untrusted`, but use the C parser for long lists that are complete.
 
-    The C parser reserves memory for the announced length. That is harmless only once so many bytes
-    are there.
+    The C parser preallocates the declared length, which is safe only if the data is really there.
     """
     if len(data) > _FAST_LIST_MAX:
         walker = msgpack.Unpacker(max_buffer_size=len(data))
@@ -261,11 +260,10 @@ def _load_long_untrusted(data: bytes) -> object:
 
 
 class Kind(NamedTuple):
-    """A type of field: how a plain object becomes a value, and back.
+    """A field type: the conversions between plain objects and field values.
 
-    `read` turns nil into the zero value. `write` is None if the packer takes the value as it is.
-    `pack` gives the bytes themselves, for what the packer cannot write; only the records of
-    `go_dialect` look at it.
+    `read` converts nil to the zero value. `write` is None if no conversion is needed. `pack`
+    encodes values that the packer cannot, and is used only by the records in `go_dialect`.
     """
 
     read: Callable[[Any], Any]
@@ -324,13 +322,13 @@ I64 = _integer(-(2**63), 2**63 - 1)
 BOOL = Kind(_read_bool)
 FLOAT = Kind(_read_float)
 TEXT = Kind(_read_text)
-"""A string; bytes that are not UTF-8 survive as surrogate escapes."""
+"""A string field. Invalid UTF-8 bytes are preserved as surrogate escapes."""
 BYTES = Kind(_read_bytes)
-"""Bytes or None for nil."""
+"""A bytes field, with None for nil."""
 
 
 def list_of(item: Kind) -> Kind:
-    """A list as a tuple, or None for nil."""
+    """Return the field type for a list of `item`, read as a tuple, or None for nil."""
     read_item, write_item = item.read, item.write
 
     def read(value: object) -> tuple[object, ...] | None:
@@ -344,7 +342,7 @@ def list_of(item: Kind) -> Kind:
         if value is None:
             return None
         items = list(value)
-        # Serf's state has a list of 512 events, which is mostly all nil.
+        # Fast path for Serf's state, whose 512 event slots are usually all nil.
         if write_item is None or (items and items[0] is None and items.count(None) == len(items)):
             return items
         return list(map(write_item, items))
@@ -353,7 +351,7 @@ def list_of(item: Kind) -> Kind:
 
 
 def map_of(item: Kind) -> Kind:
-    """A map from text; nil reads as an empty one."""
+    """Return the field type for a map from strings to `item`. Nil reads as an empty map."""
 
     def read(value: object) -> dict[str, object]:
         if type(value) is dict:
@@ -372,7 +370,7 @@ def map_of(item: Kind) -> Kind:
 
 
 class Field(NamedTuple):
-    """One field of a record: `key` on the wire, `name` of the attribute that holds it."""
+    """A record field, with its `key` on the wire and its attribute `name` in Python."""
 
     key: str
     name: str
@@ -381,7 +379,7 @@ class Field(NamedTuple):
 
 
 class Schema(Generic[T]):
-    """The form of one class of values on the wire.
+    """The wire format of one message class.
 
     Args:
         make: Builds the value from the fields in the order of `fields`.
@@ -402,8 +400,8 @@ class Schema(Generic[T]):
         self._omittable = tuple(field.key for field in written if field.omit_empty)
 
     def to_map(self, value: T) -> dict[str, object]:
-        """The record as a dictionary whose order is that of the wire."""
-        # `strict` would cost a tenth of the whole; the two have one length by construction.
+        """Convert the value to a dictionary with its keys in wire order."""
+        # The lengths match by construction, and `strict` would add 10% to the encoding time.
         record: dict[str, object] = dict(zip(self._keys, self._values(value)))  # noqa: B905
         if self._omittable:
             for key in self._omittable:
@@ -415,14 +413,14 @@ class Schema(Generic[T]):
         return record
 
     def encode(self, value: T) -> bytes:
-        """The record in MessagePack."""
+        """Encode the value as MessagePack."""
         return pack(self.to_map(value))
 
     def from_object(self, record: object) -> T:
-        """Build a value from what a parser made of the bytes; nil gives one of zero values.
+        """Build a value from a parsed object. Nil yields a value with all fields zero.
 
         Raises:
-            MalformedMessage: If it is neither map, array nor nil, or a field does not fit.
+            MalformedMessage: If the object is not a map, array or nil, or a field is invalid.
         """
         if type(record) is dict:
             get = record.get
@@ -434,21 +432,21 @@ class Schema(Generic[T]):
         raise MalformedMessage("expected a record")
 
     def decode_untrusted(self, data: bytes) -> T:
-        """Read one record; bytes behind it are ignored.
+        """Decode one record, ignoring trailing bytes.
 
         Raises:
-            MalformedMessage: If there is no whole record or a field does not fit.
+            MalformedMessage: If the record is truncated or a field is invalid.
         """
         return self.from_object(load_untrusted(data))
 
     @property
     def nested(self) -> Kind:
-        """The record as a field of another one."""
+        """The field type for embedding this record in another."""
         return Kind(self.from_object, self.to_map)
 
     @property
     def nullable(self) -> Kind:
-        """The record as a field that may be nil, which is None."""
+        """The field type for embedding this record as an optional value, with None for nil."""
 
         def read(record: object) -> T | None:
             return None if record is None else self.from_object(record)

@@ -1,8 +1,8 @@
 """AES-GCM envelopes: version, nonce, ciphertext, tag.
 
-GCM also authenticates, so only holders of a key can gossip. The same nonce must never be used twice
-with a key: two such messages reveal the difference of their texts and let others forge messages.
-Version 1 is the usual one. Version 0, padded to 16 bytes, is for peers of protocol 1.
+GCM also authenticates, so only key holders can gossip. A nonce must never be reused with the same
+key: that would reveal the XOR of the two plaintexts and allow forgery. Version 1 is the normal
+format. Version 0, which pads to 16 bytes, is for peers that speak protocol 1.
 
 Source: memberlist v0.5.1, security.go, encryptPayload, decryptPayload.
 """
@@ -21,28 +21,28 @@ if TYPE_CHECKING:
 NONCE_BYTES = 12
 TAG_BYTES = 16
 OVERHEAD_BYTES = {0: 45, 1: 29}
-"""Most bytes that an envelope adds, by version; shorter envelopes are refused."""
+"""Maximum bytes that an envelope adds, by version. Shorter envelopes are rejected."""
 
 _BLOCK_BYTES = 16
 
 
 @lru_cache(maxsize=32)
 def _cipher(key: bytes) -> AESGCM:
-    # Imported late: the library takes time to load, and most nodes have no keys.
+    # Imported lazily: the library is slow to load, and most nodes have no keys.
     from cryptography.hazmat.primitives.ciphers.aead import AESGCM
 
     return AESGCM(key)
 
 
 def padding_bytes(length: int) -> int:
-    """Padding that version 0 adds to `length` bytes: 1 to 16."""
+    """Return the number of padding bytes (1 to 16) that version 0 adds to `length` bytes."""
     return _BLOCK_BYTES - length % _BLOCK_BYTES
 
 
 def seal(key: bytes, nonce: bytes, plaintext: bytes, aad: bytes = b"", version: int = 1) -> bytes:
-    """An envelope around `plaintext`; `aad` is authenticated with it but not contained.
+    """Encrypt `plaintext` into an envelope. `aad` is authenticated but not included.
 
-    `nonce` is 12 bytes that were never used with this key.
+    `nonce` must be 12 bytes that have never been used with this key.
     """
     assert len(nonce) == NONCE_BYTES
     assert version in OVERHEAD_BYTES
@@ -53,11 +53,11 @@ def seal(key: bytes, nonce: bytes, plaintext: bytes, aad: bytes = b"", version: 
 
 
 def open_untrusted(keys: Iterable[bytes], envelope: bytes, aad: bytes = b"") -> bytes:
-    """The plaintext of an envelope, by the first key that fits.
+    """Decrypt an envelope, trying each key in turn.
 
     Raises:
-        MalformedMessage: If it is too short, of an unknown version, or no key fits. The texts are
-            memberlist's, because peers get them as answers on streams.
+        MalformedMessage: If the envelope is too short, has an unknown version or matches no key.
+            The messages are memberlist's, because they are sent to peers as TCP error replies.
     """
     from cryptography.exceptions import InvalidTag
 
@@ -79,7 +79,7 @@ def open_untrusted(keys: Iterable[bytes], envelope: bytes, aad: bytes = b"") -> 
 
 
 def _unpad_untrusted(plaintext: bytes) -> bytes:
-    # At least one block is there: shorter envelopes of version 0 were refused.
+    # There is at least one block, because shorter version 0 envelopes were rejected above.
     padding = plaintext[-1]
     if not 0 < padding <= _BLOCK_BYTES or plaintext[-padding:] != bytes((padding,)) * padding:
         raise MalformedMessage("wrong padding")

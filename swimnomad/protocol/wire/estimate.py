@@ -1,8 +1,8 @@
-"""Lower bounds for the number of LZW codes of a short message, found without compressing it.
+"""Lower bounds on the number of LZW codes in a short message, computed without compressing it.
 
-Most datagrams are pings and acks, which compression does not make shorter. memberlist tries and
-drops the result; here that would be the most expensive part of sending. The stream never has fewer
-codes than these bounds say, so skipping an attempt because of them gives the same datagram.
+Most packets are pings and acks, which do not shrink. memberlist compresses them anyway and discards
+the result, which in Python would dominate the cost of sending. These are true lower bounds, so
+skipping compression because of them never changes the packet.
 
 Source: Go's compress/lzw, writer.go.
 """
@@ -21,33 +21,32 @@ _TAIL_START = pack("SourceAddr")[:1]
 
 @lru_cache(maxsize=512)
 def _pairs(length: int) -> tuple[struct.Struct, struct.Struct]:
-    """Neighbours from even and from odd positions of `length` bytes, as numbers."""
+    """Return structs that unpack the byte pairs at even and at odd offsets as integers."""
     return struct.Struct(f"={length // 2}H"), struct.Struct(f"={(length - 1) // 2}H")
 
 
 def codes_min(message: bytes) -> int:
-    """A lower bound: the number of distinct pairs of neighbouring bytes, plus one.
+    """Return a lower bound on the LZW codes: the number of distinct byte pairs plus one.
 
-    A code stands for several bytes only if every pair among them occurred before. So each pair
-    costs a code at its first place, and there is one code more at the end.
+    A code covers several bytes only if every adjacent pair in them has occurred before. The first
+    occurrence of each pair therefore costs a code, and one more code ends the message.
     """
     even, odd = _pairs(len(message))
     return len({*even.unpack_from(message), *odd.unpack_from(message, 1)}) + 1
 
 
 def ping_codes(head: bytes, sequence: int, tail: bytes) -> int:
-    """The exact number of codes of a ping, or 0 if this cannot tell.
+    """Return the exact number of LZW codes for a ping, or 0 if it cannot be determined cheaply.
 
-    A ping is the target's name, a number and the sender's address. The first and the last part
-    come back in thousands of combinations, so what can be known about each of them is kept. They
-    can be put together if the number has no pair of neighbours in common with the rest: then no
-    code spans its edges, and the last part only depends on which of its pieces the first part has
-    put into the table.
+    A ping consists of the target's name, a sequence number and the sender's address. Heads and
+    tails recur in thousands of combinations, so each is analysed once and cached. The results can
+    be combined if the number shares no byte pair with the rest. No code then spans its boundaries,
+    and the tail's cost depends only on which of its substrings the head added to the table.
 
     Args:
-        head: What stands before the number.
-        sequence: The number.
-        tail: What stands behind it.
+        head: The bytes before the sequence number.
+        sequence: The sequence number.
+        tail: The bytes after the sequence number.
     """
     before, behind = _head(head), _tail(tail)
     codes, pairs = _number(sequence)
@@ -58,7 +57,7 @@ def ping_codes(head: bytes, sequence: int, tail: bytes) -> int:
 
 @lru_cache(maxsize=4096)
 def _number(sequence: int) -> tuple[int, frozenset[bytes]]:
-    """The codes of a number, and the pairs in it and at its edges; 0 if one occurs twice."""
+    """Return a sequence number's code count (0 if a pair repeats) and its byte pairs."""
     number = pack(sequence)
     text = NUMBER_KEY[-1:] + number + _TAIL_START
     pairs = _pairs_of(text)
@@ -70,7 +69,7 @@ def _pairs_of(text: bytes) -> frozenset[bytes]:
 
 
 def _parse(text: bytes, table: set[bytes]) -> int:
-    """The number of codes of `text`; adds the pieces that they put into the table."""
+    """Return the number of LZW codes for `text`, adding its new substrings to `table`."""
     codes = 1
     current = text[:1]
     for place in range(1, len(text)):
@@ -85,12 +84,12 @@ def _parse(text: bytes, table: set[bytes]) -> int:
 
 
 _pieces: dict[bytes, int] = {}
-"""What the first parts of pings have put into the table, by number: bits of `_Head.pieces`."""
+"""Bit positions in `_Head.pieces` of the substrings that ping heads add to the LZW table."""
 _PIECES_MAX = 1024
 
 
 class _Head:
-    """What stands before the number: its codes, and the pieces that the table has from it."""
+    """The part of a ping before the sequence number, with its code count and table entries."""
 
     __slots__ = ("codes", "pairs", "pieces")
 
@@ -100,30 +99,30 @@ class _Head:
         self.pairs = _pairs_of(text)
         self.pieces = 0
         if len(_pieces) + len(table) > _PIECES_MAX:
-            self.codes = 0  # names like noise: they are not worth the memory
+            self.codes = 0  # Random-looking names are not worth the memory.
             return
         for piece in sorted(table):
             self.pieces |= 1 << _pieces.setdefault(piece, len(_pieces))
 
 
 class _Tail:
-    """What stands behind the number."""
+    """The part of a ping after the sequence number."""
 
     __slots__ = ("_codes", "_found", "_pieces", "_seen", "_text", "pairs")
 
     def __init__(self, text: bytes) -> None:
         self._text = text
         self._codes: dict[int, int] = {}
-        """By the pieces in it that the table had before, which are few different ones."""
+        """Cached code counts, keyed by which of the tail's substrings the table already had."""
         self._pieces = 0
-        """Which of the first `_seen` pieces of all are in it."""
+        """Bit mask of the first `_seen` known substrings that occur in this tail."""
         self._found: list[tuple[int, bytes]] = []
-        """The same pieces one by one, each with its bit."""
+        """The known substrings that occur in this tail, each with its bit."""
         self._seen = 0
         self.pairs = _pairs_of(text)
 
     def codes_after(self, head: _Head) -> int:
-        """The number of codes that this part takes behind that one."""
+        """Return the number of LZW codes for this tail when it follows `head`."""
         if self._seen < len(_pieces):
             self._look_for_pieces()
         known = head.pieces & self._pieces

@@ -1,13 +1,13 @@
-"""Streams: each side writes one message in a frame, and reads the other's as it arrives.
+"""TCP framing: each side writes one framed message and parses the other's incrementally.
 
-A frame is the plain message, or a compress message around it, or either in an encrypted envelope
-behind type 10 and a length. The side that connects writes its label header first. Nothing marks the
-end, and the other side keeps the connection open for the answer. So the reader must follow the
-structure of the message to know when it is complete.
+A frame is a plain or compressed message, optionally in an encrypted envelope preceded by type 10
+and a length. The connecting side writes its label header first. There is no end marker, and the
+sender keeps the connection open for the reply, so the reader must parse the message to find its
+end.
 
-`StreamReader` reads no byte twice, however small the pieces, and holds at most `total_bytes_max`
-bytes. A message that cannot be unwrapped (`UnwrapFailed`) is answered with an error: it may come
-from a member with another key. Any other violation closes the stream without an answer.
+`StreamReader` never scans a byte twice, however small the chunks, and buffers at most
+`total_bytes_max` bytes. A message that cannot be unwrapped (`UnwrapFailed`) gets an error reply,
+because the sender may simply have a different key. Any other violation closes the stream silently.
 
 Source: memberlist v0.5.1, net.go, readStream, rawSendMsgStream, readRemoteState.
 """
@@ -43,11 +43,11 @@ _MIB = 1024 * 1024
 
 
 class UnwrapFailed(MalformedMessage):
-    """A stream's message cannot be decrypted or expanded. The peer gets this text as an answer."""
+    """A TCP message could not be decrypted or decompressed. The text is sent to the peer."""
 
 
 class StreamSettings(Value, frozen=True):
-    """Settings of frames; the limits are for messages of peers.
+    """Settings for TCP framing. The limits apply to incoming messages.
 
     `verify_incoming` and `verify_outgoing` matter only while the keyring holds a key.
     """
@@ -58,14 +58,14 @@ class StreamSettings(Value, frozen=True):
     verify_incoming: bool = True
     verify_outgoing: bool = True
     encryption_version: int = 1
-    """Version of what we send, 0 or 1; both are always read."""
+    """Encryption version for outgoing messages, 0 or 1. Both are always accepted."""
     nodes_max: int = 1_048_576
     user_state_bytes_max: int = 20 * _MIB
     user_message_bytes_max: int = 20 * _MIB
     encrypted_bytes_max: int = 20 * _MIB
     decompressed_bytes_max: int = 40 * _MIB
     total_bytes_max: int = 40 * _MIB
-    """All bytes of one message, before and again after unwrapping."""
+    """Maximum size of a message in bytes, checked both before and after unwrapping."""
 
 
 class _PushPullHeader(NamedTuple):
@@ -90,11 +90,11 @@ _USER_MESSAGE_HEADER: Final = Schema(
 )
 
 
-# Most records are the same for every node, and in the next exchange.
+# Most records are identical across nodes and across successive exchanges.
 _encode_record = lru_cache(maxsize=MEMBERS_CACHED)(NODE_RECORD.encode)
 _push_pulls: Final[Cache[PushPull]] = Cache()
 _written: Final[deque[tuple[PushPull, bytes]]] = deque(maxlen=COUNT_MAX)
-"""The states that were encoded last: nodes that know the same send the very same records."""
+"""The most recently encoded states. Nodes with identical tables share the same records."""
 
 
 def _encode_push_pull(message: PushPull) -> bytes:
@@ -111,7 +111,7 @@ def _encode_push_pull(message: PushPull) -> bytes:
 
 
 def encode_stream(message: StreamMessage) -> bytes:
-    """The bare stream form of a message, type byte first."""
+    """Encode a message for TCP without any wrapping, starting with the type byte."""
     match message:
         case Ping():
             return b"\x00" + PING.encode(message)
@@ -128,12 +128,12 @@ def encode_stream(message: StreamMessage) -> bytes:
 
 
 class StreamCodec:
-    """Writes and reads the messages of streams. The keyring may change between calls.
+    """Encodes and decodes TCP messages. The keyring may change between calls.
 
     Args:
         settings: See `StreamSettings`.
-        keyring: Keys; empty means that encryption is off.
-        nonces: Returns 12 bytes never used before, at each call.
+        keyring: The encryption keys. An empty keyring disables encryption.
+        nonces: Returns a unique 12-byte nonce on each call.
 
     Raises:
         UsageError: If the label is too long or the encryption version unknown.
@@ -143,24 +143,26 @@ class StreamCodec:
         self, settings: StreamSettings, keyring: Keyring, nonces: Callable[[], bytes]
     ) -> None:
         if settings.encryption_version not in encryption.OVERHEAD_BYTES:
-            raise UsageError(f"encryption version is 0 or 1, not {settings.encryption_version}")
+            raise UsageError(
+                f"encryption version must be 0 or 1, got {settings.encryption_version}"
+            )
         self._settings = settings
         self._keyring = keyring
         self._nonces = nonces
         self._label = label_bytes(settings.label)
 
     def pack(self, message: StreamMessage, dialer: bool) -> bytes:
-        """All bytes one side writes, as one unit; `dialer` if we opened the stream."""
+        """Return the complete frame for a message. `dialer` is true if we opened the stream."""
         data = encode_stream(message)
         if self._settings.compression:
-            data = wrap(data)  # on streams even if that makes it longer
+            data = wrap(data)  # Like memberlist, compress TCP messages even if they grow.
         primary = self._keyring.primary
         if primary is not None and self._settings.verify_outgoing:
             data = self._seal(primary, data)
         return label_header(self._label) + data if dialer else data
 
     def reader(self, dialer: bool) -> StreamReader:
-        """A reader for what the peer writes; `dialer` if we opened the stream, so it answers."""
+        """Return a reader for the peer's message. `dialer` is true if we opened the stream."""
         return StreamReader(self._settings, self._keyring, self._label, dialer)
 
     def _seal(self, key: bytes, data: bytes) -> bytes:
@@ -173,13 +175,13 @@ class StreamCodec:
 
 
 Steps = Generator[None, None, StreamMessage]
-"""Runs until more bytes are needed, yields, and at last returns the message."""
+"""A parser coroutine that yields when it needs more bytes and returns the message."""
 
 
 class StreamReader:
-    """Reads the one message that a peer writes to a stream. Made by `StreamCodec.reader`.
+    """Incrementally parses the one message that a peer sends. See `StreamCodec.reader`.
 
-    Bytes behind the message, and after an exception, are ignored.
+    Bytes fed after the message is complete, or after an exception, are ignored.
     """
 
     def __init__(
@@ -191,7 +193,7 @@ class StreamReader:
         self._dialer = dialer
         self._received = bytearray()
         self._buffer: bytes | bytearray = self._received
-        self._is_unwrapped = False  # the buffer holds the whole message, no more will come
+        self._is_unwrapped = False  # If true, the buffer holds the entire message.
         self._position = 0
         self._needed = 1
         self._steps = self._read()
@@ -201,20 +203,20 @@ class StreamReader:
 
     @property
     def is_empty(self) -> bool:
-        """Whether no byte has come: the end of such a stream is clean and needs no answer."""
+        """Whether no bytes have arrived. Closing such a stream is not an error."""
         return self._is_empty
 
     @property
     def is_done(self) -> bool:
-        """Whether the message was returned."""
+        """Whether the complete message has been returned."""
         return self._is_done
 
     def feed(self, data: bytes) -> StreamMessage | None:
-        """Take the next bytes; return the message once it is whole.
+        """Consume more bytes and return the message once it is complete.
 
         Raises:
-            UnwrapFailed: If it cannot be unwrapped: answer with the text of the exception.
-            MalformedMessage: On any other violation of protocol or limits: close in silence.
+            UnwrapFailed: If unwrapping fails. The caller should reply with the error text.
+            MalformedMessage: On any other violation. The caller should close without replying.
         """
         if self._is_over or not data:
             return None
@@ -222,7 +224,7 @@ class StreamReader:
         self._received += data
         if len(self._received) < self._needed:
             return None
-        self._is_over = True  # unless a step asks for more
+        self._is_over = True  # Reset below if the parser needs more bytes.
         try:
             next(self._steps)
         except StopIteration as stop:
@@ -233,10 +235,10 @@ class StreamReader:
         return None
 
     def finish(self) -> None:
-        """The peer will write no more.
+        """Signal end of file from the peer.
 
         Raises:
-            MalformedMessage: If the message is not whole. `is_empty` shows whether anything came.
+            MalformedMessage: If the message is incomplete, even if no bytes arrived (`is_empty`).
         """
         if not self._is_done:
             raise MalformedMessage("unexpected EOF" if not self._is_empty else "EOF")
@@ -244,7 +246,7 @@ class StreamReader:
     # --- steps: each returns with the position behind what it read -------------------------------
 
     def _need(self, end: int) -> Generator[None, None, None]:
-        """Wait until the buffer reaches to `end`."""
+        """Yield until the buffer holds at least `end` bytes."""
         if end > self._settings.total_bytes_max:
             raise MalformedMessage(f"more than {self._settings.total_bytes_max} bytes on a stream")
         while len(self._buffer) < end:
@@ -260,12 +262,12 @@ class StreamReader:
         return bytes(self._buffer[start : self._position])
 
     def _take_object(self) -> Generator[None, None, bytes]:
-        """The bytes of one MessagePack object."""
+        """Consume and return the bytes of one MessagePack object."""
         start = end = self._position
         pending = 1
         while pending:
             end, pending = scan_untrusted(self._buffer, end, pending)
-            # A head that is not whole yet needs at least one byte more than there is.
+            # An incomplete header needs at least one more byte.
             yield from self._need(max(end, len(self._buffer) + 1) if pending else end)
         self._position = end
         return bytes(self._buffer[start:end])
@@ -296,7 +298,7 @@ class StreamReader:
         check_label_untrusted(label, self._label, self._settings.skip_inbound_label_check)
 
     def _decrypt(self) -> Generator[None, None, int]:
-        """Replace the buffer by the plaintext; return its first byte."""
+        """Replace the buffer with its plaintext and return the first byte."""
         if not self._keyring.enabled:
             raise UnwrapFailed("Remote state is encrypted and encryption is not configured")
         length_bytes = yield from self._take(4)
@@ -312,7 +314,7 @@ class StreamReader:
         return self._continue_in(plain)
 
     def _decompress(self) -> Generator[None, None, int]:
-        """Replace the buffer by the expanded message; return its first byte."""
+        """Replace the buffer with the decompressed message and return the first byte."""
         try:
             body = yield from self._take_object()
             message = unwrap_untrusted(body, self._settings.decompressed_bytes_max)
@@ -361,7 +363,7 @@ class StreamReader:
 
 
 def _simple(schema: Schema[Any]) -> Callable[[StreamReader], Steps]:
-    """Reads a message whose body is one record."""
+    """Return a parser for a message whose body is a single record."""
 
     def read(reader: StreamReader) -> Steps:
         message: StreamMessage = schema.decode_untrusted((yield from reader._take_object()))

@@ -1,11 +1,11 @@
-"""The MessagePack dialect of the RPC port: that of the gossip channel with Go's own types.
+"""The MessagePack dialect of the RPC port: the gossip dialect extended with Go types.
 
-Two things differ. Integers keep the sign of their Go type: unsigned ones are written `cc…cf`,
-signed ones `d0…d3` even if they are positive (both as one byte where they fit). And records nest,
-with lists, maps, times and durations in them, where nil and empty differ.
+There are two differences. Integers keep the signedness of their Go type: unsigned ones are written
+as `cc…cf` and signed ones as `d0…d3`, even if positive (both as one byte where they fit). Records
+also nest, and contain lists, maps, times and durations, for which nil and empty are distinct.
 
-Reading is as lenient as in `dialect`, with the same parsers. Values are written one by one, since
-the packer in C has no signed form for positive numbers; keys are packed once per class.
+Reading uses the same lenient parsers as `dialect`. Values are encoded one at a time, because the C
+packer cannot write a positive number in signed form. Keys are encoded once per class.
 
 Source: nomad v1.0.4, nomad/structs/structs.go, MsgpackHandle, with go-msgpack v1.1.5.
 """
@@ -26,17 +26,17 @@ NIL: Final = b"\xc0"
 NANOSECONDS: Final = 1_000_000_000
 _I64_MAX: Final = 2**63 - 1
 ANY_DEPTH_MAX: Final = 64
-"""Nesting of a value of any type; the parser itself may go deeper."""
+"""Maximum nesting depth of an untyped value. The parser itself allows more."""
 
 
 class Signed(int):
-    """An integer that `pack_any` writes as Go writes its signed types."""
+    """An integer that `pack_any` encodes as a signed Go integer."""
 
 
 def pack_signed(value: int) -> bytes:
-    """An integer in the form of Go's signed types: 400 is `d1 01 90`."""
+    """Encode an integer as Go encodes signed types. For example, 400 is `d1 01 90`."""
     if value < 128:
-        return pack(value)  # negative ones have only this form
+        return pack(value)  # Small and negative values have only one encoding.
     if value <= 0x7FFF:
         return b"\xd1" + value.to_bytes(2, "big")
     if value <= 0x7FFF_FFFF:
@@ -45,7 +45,7 @@ def pack_signed(value: int) -> bytes:
 
 
 def _pack_head(short: int, short_max: int, long: int, count: int) -> bytes:
-    """The head of a list or map of so many entries."""
+    """Return the header of a list or map with `count` entries."""
     if count <= short_max:
         return bytes((short | count,))
     if count <= 0xFFFF:
@@ -76,9 +76,9 @@ def _pack_map(entries: Mapping[str, object], pack_item: Pack) -> bytes:
 
 
 def pack_any(value: object) -> bytes:
-    """Plain objects (None, bool, int, `Signed`, float, str, bytes, list, tuple, map) as bytes.
+    """Encode a plain object: None, bool, int, `Signed`, float, str, bytes, list, tuple or map.
 
-    Plain integers take the unsigned form, maps keep their order.
+    Plain integers use the unsigned form, and maps keep their order.
     """
     if isinstance(value, Signed):
         return pack_signed(value)
@@ -93,7 +93,7 @@ def pack_any(value: object) -> bytes:
 
 
 def _packer(kind: Kind) -> Pack:
-    """How values of a kind become bytes."""
+    """Return the function that encodes values of a field type."""
     if kind.pack is not None:
         return kind.pack
     write = kind.write
@@ -115,14 +115,14 @@ def _pack_duration(seconds: float) -> bytes:
 
 
 DURATION: Final = Kind(_read_duration, None, _pack_duration)
-"""A Go duration: nanoseconds on the wire, seconds here (exact below 50 days)."""
+"""A Go duration field: nanoseconds on the wire, seconds in Python (exact below 50 days)."""
 
 
 class GoTime(NamedTuple):
-    """A point in time as Go writes it.
+    """A timestamp in Go's binary representation.
 
-    `seconds` count from the beginning of year 1 in UTC, `nanosecond` is 0…999,999,999, `offset`
-    the time zone in minutes or None for UTC as such.
+    `seconds` counts from the start of year 1 in UTC, and `nanosecond` is 0 to 999,999,999. `offset`
+    is the time zone offset in minutes, or None for UTC.
     """
 
     seconds: int = 0
@@ -131,17 +131,17 @@ class GoTime(NamedTuple):
 
     @property
     def is_zero(self) -> bool:
-        """Whether this stands for no time at all."""
+        """Whether this is Go's zero time, which means unset."""
         return not self.seconds and not self.nanosecond
 
     @property
     def unix(self) -> float:
-        """Seconds since 1970."""
+        """The time in seconds since the Unix epoch."""
         return self.seconds - UNIX_EPOCH + self.nanosecond / NANOSECONDS
 
     @classmethod
     def from_unix(cls, seconds: float) -> GoTime:
-        """The time so many seconds after the beginning of 1970, in UTC."""
+        """Convert a Unix timestamp to a `GoTime` in UTC."""
         whole = int(seconds // 1)
         nanosecond = min(int((seconds - whole) * NANOSECONDS), NANOSECONDS - 1)
         return cls(UNIX_EPOCH + whole, nanosecond)
@@ -167,7 +167,7 @@ def _read_time(value: object) -> GoTime:
 
 
 def pack_time(time: GoTime) -> bytes:
-    """A point in time as Go writes it."""
+    """Encode a timestamp as Go does."""
     offset = -1 if time.offset is None else time.offset
     return b"".join(
         (
@@ -198,11 +198,11 @@ def _read_any(value: object, depth: int = 0) -> object:
 
 
 ANY: Final = Kind(_read_any, None, pack_any)
-"""A value of any type (a Go interface): None, bool, int, float, str, list, dict with text keys."""
+"""An untyped field (a Go interface): None, bool, int, float, str, list or string-keyed dict."""
 
 
 def optional(kind: Kind) -> Kind:
-    """A pointer: nil is None and not the zero value."""
+    """Return the field type for a Go pointer, which reads nil as None."""
     read, pack_value = kind.read, _packer(kind)
     return Kind(
         lambda value: None if value is None else read(value),
@@ -212,7 +212,7 @@ def optional(kind: Kind) -> Kind:
 
 
 def list_of(item: Kind) -> Kind:
-    """A list as a tuple; nil is None."""
+    """Return the field type for a list of `item`, read as a tuple, or None for nil."""
     read_item, pack_item = item.read, _packer(item)
 
     def read(value: object) -> tuple[object, ...] | None:
@@ -229,7 +229,7 @@ def list_of(item: Kind) -> Kind:
 
 
 def map_of(item: Kind) -> Kind:
-    """A map from text as a dictionary; nil is None. Go writes maps in any order, we in theirs."""
+    """Return the field type for a string-keyed map, with None for nil. Order is preserved."""
     read_item, pack_item = item.read, _packer(item)
 
     def read(value: object) -> dict[str, object] | None:
@@ -249,9 +249,9 @@ def map_of(item: Kind) -> Kind:
 
 
 class Record(Schema[T]):
-    """A schema for fields of the kinds in this file; those of `dialect` work as well.
+    """A schema that supports the field types of this module as well as those of `dialect`.
 
-    Arguments are those of `Schema`.
+    It takes the same arguments as `Schema`.
     """
 
     def __init__(self, make: Callable[..., T], declared: str, *fields: Field) -> None:
@@ -265,7 +265,7 @@ class Record(Schema[T]):
         self._head = pack_map_head(len(fields))
 
     def encode(self, value: T) -> bytes:
-        """The record in MessagePack."""
+        """Encode the value as MessagePack."""
         return b"".join(self._parts(value))
 
     def encode_around(self, value: T, key: str) -> tuple[bytes, bytes]:
@@ -287,10 +287,10 @@ class Record(Schema[T]):
 
     @property
     def nested(self) -> Kind:
-        """The record as a field of another one."""
+        """The field type for embedding this record in another."""
         return Kind(self.from_object, None, self.encode)
 
     @property
     def nullable(self) -> Kind:
-        """The record as a field that may be nil, which is None."""
+        """The field type for embedding this record as an optional value, with None for nil."""
         return optional(self.nested)

@@ -1,8 +1,8 @@
-"""The encryption keys of a node: the primary encrypts, every key decrypts.
+"""A node's encryption keys. The primary key encrypts, and any key can decrypt.
 
-Several keys make it possible to change the key of a running pool: members that still use the old
-one are understood until all have the new one. Error texts are memberlist's, because the answer to a
-key query carries them to other nodes.
+Multiple keys allow rotation in a running pool: members still using the old key are understood until
+all have switched. The error messages are memberlist's, because key query responses carry them to
+other nodes.
 
 Source: memberlist v0.5.1, keyring.go.
 """
@@ -20,7 +20,7 @@ def check_key(key: bytes) -> None:
     """Check the length of a key.
 
     Raises:
-        KeyringError: If it is none of 16, 24 and 32 bytes (AES-128, AES-192, AES-256).
+        KeyringError: Unless it is 16, 24 or 32 bytes (AES-128, AES-192 or AES-256).
     """
     if len(key) not in KEY_BYTES:
         raise KeyringError("key size must be 16, 24 or 32 bytes")
@@ -31,12 +31,12 @@ class Keyring:
 
     Args:
         keys: All keys; the primary may be among them.
-        primary: The key that encrypts. Without keys and primary encryption is off.
-        nonces: Returns 12 fresh bytes at each call; None lets a node take them from its `rng`,
-            which is for simulations only.
+        primary: The key used to encrypt. With no keys and no primary, encryption is disabled.
+        nonces: Returns a unique 12-byte nonce on each call. If None, the node uses its `rng`,
+            which is safe only in simulations.
 
     Raises:
-        KeyringError: If there are keys but no primary, or a key has a wrong length.
+        KeyringError: If there are keys but no primary, or a key has an invalid length.
     """
 
     __slots__ = ("_keys", "nonces", "primary")
@@ -50,7 +50,7 @@ class Keyring:
         self.nonces = nonces
         others = tuple(keys)
         if others and not primary:
-            raise KeyringError("a keyring with keys needs a primary key")
+            raise KeyringError("a non-empty keyring needs a primary key")
         self._keys: tuple[bytes, ...] = ()
         self.primary: bytes | None = None
         """The key that encrypts, None if the ring is empty. Change it with `use`."""
@@ -64,14 +64,14 @@ class Keyring:
 
     @property
     def enabled(self) -> bool:
-        """Whether there is a key, which means that encryption is on."""
+        """Whether encryption is enabled, that is, the keyring is not empty."""
         return bool(self._keys)
 
     def add(self, key: bytes) -> None:
-        """Append a key; a known one changes nothing, the first one becomes the primary.
+        """Add a key unless it is already present. The first key added becomes the primary.
 
         Raises:
-            KeyringError: If its length is wrong.
+            KeyringError: If the key has an invalid length.
         """
         check_key(key)
         if key not in self._keys:
@@ -79,7 +79,7 @@ class Keyring:
             self.primary = self._keys[0]
 
     def use(self, key: bytes) -> None:
-        """Make a known key the primary; the order of the others stays.
+        """Make an installed key the primary, keeping the order of the others.
 
         Raises:
             KeyringError: If the key is unknown.
@@ -90,7 +90,7 @@ class Keyring:
         self.primary = key
 
     def remove(self, key: bytes) -> None:
-        """Forget a key; an unknown one changes nothing.
+        """Remove a key if it is present.
 
         Raises:
             KeyringError: If it is the primary.

@@ -1,7 +1,7 @@
-"""Labels keep pools apart: a header at the beginning of a datagram or of an outgoing stream.
+"""Labels: a header on each packet and outgoing stream that identifies the pool.
 
-Without them, an address that moves from one pool to another can merge the two: a member of the
-first goes on sending to it, and each side adds the other's members.
+Without labels, reusing an address in another pool can merge the two. A member of the first pool
+keeps sending to the address, and each side then adds the other's members.
 
 Source: memberlist v0.5.1, label.go.
 """
@@ -15,27 +15,27 @@ LABEL_BYTES_MAX = 255
 
 
 def label_bytes(label: str) -> bytes:
-    """The bytes of a label.
+    """Encode a label as bytes.
 
     Raises:
-        UsageError: If they are more than 255.
+        UsageError: If it is longer than 255 bytes.
     """
     raw = label.encode("utf-8", "surrogateescape")
     if len(raw) > LABEL_BYTES_MAX:
-        raise UsageError(f"a label has at most {LABEL_BYTES_MAX} bytes, not {len(raw)}")
+        raise UsageError(f"label must be at most {LABEL_BYTES_MAX} bytes, got {len(raw)}")
     return raw
 
 
 def label_header(label: bytes) -> bytes:
-    """The header that announces a label; nothing for the empty one."""
+    """Return the header for a label, or empty bytes if the label is empty."""
     return bytes((MessageType.HAS_LABEL, len(label))) + label if label else b""
 
 
 def strip_label_untrusted(data: bytes) -> tuple[bytes, bytes]:
-    """Label (empty if there is no header) and the rest.
+    """Split the data into its label (empty if there is no header) and the remainder.
 
     Raises:
-        MalformedMessage: If there is a header that is empty or not whole.
+        MalformedMessage: If the header is truncated or has an empty label.
     """
     if not data or data[0] != MessageType.HAS_LABEL:
         return b"", data
@@ -50,7 +50,7 @@ def strip_label_untrusted(data: bytes) -> tuple[bytes, bytes]:
 
 
 def check_label_untrusted(found: bytes, configured: bytes, skip_check: bool) -> None:
-    """Refuse messages of another pool.
+    """Reject a message whose label belongs to another pool.
 
     With `skip_check` a proxy has already checked the label and removed it.
 

@@ -1,7 +1,7 @@
 """Decodes the long lists in a MessagePack document one item at a time.
 
-A parser in C holds the GIL until it has finished, which takes seconds for a large snapshot or RPC
-reply. Here it only ever gets one item.
+A C parser holds the GIL until it finishes, which takes seconds for a large snapshot or RPC reply.
+This module passes it only one item at a time.
 """
 
 from __future__ import annotations

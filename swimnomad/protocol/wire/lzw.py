@@ -1,11 +1,11 @@
-"""LZW as Go writes it: least significant bit first, 8-bit literals, codes of 9 to 12 bits.
+"""LZW as Go implements it: least significant bit first, 8-bit literals, 9- to 12-bit codes.
 
-Each code stands for bytes that occurred before, so repetitions become short. Code 256 clears the
-table of such bytes, 257 ends the data. The encoder gives exactly Go's bytes, and the decoder
-accepts exactly what Go accepts. Bytes behind the end code are ignored.
+Each code represents a byte sequence seen earlier, which shortens repetitions. Code 256 clears the
+table and code 257 ends the data. The encoder produces exactly Go's output, and the decoder accepts
+exactly what Go accepts. Bytes after the end code are ignored.
 
-Python's standard library has no LZW. Both directions are written for speed: they work on large
-integers, not bit by bit, and the encoder does two list lookups for each byte.
+Python's standard library has no LZW. Both directions are optimized for speed: they operate on large
+integers instead of single bits, and the encoder does two list lookups per byte.
 
 Source: Go's compress/lzw, writer.go, reader.go.
 """
@@ -22,7 +22,7 @@ from swimnomad.errors import MalformedMessage
 
 
 class ExpandsTooFar(MalformedMessage):
-    """Compressed data expands to more than is allowed."""
+    """Compressed data expands beyond the size limit."""
 
 
 _CLEAR: Final = 256
@@ -30,46 +30,46 @@ _END: Final = 257
 _WIDTH_MIN: Final = 9
 _WIDTH_MAX: Final = 12
 _CODE_LAST: Final = 4095
-"""When the counter of codes reaches this the encoder clears the table instead of using it."""
+"""The code at which the encoder clears the table instead of adding an entry."""
 
 _CODES_PER_TABLE: Final = _CODE_LAST - _END
-"""Codes written from one clear to the next."""
+"""Number of codes written between two clear codes."""
 
 _WIDTH_ENDS = tuple((width, (1 << width) - _END) for width in range(_WIDTH_MIN, _WIDTH_MAX + 1))
-"""Width, and how many codes after a clear are written in it or a smaller one.
+"""Each code width, with the number of codes after a clear that use this width or less.
 
-The counter stands at 257 after a clear and grows by one with each code; the width grows when the
-counter reaches the next power of two, that is, after the code that made it so.
+The code counter is 257 after a clear and increases with each code. The width increases after the
+code that brings the counter to the next power of two.
 """
 
 _LITERALS: tuple[bytes | None, ...] = (*(bytes((byte,)) for byte in range(256)), None, None)
 _CHUNK_BYTES: Final = 12
-"""Input read at a time: few steps, and the integer stays small."""
+"""Bytes read per step: enough for few iterations while keeping the bit buffer small."""
 
 _LANE_BITS: Final = 16
-"""Bits that a code takes before it is packed."""
+"""Bits that each code occupies before packing."""
 
 _Table = list[list[int]]
-"""By a byte, then by the code of the bytes before it: the code of both together, or 0."""
+"""The LZW table: `table[byte][prefix_code]` is the code for the prefix plus that byte, or 0."""
 _TABLE_STEP: Final = 512
 _spare_tables: Final[list[_Table]] = []
-"""Empty tables. A full one takes 8 MB and long to make, so it grows as needed and is used again. A
-call takes its table out of this list, so threads never share one."""
+"""A pool of cleared tables. A full table takes 8 MB and is slow to build, so tables grow on demand
+and are reused. Each call removes its table from the pool, so threads never share one."""
 
 
 native_compress: Callable[[bytes], bytes] | None = find_native("protocol.wire._lzw", "compress")
-"""`compress` in C, from `_lzw.c`; None where that was not built."""
+"""The C implementation of `compress` from `_lzw.c`, or None if it was not built."""
 
 
 def compress(data: bytes) -> bytes:
-    """`data` compressed, with the same bytes as Go gives."""
+    """Compress `data`, producing the same bytes as Go."""
     if native_compress is not None:
         return native_compress(data)
     return _pack(_codes(data, _CODES_PER_TABLE))
 
 
 def compress_within(data: bytes, size_max: int) -> bytes | None:
-    """The same if it has at most `size_max` bytes, else None; stops as soon as that is clear."""
+    """Compress `data`, or return None as soon as the result must exceed `size_max` bytes."""
     codes_max = code_count_max(size_max)
     if codes_max < 1 and data:
         return None
@@ -81,14 +81,14 @@ def compress_within(data: bytes, size_max: int) -> bytes | None:
 
 
 def code_count_max(size: int) -> int:
-    """Most codes that may fit into `size` bytes; that many do if they are below 255."""
-    return 8 * size // _WIDTH_MIN - 2  # clear and end take one each
+    """Return the maximum number of codes that fit in `size` bytes. Exact below 255 codes."""
+    return 8 * size // _WIDTH_MIN - 2  # The clear and end codes take one each.
 
 
 def _codes(data: bytes, codes_max: int) -> list[list[int]]:
-    """The codes of each table, from one clear to the next.
+    """Return the LZW codes for `data`, as one list per table (from one clear to the next).
 
-    If more than `codes_max` are needed the search may end early, with more than that.
+    The search may stop early once it has produced more than `codes_max` codes.
     """
     try:
         table = _spare_tables.pop()
@@ -102,11 +102,11 @@ def _codes(data: bytes, codes_max: int) -> list[list[int]]:
 
 
 def _search(data: bytes, codes_max: int, table: _Table) -> list[list[int]]:
-    """Cut `data` into the longest known pieces; each becomes known with the byte behind it."""
+    """Split `data` into the longest known sequences, adding each plus its next byte to `table`."""
     codes: list[int] = []
     tables = [codes]
-    rows: _Table = []  # where each of the codes has an entry
-    free = _END + 1  # the code that the next new piece gets
+    rows: _Table = []  # The table row written for each code, for clearing it later.
+    free = _END + 1  # The next unassigned code.
     last = _END + min(codes_max, _CODES_PER_TABLE)
     stop = min(last, len(table[0]))
     current = data[0]
@@ -126,7 +126,7 @@ def _search(data: bytes, codes_max: int, table: _Table) -> list[list[int]]:
                     row.extend([0] * _TABLE_STEP)
                 stop = min(last, stop + _TABLE_STEP)
             elif codes_max < _CODES_PER_TABLE:
-                break  # what was not looked at needs one code more at least
+                break  # The remaining input needs at least one more code.
             else:
                 _clear(rows, codes)
                 codes, rows, free = [], [], _END
@@ -143,7 +143,7 @@ def _clear(rows: _Table, codes: list[int]) -> None:
 
 
 def _pack(tables: list[list[int]]) -> bytes:
-    """The codes as bits, with a clear before each table and the end code after the last."""
+    """Pack codes into bytes, with a clear code before each table and an end code at the end."""
     packed: list[bytes] = []
     bits, length = _CLEAR, _WIDTH_MIN
     for table in tables:
@@ -163,9 +163,9 @@ def _pack(tables: list[list[int]]) -> bytes:
 
 
 def _side_by_side(codes: list[int], width: int) -> int:
-    """Codes of `width` bits as one number, the first in its lowest bits.
+    """Pack codes of `width` bits into one integer, with the first code in the lowest bits.
 
-    They begin 16 bits apart. Each round closes every second gap, all with one shift.
+    The codes start 16 bits apart. Each round closes every second gap with a single shift.
     """
     number = int.from_bytes(struct.pack(f"<{len(codes)}H", *codes), "little")
     for level in range((len(codes) - 1).bit_length()):
@@ -176,23 +176,23 @@ def _side_by_side(codes: list[int], width: int) -> int:
 
 @cache
 def _even_lanes(level: int) -> int:
-    """A mask for every second group of 2 ** `level` codes."""
+    """Return a mask that selects every second group of 2 ** `level` codes."""
     size = _LANE_BITS // 8 << level
     return int.from_bytes((b"\xff" * size + bytes(size)) * (1 << _WIDTH_MAX - 1 - level), "little")
 
 
 def decompress_untrusted(data: bytes, limit: int) -> bytes:
-    """`data` expanded.
+    """Decompress LZW data.
 
     Raises:
-        MalformedMessage: At a code that cannot be, or at an end of input before the end code;
-            `ExpandsTooFar` if the result has more than `limit` bytes.
+        MalformedMessage: On an invalid code, or if the input ends before the end code.
+        ExpandsTooFar: If the result exceeds `limit` bytes.
     """
-    table = list(_LITERALS)  # what each code means; None for clear and end
+    table = list(_LITERALS)  # The bytes for each code; None for clear and end.
     output: list[bytes] = []
     size = 0
     width, threshold = _WIDTH_MIN, 1 << _WIDTH_MIN
-    last: bytes | None = None  # what the code before meant; None after a clear or in a full table
+    last: bytes | None = None  # The previous code's bytes; None after a clear or if full.
     bits = available = position = 0
     while True:
         if available < width:
@@ -226,7 +226,7 @@ def decompress_untrusted(data: bytes, limit: int) -> bytes:
         last = piece
         if len(table) >= threshold:
             if width == _WIDTH_MAX:
-                last = None  # the table is full: no more entries until it is cleared
+                last = None  # The table is full: add no entries until it is cleared.
             else:
                 width += 1
                 threshold <<= 1

@@ -1,8 +1,8 @@
-"""The messages of the gossip layer as values, and the numbers of their types.
+"""The gossip protocol's message types and their type numbers.
 
-Field names are ours; memberlist's spelling (SeqNo, SourceAddr) stays inside the codec. A node name
-is text: bytes that are not UTF-8 survive as surrogate escapes. `None` for a byte field is nil on
-the wire, which means the same as empty but is written differently.
+Field names are Pythonic; memberlist's spellings (SeqNo, SourceAddr) appear only in the codec. Node
+names are strings, with invalid UTF-8 bytes preserved as surrogate escapes. `None` in a bytes field
+is nil on the wire, which means the same as empty but is encoded differently.
 
 Source: memberlist v0.5.1, net.go, the message types.
 """
@@ -35,7 +35,7 @@ class MessageType(enum.IntEnum):
 
 
 class NodeState(enum.IntEnum):
-    """State of a node in the gossip layer, with the numbers of the wire."""
+    """A node's state in the gossip layer. The values match the wire format."""
 
     ALIVE = 0
     SUSPECT = 1
@@ -44,9 +44,9 @@ class NodeState(enum.IntEnum):
 
 
 class Ping(Value, frozen=True, gc=False):
-    """Asks for an ack. `node` is the name that the sender expects here, empty for any.
+    """A request for an ack. `node` is the expected receiver's name, or empty for any node.
 
-    The `source_…` fields name the address to answer to.
+    The `source_*` fields give the reply address.
     """
 
     sequence: int
@@ -57,7 +57,7 @@ class Ping(Value, frozen=True, gc=False):
 
 
 class IndirectPing(Value, frozen=True):
-    """Asks to probe a third node; with `wants_nack` the helper reports if that does not answer."""
+    """A request to ping a third node, and to send a nack on timeout if `wants_nack` is set."""
 
     sequence: int
     node: str
@@ -70,20 +70,20 @@ class IndirectPing(Value, frozen=True):
 
 
 class Ack(Value, frozen=True, gc=False):
-    """Answer to a ping of the same sequence number; `payload` is the application's."""
+    """The reply to the ping with the same sequence number, with an application `payload`."""
 
     sequence: int
     payload: bytes | None = None
 
 
 class Nack(Value, frozen=True):
-    """The node asked about in an indirect ping did not answer the helper in time."""
+    """A helper's report that the target of an indirect ping did not answer in time."""
 
     sequence: int
 
 
 class Suspect(Value, frozen=True):
-    """`accuser` believes that `node`, as of `incarnation`, is gone."""
+    """A claim by `accuser` that `node` may have failed at the given `incarnation`."""
 
     node: str
     incarnation: int
@@ -91,7 +91,7 @@ class Suspect(Value, frozen=True):
 
 
 class Dead(Value, frozen=True):
-    """`node`, as of `incarnation`, is dead; it left on purpose if `accuser` is the node itself."""
+    """A claim that `node` is dead at `incarnation`. If `accuser` is `node`, it left gracefully."""
 
     node: str
     incarnation: int
@@ -99,7 +99,7 @@ class Dead(Value, frozen=True):
 
 
 class Alive(Value, frozen=True, gc=False):
-    """`node` is alive at this address. `versions` should be six bytes, but may be anything."""
+    """A claim that `node` is alive at this address. `versions` is not validated on decoding."""
 
     node: str
     incarnation: int
@@ -110,7 +110,7 @@ class Alive(Value, frozen=True, gc=False):
 
 
 class NodeRecord(Value, frozen=True):
-    """One entry of a push/pull. `state` is a `NodeState` or a number we do not know."""
+    """One node's entry in a push/pull. `state` is a `NodeState` or an unrecognized number."""
 
     name: str
     incarnation: int
@@ -122,7 +122,7 @@ class NodeRecord(Value, frozen=True):
 
 
 class PushPull(Value, frozen=True):
-    """A whole state: every entry of a node table and the application's state."""
+    """A node's full state: its entire member table and the application state."""
 
     is_join: bool
     nodes: tuple[NodeRecord, ...]
@@ -136,13 +136,13 @@ class UserMessage(Value, frozen=True, gc=False):
 
 
 class ErrorReply(Value, frozen=True):
-    """Why the peer refused our stream, as it says."""
+    """A peer's error message explaining why it rejected our TCP request."""
 
     text: str
 
 
 PacketMessage = Ping | IndirectPing | Ack | Nack | Suspect | Dead | Alive | UserMessage
-"""Messages of datagrams, without the layers around them."""
+"""Union of the messages sent over UDP, without any wrapping."""
 
 StreamMessage = Ping | Ack | PushPull | UserMessage | ErrorReply
-"""Messages of streams, without the layers around them."""
+"""Union of the messages sent over TCP, without any wrapping."""

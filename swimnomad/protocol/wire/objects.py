@@ -1,8 +1,8 @@
-"""Cuts a stream of bytes into whole MessagePack objects. Nothing else marks where one ends.
+"""Splits a byte stream into MessagePack objects, which have no other framing.
 
-Most objects are small, and Python walks over them faster than a C parser can be set up. One with
-many parts goes to the C parser, which keeps its place between pieces but takes 40 KiB, so it lives
-only as long as the object. Either way no byte is read twice.
+Most objects are small, and Python scans them faster than a C parser can be set up. An object with
+many elements goes to the C parser, which can resume between chunks but uses 40 KiB, so it is kept
+only until the object ends. Either way, no byte is scanned twice.
 
 Source: the MessagePack specification; hashicorp/net-rpc-msgpackrpc, codec.go.
 """
@@ -18,49 +18,49 @@ from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.wire.dialect import scan_untrusted
 
 OBJECT_BYTES_MAX: Final = 16 * 1024 * 1024
-"""Default for the longest object of a conversation."""
+"""Default limit on the size of one object, in bytes."""
 
 _SMALL_OBJECTS_MAX: Final = 64
-"""Parts of an object (and parts in one piece of it) that are walked over in Python."""
+"""Maximum number of elements scanned in Python before switching to the C parser."""
 _LONG_OBJECT_BYTES: Final = 1024 * 1024
 """Size from which an object is collected in a `BytesIO`, which returns it without a copy."""
 
 
 class ObjectSplitter:
-    """Takes bytes in pieces of any size and returns whole objects.
+    """Accepts bytes in chunks of any size and returns complete MessagePack objects.
 
     Args:
-        bytes_max: Longest object that is accepted; as much may be buffered.
+        bytes_max: Maximum size of an object, which also bounds the buffer.
     """
 
     def __init__(self, bytes_max: int = OBJECT_BYTES_MAX) -> None:
         self._bytes_max = bytes_max
         self._buffer = bytearray()
-        self._walked = 0  # bytes of the buffer that were looked at
-        self._pending = 1  # parts still missing of the object at its beginning
+        self._walked = 0  # Bytes of the buffer already scanned.
+        self._pending = 1  # Elements still missing from the first object in the buffer.
         self._walker: msgpack.Unpacker | None = None
-        self._long: io.BytesIO | None = None  # replaces the buffer while it holds a long object
+        self._long: io.BytesIO | None = None  # Replaces the buffer for a long object.
         self._failure: MalformedMessage | None = None
 
     @property
     def is_broken(self) -> bool:
-        """Whether what follows the objects given so far is malformed: `receive` will raise."""
+        """Whether malformed data was seen, so that the next `receive` will raise."""
         return self._failure is not None
 
     @property
     def buffered_bytes(self) -> int:
-        """Bytes of the object that is not whole yet."""
+        """The number of bytes buffered for the incomplete object."""
         return len(self._buffer) if self._long is None else self._long.tell()
 
     def receive(self, data: bytes) -> list[bytes]:
-        """Take the next bytes; return the objects that they complete.
+        """Consume more bytes and return the objects that they complete.
 
-        If malformed bytes follow whole objects, the objects are returned first, and the next call
-        raises (`is_broken`). So the result does not depend on how the network cut the bytes.
+        If malformed data follows complete objects, those are returned first and the next call
+        raises (see `is_broken`). The result therefore does not depend on how the data was chunked.
 
         Raises:
-            MalformedMessage: At what begins no object, or one longer than the limit. The
-                splitter is of no more use then.
+            MalformedMessage: If the data is not MessagePack or an object exceeds the limit. The
+                splitter cannot be used afterwards.
         """
         if self._failure is not None:
             raise self._failure
@@ -108,10 +108,10 @@ class ObjectSplitter:
         return data[used:]
 
     def receive_first(self, data: bytes) -> tuple[bytes, bytes] | None:
-        """As `receive`, but stop behind one object: it, and all bytes that follow it.
+        """Like `receive`, but return only the first object and the bytes that follow it.
 
         Raises:
-            MalformedMessage: As `receive`, for that object alone.
+            MalformedMessage: If the first object is malformed or too long.
         """
         buffer = self._buffer
         buffer += data
@@ -126,14 +126,14 @@ class ObjectSplitter:
         return objects[0], rest
 
     def _split(self, data: bytes | bytearray, objects: list[bytes], count_max: int = 0) -> int:
-        """Cut whole objects off `data`, at most `count_max` unless that is 0; where that ends."""
+        """Append up to `count_max` objects (0 for all) to `objects`; return the end offset."""
         start, size = 0, len(data)
         walked, pending = self._walked, self._pending
         while start < size or self._walker is not None:
             if self._walker is None:
                 try:
                     walked, pending = scan_untrusted(data, walked, pending, _SMALL_OBJECTS_MAX)
-                except MalformedMessage:  # many parts, or malformed: the C parser finds out
+                except MalformedMessage:  # Too many elements, or malformed: let C decide.
                     self._walker = self._new_walker(data, start)
                     pending = 1
             if self._walker is not None:
@@ -145,12 +145,12 @@ class ObjectSplitter:
                 break
             if type(data) is bytes:
                 objects.append(data[start:walked])
-            else:  # a slice of the buffer would be copied twice; a view must not outlive this line
+            else:  # Slicing the buffer would copy twice. The view must not outlive this line.
                 objects.append(bytes(memoryview(data)[start:walked]))
             start, pending, self._walker = walked, 1, None
             if len(objects) == count_max:
                 break
-        # Whole objects leave the buffer; positions count from the one that is not whole.
+        # Complete objects leave the buffer, so make positions relative to the incomplete one.
         self._walked, self._pending = max(walked - start, 0), pending
         return start
 
@@ -160,14 +160,14 @@ class ObjectSplitter:
         return walker
 
     def _walk(self) -> int | None:
-        """Length of the object if the C parser has reached its end."""
+        """Return the object's length if the C parser has reached its end, else None."""
         walker = self._walker
         assert walker is not None
         try:
             walker.skip()
         except msgpack.OutOfData:
             return None
-        except Exception as error:  # of any kind: these bytes are no object
+        except Exception as error:  # msgpack raises many types for invalid input.
             raise MalformedMessage(f"not MessagePack: {error!r}") from None
         length: int = walker.tell()
         return length

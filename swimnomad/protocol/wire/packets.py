@@ -1,9 +1,9 @@
-"""Datagrams: adds and removes the layers around messages.
+"""Wraps messages into UDP packets and unwraps them.
 
-Outgoing: compress (if shorter), checksum, encrypt, label. Incoming: the reverse. Below the
-checksum, compounds and compress messages may nest in any order. A small datagram can expand to a
-very large one, so expansion, nesting and the number of messages have limits for the datagram as a
-whole.
+Outgoing messages are compressed (if that is shorter), checksummed, encrypted and labelled. Incoming
+packets go through the reverse. Inside the checksum, compound and compress messages may nest in any
+order. A small packet can expand enormously, so the decompressed size, the nesting depth and the
+message count are limited per packet.
 
 Source: memberlist v0.5.1, net.go, ingestPacket, handleCommand, rawSendMsgPacket.
 """
@@ -34,11 +34,11 @@ _COMPRESS: Final = int(MessageType.COMPRESS)
 _HAS_CRC: Final = int(MessageType.HAS_CRC)
 _HAS_LABEL: Final = int(MessageType.HAS_LABEL)
 _BARE: Final = frozenset(range(256)) - {_COMPOUND, _COMPRESS, _HAS_CRC, _HAS_LABEL}
-"""First bytes of messages that have no layer around them."""
+"""The type bytes of messages that are not wrappers."""
 
 
 class PacketSettings(Value, frozen=True):
-    """Settings of the layers of a datagram.
+    """Settings for wrapping and unwrapping UDP packets.
 
     `verify_incoming` and `verify_outgoing` matter only while the keyring holds a key.
     """
@@ -49,20 +49,21 @@ class PacketSettings(Value, frozen=True):
     verify_incoming: bool = True
     verify_outgoing: bool = True
     encryption_version: int = 1
-    """Version of what we send, 0 or 1; both are always read."""
+    """Encryption version for outgoing packets, 0 or 1. Both are always accepted."""
     decompressed_bytes_max: int = 40 * 1024 * 1024
-    """Bytes that all compressed parts of one datagram may expand to, together."""
+    """Maximum total decompressed size of one packet, in bytes."""
     nesting_max: int = 8
-    """Compounds and compress messages inside one another."""
+    """Maximum nesting depth of compound and compress messages."""
     messages_max: int = 4096
-    """Messages taken out of one datagram."""
+    """Maximum number of messages extracted from one packet."""
 
 
 class Packet(Value, frozen=True, gc=False):
-    """The content of a datagram.
+    """The contents of an unwrapped UDP packet.
 
-    `messages`: the bare messages in order, none empty, of any type but compound and compress.
-    `problems`: one text for each part that could not be read.
+    Attributes:
+        messages: The non-empty messages in order, with compounds and compression removed.
+        problems: An error message for each part that could not be read.
     """
 
     messages: tuple[bytes, ...]
@@ -70,12 +71,12 @@ class Packet(Value, frozen=True, gc=False):
 
 
 class PacketCodec:
-    """Packs and unpacks datagrams. The keyring may change between calls.
+    """Packs and unpacks UDP packets. The keyring may change between calls.
 
     Args:
         settings: See `PacketSettings`.
-        keyring: Keys; empty means that encryption is off.
-        nonces: Returns 12 bytes never used before, at each call.
+        keyring: The encryption keys. An empty keyring disables encryption.
+        nonces: Returns a unique 12-byte nonce on each call.
 
     Raises:
         UsageError: If the label is too long or the encryption version unknown.
@@ -96,7 +97,9 @@ class PacketCodec:
         self, settings: PacketSettings, keyring: Keyring, nonces: Callable[[], bytes]
     ) -> None:
         if settings.encryption_version not in encryption.OVERHEAD_BYTES:
-            raise UsageError(f"encryption version is 0 or 1, not {settings.encryption_version}")
+            raise UsageError(
+                f"encryption version must be 0 or 1, got {settings.encryption_version}"
+            )
         self._settings = settings
         self._keyring = keyring
         self._nonces = nonces
@@ -108,17 +111,16 @@ class PacketCodec:
 
     @property
     def overhead(self) -> int:
-        """Bytes to leave free for label and encryption when a datagram is filled to a budget."""
+        """The number of bytes to reserve in each packet for the label and encryption."""
         overhead = len(self._label_header)
         if self._settings.verify_outgoing and self._keyring.primary is not None:
             overhead += encryption.OVERHEAD_BYTES[self._settings.encryption_version]
         return overhead
 
     def pack(self, message: bytes, crc: bool = False, parts: list[bytes] | None = None) -> bytes:
-        """The datagram for one message; never pass an empty one.
+        """Wrap a non-empty message into a packet.
 
-        `parts` may name the bare messages in it; a receiver in this process then need not unpack
-        it.
+        If `parts` lists the messages in it, a receiver in the same process can skip unpacking.
         """
         assert message
         data = wrap_if_shorter(message) if self._compression else message
@@ -133,11 +135,11 @@ class PacketCodec:
         return self._label_header + data
 
     def unpack_untrusted(self, data: bytes) -> Packet:
-        """The messages in a datagram.
+        """Unwrap a packet and return its messages.
 
         Raises:
-            MalformedMessage: If nothing of it can be used: it is empty, the label is not ours,
-                it cannot be decrypted, or the checksum is wrong.
+            MalformedMessage: If the packet is empty, has the wrong label, cannot be decrypted or
+                fails its checksum.
         """
         if not data:
             raise MalformedMessage("empty datagram")
@@ -166,9 +168,9 @@ class PacketCodec:
             return data
 
 
-# Gossip sends the same datagram to several nodes, and many may live in this process.
+# Gossip sends the same packet to several nodes, which may all be in this process.
 _packets: Final[Cache[Packet]] = Cache(1024)
-"""Contents of the last datagrams, read with the default limits."""
+"""Cache of recently unpacked packets, valid for the default limits."""
 _REMEMBERED_BYTES_MAX: Final = 16_384
 
 
@@ -177,7 +179,7 @@ def _limits_of(settings: PacketSettings) -> tuple[int, int, int]:
 
 
 def _open(data: bytes, settings: PacketSettings) -> Packet:
-    """Take apart what is inside the encryption.
+    """Unpack the decrypted contents of a packet.
 
     Raises:
         MalformedMessage: If the checksum is wrong, or there is no message.
@@ -193,7 +195,7 @@ def _open(data: bytes, settings: PacketSettings) -> Packet:
 
 
 class _Unpacking:
-    """A datagram being unpacked: its messages so far, and how much it may still expand."""
+    """The state of unpacking one packet: the messages so far and the remaining size budget."""
 
     def __init__(self, settings: PacketSettings) -> None:
         self._settings = settings
@@ -202,7 +204,7 @@ class _Unpacking:
         self.problems: list[str] = []
 
     def take(self, data: bytes, depth: int) -> None:
-        """Take the messages out of one part. Problems are noted, not raised: the rest counts."""
+        """Extract the messages from one part. Errors are recorded so that other parts survive."""
         if not data:
             self.problems.append("empty message")
         elif data[0] != _COMPOUND and data[0] != _COMPRESS:

@@ -1,8 +1,8 @@
-"""The bodies of Serf messages as values.
+"""Serf's message types.
 
-A Serf message is the content of a gossip user message, or the application state of a push/pull: a
-type byte, then one MessagePack map. Field names are ours, as in `messages`. `None` for bytes or a
-list is nil, which means the same as empty but is written differently.
+A Serf message is the payload of a gossip user message, or the application state in a push/pull: a
+type byte followed by one MessagePack map. Field names are Pythonic, as in `messages`. `None` for
+bytes or a list is nil on the wire, which means the same as empty but is encoded differently.
 
 Source: serf v0.9.5, serf/messages.go.
 """
@@ -46,7 +46,7 @@ class ResponseFlag(enum.IntFlag):
 
 
 class LeaveIntent(Value, frozen=True):
-    """`node` is leaving, or is declared left by another node; with `prune` forget it at once."""
+    """An announcement that `node` is leaving or was force-left. `prune` erases it immediately."""
 
     ltime: int
     node: str
@@ -54,21 +54,21 @@ class LeaveIntent(Value, frozen=True):
 
 
 class JoinIntent(Value, frozen=True):
-    """`node` has joined at `ltime`."""
+    """An announcement that `node` joined at Lamport time `ltime`."""
 
     ltime: int
     node: str
 
 
 class BufferedEvent(Value, frozen=True):
-    """One user event of an `EventSlot`."""
+    """A user event stored in an `EventSlot`."""
 
     name: str
     payload: bytes | None = None
 
 
 class EventSlot(Value, frozen=True):
-    """The recent user events of one Lamport time."""
+    """The buffered user events that share one Lamport time."""
 
     ltime: int
     events: tuple[BufferedEvent, ...] = ()
@@ -77,7 +77,7 @@ class EventSlot(Value, frozen=True):
 class MemberState(Value, frozen=True):
     """The Serf part of a push/pull: clocks, statuses, recent events.
 
-    `status_ltimes` holds every known member; `events` is the whole ring, None in unused slots.
+    `status_ltimes` covers every known member. `events` is the ring buffer, None in empty slots.
     """
 
     ltime: int
@@ -89,7 +89,7 @@ class MemberState(Value, frozen=True):
 
 
 class UserEvent(Value, frozen=True):
-    """A user event; `coalesce` allows receivers to keep only the newest of a name."""
+    """A user event. `coalesce` lets receivers keep only the latest event with each name."""
 
     ltime: int
     name: str
@@ -98,9 +98,9 @@ class UserEvent(Value, frozen=True):
 
 
 class Query(Value, frozen=True):
-    """A query to all nodes that pass every filter; answers go to `ip`:`port`.
+    """A query for all nodes that pass every filter. Replies go to `ip`:`port`.
 
-    `flags` are `QueryFlag`s, perhaps with bits we do not know. `timeout_ns` is in nanoseconds.
+    `flags` holds `QueryFlag` bits and may include unknown ones. `timeout_ns` is in nanoseconds.
     """
 
     ltime: int
@@ -127,7 +127,7 @@ class QueryResponse(Value, frozen=True):
 
 
 class ConflictMember(Value, frozen=True):
-    """A member as another node sees it; `status` is a `Status` or a number we do not know."""
+    """A peer's record of a member. `status` is a `Status` or an unrecognized number."""
 
     name: str
     ip: bytes | None
@@ -143,7 +143,7 @@ class ConflictMember(Value, frozen=True):
 
 
 class ConflictResponse(Value, frozen=True):
-    """Answer to `_serf_conflict`: the member of that name, or None if it is unknown."""
+    """The response to `_serf_conflict`: the member with the disputed name, or None."""
 
     member: ConflictMember | None
 
@@ -155,7 +155,7 @@ class KeyRequest(Value, frozen=True):
 
 
 class KeyResponse(Value, frozen=True):
-    """Answer to a key query; keys are base64."""
+    """The response to a key query, with base64-encoded keys."""
 
     result: bool
     message: str = ""
@@ -164,7 +164,7 @@ class KeyResponse(Value, frozen=True):
 
 
 class Relay(Value, frozen=True):
-    """Asks to send `inner`, a whole Serf message, to `ip`:`port` unchanged."""
+    """A request to forward the encoded Serf message `inner` to `ip`:`port` unchanged."""
 
     ip: bytes | None
     port: int
@@ -185,17 +185,17 @@ SerfMessage = (
     | KeyResponse
     | Relay
 )
-"""Every message of the Serf layer."""
+"""Union of all Serf messages."""
 
 
 class NodeFilter(Value, frozen=True):
-    """A query filter: the receiver's name is one of these."""
+    """A query filter that matches nodes by name."""
 
     nodes: tuple[str, ...]
 
 
 class TagFilter(Value, frozen=True):
-    """A query filter: `expression` (Go RE2 syntax) matches in the receiver's tag, or in ""."""
+    """A query filter that matches a tag against an RE2 `expression`. A missing tag is empty."""
 
     tag: str
     expression: str

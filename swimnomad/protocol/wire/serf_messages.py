@@ -1,4 +1,4 @@
-"""Encodes and decodes Serf messages and query filters. `serf_bodies` has their values.
+"""Encodes and decodes Serf messages and query filters, which `serf_bodies` defines.
 
 Source: serf v0.9.5, serf/messages.go, encodeMessage, encodeRelayMessage, encodeFilter.
 """
@@ -51,7 +51,7 @@ from swimnomad.protocol.wire.serf_bodies import (
 
 
 def _tuple_of(item: Kind) -> Kind:
-    """A list as a tuple; nil reads as an empty one."""
+    """Return the field type for a list of `item`, read as a tuple. Nil reads as empty."""
     kind = list_of(item)
     return Kind(lambda value: kind.read(value) or (), kind.write)
 
@@ -224,7 +224,7 @@ def _decode_relay(body: bytes) -> Relay:
 
 
 def encode_serf(message: SerfMessage) -> bytes:
-    """A Serf message, its own type byte first (not that of the gossip layer)."""
+    """Encode a Serf message with its Serf type byte, but without the gossip layer's."""
     if isinstance(message, ConflictResponse):
         member = message.member
         body = None if member is None else _CONFLICT_MEMBER.to_map(member)
@@ -238,7 +238,7 @@ def encode_serf(message: SerfMessage) -> bytes:
 
 
 def decode_serf_untrusted(data: bytes) -> SerfMessage:
-    """The Serf message in the payload of a user message or in a push/pull.
+    """Decode the Serf message in a user message or a push/pull.
 
     Raises:
         MalformedMessage: If the type is unknown or the body does not decode.
@@ -263,7 +263,7 @@ def _decode(data: bytes) -> SerfMessage:
     return message
 
 
-# Gossiped messages arrive several times within a second, the others once.
+# Gossiped messages arrive several times within a second, so they are worth caching.
 _REPEATED = frozenset((SerfType.LEAVE, SerfType.JOIN, SerfType.USER_EVENT, SerfType.QUERY))
 _REPEATED_BYTES_MAX = 1024
 _decode_repeated = lru_cache(maxsize=MEMBERS_CACHED)(_decode)
@@ -283,14 +283,14 @@ _TAG_FILTER_SCHEMA = Schema(
 
 
 def encode_filter(query_filter: QueryFilter) -> bytes:
-    """One element of `Query.filters`."""
+    """Encode a filter as an element of `Query.filters`."""
     if isinstance(query_filter, NodeFilter):
         return bytes((_NODE_FILTER,)) + pack(list(query_filter.nodes))
     return bytes((_TAG_FILTER,)) + _TAG_FILTER_SCHEMA.encode(query_filter)
 
 
 def decode_filter_untrusted(data: bytes | None) -> QueryFilter:
-    """One element of `Query.filters`. A node that cannot read a filter does not pass it.
+    """Decode an element of `Query.filters`.
 
     Raises:
         MalformedMessage: If it is empty, of an unknown type, or does not decode.

@@ -12,14 +12,14 @@ from swimnomad.protocol.wire.dialect import TEXT, pack, parse_partial_untrusted
 
 _MAGIC = b"\xff"
 _READ_BYTES_MAX = 65_536
-"""Metadata has at most 512 bytes; of anything much longer only this much is read."""
+"""Maximum number of metadata bytes parsed. Valid metadata has at most 512."""
 
 PROTOCOL_WITH_MAP = 3
-"""From this Serf protocol version on tags are a map; before there was only a role."""
+"""The first Serf protocol version with a map of tags. Earlier ones have only a role."""
 
 
 def encode_tags(tags: Mapping[str, str], protocol_version: int = PROTOCOL_WITH_MAP) -> bytes:
-    """Metadata for `tags`, in their order; protocol 2 writes the tag `role` and nothing else.
+    """Encode tags as metadata, in order. Protocol 2 encodes only the `role` tag.
 
     The caller checks the length: at most 512 bytes may be gossiped.
     """
@@ -29,10 +29,10 @@ def encode_tags(tags: Mapping[str, str], protocol_version: int = PROTOCOL_WITH_M
 
 
 def decode_tags(meta: bytes | None) -> dict[str, str]:
-    """The tags in any metadata: never raises.
+    """Decode the tags in a node's metadata. Never raises.
 
-    Metadata without the magic first byte is a role. Damaged metadata gives the pairs before the
-    damage, as in Serf.
+    Metadata without the magic first byte is a role. As in Serf, corrupt metadata yields the tags
+    that precede the corruption.
     """
     if not meta or meta[:1] != _MAGIC:
         return {"role": (meta or b"").decode("utf-8", "surrogateescape")}

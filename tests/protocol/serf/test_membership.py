@@ -18,7 +18,7 @@ from swimnomad.protocol.serf.events import (
 )
 from swimnomad.protocol.serf.intents import IntentKind
 from swimnomad.protocol.serf.lamport import LamportClock
-from swimnomad.protocol.serf.membership import IGNORE, PASS_ON, IntentVerdict, SerfMembership
+from swimnomad.protocol.serf.membership import IGNORE, PASS_ON, IntentDecision, SerfMembership
 from swimnomad.protocol.swim.config import SwimConfig
 from swimnomad.protocol.swim.events import NodeView
 
@@ -234,7 +234,7 @@ def test_a_second_different_leave_intent_is_passed_on_once_and_changes_no_status
 
 def test_a_leave_intent_about_the_node_itself_is_contradicted_while_it_is_alive() -> None:
     bench = Bench()
-    assert bench.m.on_leave_intent("me", 9, 1.0, is_alive=True) == IntentVerdict(refute=True)
+    assert bench.m.on_leave_intent("me", 9, 1.0, is_alive=True) == IntentDecision(refute=True)
     assert (bench.status("me"), bench.ltime("me"), bench.clock.time) == (Status.ALIVE, 0, 10)
     assert bench.m.on_leave_intent("me", 9, 1.0, is_alive=False) == PASS_ON
     assert bench.status("me") is Status.LEAVING
@@ -243,7 +243,7 @@ def test_a_leave_intent_about_the_node_itself_is_contradicted_while_it_is_alive(
 def test_a_leave_as_old_as_the_nodes_own_join_is_contradicted_and_an_older_one_is_not() -> None:
     bench = Bench()
     bench.m.on_join_intent("me", 5, 0.0)
-    assert bench.m.on_leave_intent("me", 5, 1.0, is_alive=True) == IntentVerdict(refute=True)
+    assert bench.m.on_leave_intent("me", 5, 1.0, is_alive=True) == IntentDecision(refute=True)
     assert bench.m.on_leave_intent("me", 4, 1.0, is_alive=True) == IGNORE
 
 
@@ -351,7 +351,7 @@ def test_upstream_lets_ties_stand_and_prunes_whoever_is_there_for_good() -> None
     assert bench.m.on_join_intent("b", 5, 1.0) == IGNORE
     bench.m.on_join_intent("me", 6, 1.0)
     assert bench.m.on_leave_intent("me", 6, 1.0, is_alive=True) == IGNORE
-    assert bench.m.on_leave_intent("me", 7, 1.0, is_alive=True) == IntentVerdict(refute=True)
+    assert bench.m.on_leave_intent("me", 7, 1.0, is_alive=True) == IntentDecision(refute=True)
     assert isinstance(bench.m.prune("b"), MemberReaped)
     assert bench.m.on_join_intent("b", 9, 1.0) == PASS_ON
     assert "b" not in bench.m.table.members, "it is only buffered"

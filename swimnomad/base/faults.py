@@ -334,7 +334,7 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
 
 
 SIMULATED_ONLY: Mapping[str, str] = MappingProxyType(
-    {"bandwidth": "a live agent's faults know no clock by which a queue would drain"}
+    {"bandwidth": "live agents cannot simulate a bandwidth queue"}
 )
 """The `LinkFault` fields that work only in the simulator, each with the reason."""
 

@@ -194,9 +194,9 @@ class Elections:
         if context.config.pre_vote and not is_alone:
             self._ask(State.PRE_CANDIDATE)
         else:
-            self._campaign(is_transfer=False)
+            self._become_candidate(is_transfer=False)
 
-    def _campaign(self, *, is_transfer: bool) -> None:
+    def _become_candidate(self, *, is_transfer: bool) -> None:
         """Become a candidate: increment the term and vote for ourselves."""
         context = self._context
         context.set_leader(None)
@@ -244,7 +244,7 @@ class Elections:
         if not self._has_majority:
             return
         if context.state is State.PRE_CANDIDATE:
-            self._campaign(is_transfer=False)
+            self._become_candidate(is_transfer=False)
             return
         self._move(State.LEADER)
         self._votes.clear()
@@ -347,7 +347,7 @@ class Elections:
             reason = "this server is not a voter"
         else:
             context.answer(ticket, TimeoutNowReply())
-            self._campaign(is_transfer=True)
+            self._become_candidate(is_transfer=True)
             return
         context.refuse(source, request, reason)
         context.answer(ticket, Refusal(reason))

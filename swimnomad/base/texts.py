@@ -68,4 +68,4 @@ def read_text(path: Path, bytes_max: int) -> str:
         return decode_text(data, path)
     except (OSError, ValueError) as error:  # ValueError: the path is invalid.
         found = getattr(error, "strerror", None) or error
-        raise UsageError(f"{path}: cannot read the file: {found}") from None
+        raise UsageError(f"{path}: {found}") from None

@@ -193,25 +193,28 @@ def test_delays_are_never_negative_and_never_above_the_limit() -> None:
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ('{"loss": 1.5}', "loss must be 0 to 1, not 1.5"),
+        ('{"loss": 1.5}', "loss must be 0 to 1, got 1.5"),
         ('{"corrupt": -0.1}', "corrupt must be 0 to 1"),
         ('{"hosts": ["nowhere"]}', "hosts: 'nowhere' is not an IP address"),
         ('{"direction": "up"}', r"\$\.direction"),
         ('{"loss": "much"}', r"Expected `float`, got `str` - at `\$\.loss`"),
-        ('{"los": 0.5}', "unknown field los: allowed are hosts, direction, transport"),
-        ('{"latency": {"mean": 1}}', "unknown field latency.mean: allowed are kind, a, b"),
+        ('{"los": 0.5}', "unknown field los: expected one of hosts, direction, transport"),
+        ('{"latency": {"mean": 1}}', "unknown field latency.mean: expected one of kind, a, b"),
         ('{"latency": {"kind": "uniform", "a": 2, "b": 1}}', "latency.b must be 2 to 3600"),
         ('{"latency": {"kind": "pareto", "a": 2}}', "latency.b must be 0.1 to 1000"),
         ('{"latency": {"kind": "constant", "a": 2, "b": 1}}', "latency.b must be absent"),
         ('{"latency": {"a": 1e9}}', "latency.a must be 0 to 3600"),
         ('{"reorder_delay": -1}', "reorder_delay must be 0 to 3600"),
-        ("[]", "not a link fault"),
-        ("{", "not a link fault"),
-        (" \n", re.escape(f"not a link fault: it is empty; allowed is JSON such as {EXAMPLE}")),
-        ("loss=0.2", re.escape(f"; allowed is JSON such as {EXAMPLE}")),
+        ("[]", "invalid link fault"),
+        ("{", "invalid link fault"),
+        (
+            " \n",
+            re.escape(f"invalid link fault: the input is empty; expected JSON such as {EXAMPLE}"),
+        ),
+        ("loss=0.2", re.escape(f"; expected JSON such as {EXAMPLE}")),
         ('{"Loss": 0.2}', "did you mean 'loss'"),
         ('{"latency": {"valeus": [1]}}', "did you mean 'values'"),
-        ('{"loss": NaN}', "not a link fault"),
+        ('{"loss": NaN}', "invalid link fault"),
         ('{"hosts": "10.0.0.1"}', r"\$\.hosts"),
     ],
 )
@@ -227,9 +230,9 @@ def test_the_example_is_a_fault() -> None:
 
 
 def test_bytes_that_are_no_text_are_refused() -> None:
-    with pytest.raises(UsageError, match="not a link fault"):
+    with pytest.raises(UsageError, match="invalid link fault"):
         fault_from_json(b'{"hosts": ["\xff"]}')
-    with pytest.raises(UsageError, match="not a link fault"):
+    with pytest.raises(UsageError, match="invalid link fault"):
         fault_from_json(b"[" * 100_000)
 
 
@@ -360,14 +363,17 @@ def test_beyond_so_many_hosts_the_rest_share_a_line(monkeypatch: pytest.MonkeyPa
 @pytest.mark.parametrize(
     ("value", "problem"),
     [
-        ({"burst": {"enter": 2, "leave": 0}}, "burst.enter must be 0 to 1, not 2"),
-        ({"burst": {"entre": 1}}, "unknown field burst.entre: allowed are enter, leave"),
+        ({"burst": {"enter": 2, "leave": 0}}, "burst.enter must be 0 to 1, got 2"),
+        ({"burst": {"entre": 1}}, "unknown field burst.entre: expected one of enter, leave"),
         ({"burst": {"enter": 1}}, "leave"),
         ({"bandwidth": {"rate": 0}}, "bandwidth.rate must be 1 to 1e"),
         ({"bandwidth": {"rate": 10, "queue_bytes": -1}}, "bandwidth.queue_bytes must be 0 to"),
-        ({"bandwidth": {"bps": 1}}, "unknown field bandwidth.bps: allowed are rate, queue_bytes"),
-        ({"mtu": 20}, "mtu must be 68 to 65575, not 20"),
-        ({"latency": {"kind": "trace"}}, "latency.values must be 1 to"),
+        (
+            {"bandwidth": {"bps": 1}},
+            "unknown field bandwidth.bps: expected one of rate, queue_bytes",
+        ),
+        ({"mtu": 20}, "mtu must be 68 to 65575, got 20"),
+        ({"latency": {"kind": "trace"}}, "latency.values must have 1 to"),
         ({"latency": {"kind": "trace", "a": 1, "values": [1]}}, "latency.a and b must be absent"),
         ({"latency": {"values": [1]}}, "latency.values and shuffled must be absent"),
     ],

@@ -135,10 +135,10 @@ def test_a_fault_at_a_node_limits_its_bandwidth_too() -> None:
     ("link", "text"),
     [
         (Link(loss=1.5), "loss must be 0 to 1, got 1.5"),
-        (Link(mtu=10), "mtu must be 68 to 65575, not 10"),
-        (Link(burst=Burst(2.0, 0.0)), r"burst.enter must be 0 to 1, not 2"),
-        (Link(bandwidth=Bandwidth(0.0)), r"bandwidth.rate must be 1 to 1e\+12, not 0"),
-        (Link(Latency("uniform", 2.0, 1.0)), "latency.b must be 2 to 3600, not 1"),
+        (Link(mtu=10), "mtu must be 68 to 65575, got 10"),
+        (Link(burst=Burst(2.0, 0.0)), r"burst.enter must be 0 to 1, got 2"),
+        (Link(bandwidth=Bandwidth(0.0)), r"bandwidth.rate must be 1 to 1e\+12, got 0"),
+        (Link(Latency("uniform", 2.0, 1.0)), "latency.b must be 2 to 3600, got 1"),
     ],
 )
 def test_a_link_that_cannot_be_is_refused_by_field(link: Link, text: str) -> None:

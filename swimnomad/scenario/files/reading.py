@@ -390,7 +390,7 @@ class Reader:
             self.fail(node, f"{key}{place}", f"found {found}{unit}; allowed is {allowed}{unit}")
 
 
-_OUT_OF_RANGE = re.compile(r"\.(\S+) must be (\S+ to \S+), not (\S+)")
+_OUT_OF_RANGE = re.compile(r"\.(\S+) must be (\S+ to \S+), got (\S+)")
 _PLACES = {"a": "[0]", "b": "[1]", "rate": ".rate", "queue_bytes": ".queue"}
 """Field of a latency or bandwidth to where its value stands in a file."""
 _BARE = (("b", "lognormal"), ("b", "pareto"))

@@ -280,15 +280,18 @@ async def test_faults_are_set_shown_and_removed() -> None:
 @pytest.mark.parametrize(
     ("body", "text"),
     [
-        (b"", 'not a link fault: it is empty; allowed is JSON such as {"hosts": ["127.0.0.2"], '),
-        (b'{"lss": 0.5}', "unknown field lss: allowed are hosts, direction, "),
+        (
+            b"",
+            'invalid link fault: the input is empty; expected JSON such as {"hosts": [',
+        ),
+        (b'{"lss": 0.5}', "unknown field lss: expected one of hosts, direction, "),
         (b'{"bandwidth": {"rate": 10}}', "bandwidth works in the simulator only: a live agent"),
-        (b"{", "not a link fault: "),
-        (b"[]", "not a link fault: "),
-        (b'{"loss": 2}', "loss must be 0 to 1, not 2"),
-        (b'{"lose": 0.5}', "unknown field lose: allowed are hosts, direction, "),
+        (b"{", "invalid link fault: "),
+        (b"[]", "invalid link fault: "),
+        (b'{"loss": 2}', "loss must be 0 to 1, got 2"),
+        (b'{"lose": 0.5}', "unknown field lose: expected one of hosts, direction, "),
         (b'{"hosts": ["example.org"]}', "hosts: 'example.org' is not an IP address"),
-        (b"\xff", "not a link fault: "),
+        (b"\xff", "invalid link fault: "),
     ],
 )
 async def test_a_wrong_fault_is_refused_with_a_sentence(body: bytes, text: str) -> None:

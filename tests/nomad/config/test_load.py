@@ -322,7 +322,7 @@ def test_a_flag_is_not_blamed_on_the_file_it_overrides(write: Write) -> None:
 def test_files_that_cannot_be_read_are_named(tmp_path: Path) -> None:
     assert problem(str(tmp_path / "x")) == f"{tmp_path}/x: no such file or directory"
     (tmp_path / "latin.hcl").write_bytes(b'name = "\xe9"')
-    found = "found bytes that are no text in UTF-8 (e9); save the file as UTF-8"
+    found = "invalid UTF-8 bytes (e9); save the file as UTF-8"
     assert problem(str(tmp_path / "latin.hcl")) == f"{tmp_path}/latin.hcl:1: {found}"
 
 
@@ -366,7 +366,7 @@ def test_lines_are_counted_whatever_ends_them(tmp_path: Path) -> None:
 
 def test_text_in_utf_16_without_its_mark_is_named(tmp_path: Path) -> None:
     (tmp_path / "wide.hcl").write_bytes('name = "s1"'.encode("utf-16-le"))
-    text = "found NUL characters, which no text has; save the file as UTF-8"
+    text = "the file contains NUL characters; save the file as UTF-8"
     assert problem(str(tmp_path / "wide.hcl")) == f"{tmp_path}/wide.hcl:1: {text}"
 
 

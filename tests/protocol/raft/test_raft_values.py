@@ -103,9 +103,9 @@ def test_the_driver_is_told_of_its_mistakes() -> None:
     with pytest.raises(UsageError, match="not started"):
         node.handle(Shutdown(), 0.0)
     node.handle(Start(), 0.0)
-    with pytest.raises(UsageError, match="starts once"):
+    with pytest.raises(UsageError, match="already started"):
         node.handle(Start(), 0.0)
-    with pytest.raises(UsageError, match="no timer"):
+    with pytest.raises(UsageError, match=r"unknown .* timer"):
         node.handle(TimerFired(Timer()), 0.0)
 
 

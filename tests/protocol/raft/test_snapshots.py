@@ -110,7 +110,7 @@ def test_a_snapshot_that_failed_is_asked_for_again() -> None:
 
 def test_a_snapshot_nobody_asked_for_is_the_drivers_mistake() -> None:
     rig = follower_at(3)
-    with pytest.raises(UsageError, match="never asked for"):
+    with pytest.raises(UsageError, match="no snapshot was requested"):
         rig.feed(SnapshotTaken(snapshot(4, 1)))
     rig.feed(SnapshotTaken(snapshot(3, 1)))
     rig.feed(SnapshotTaken(snapshot(2, 1)))

@@ -60,7 +60,7 @@ def test_everybody_is_a_member_with_tags_and_the_same_records() -> None:
 def test_a_refused_roster_leaves_the_members_as_they_were() -> None:
     node = SerfNode(serf_config("a"), random.Random(1))
     node.handle(Start(Address("10.0.0.1", 7946)), 0.0)
-    with pytest.raises(UsageError, match="does not name"):
+    with pytest.raises(UsageError, match="does not include"):
         node.handle(Converge(Roster(())), 0.0)
     assert list(node.members) == ["a"]
 

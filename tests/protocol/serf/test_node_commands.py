@@ -368,9 +368,9 @@ def test_a_second_start_and_a_foreign_timer_are_usage_errors() -> None:
     class Foreign(SerfTimer, frozen=True):
         """A timer that nobody set."""
 
-    with pytest.raises(UsageError, match="starts once"):
+    with pytest.raises(UsageError, match="already started"):
         a.node.handle(Start(a.address), 0.0)
-    with pytest.raises(UsageError, match="no timer"):
+    with pytest.raises(UsageError, match=r"unknown .* timer"):
         a.node.handle(TimerFired(Foreign()), 0.0)
 
 

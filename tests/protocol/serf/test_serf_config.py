@@ -65,7 +65,7 @@ def test_good_node_names_pass_validation() -> None:
 
 
 def test_a_name_that_is_no_text_is_refused() -> None:
-    with pytest.raises(UsageError, match="not text"):
+    with pytest.raises(UsageError, match="not valid Unicode"):
         config("\ud800").validate()
 
 

@@ -72,14 +72,14 @@ def test_exchanges_that_are_off_stay_off() -> None:
 
 def test_who_knows_others_already_cannot_begin_converged() -> None:
     rig = converged(3)
-    with pytest.raises(UsageError, match="knows others already"):
+    with pytest.raises(UsageError, match="already knows other members"):
         rig.feed(Converge(roster(3)))
 
 
 def test_a_roster_names_the_node_itself_and_nobody_twice() -> None:
     rig = Rig(name="stranger")
-    with pytest.raises(UsageError, match="does not name this node, 'stranger'"):
+    with pytest.raises(UsageError, match="does not include the local node 'stranger'"):
         rig.feed(Converge(roster(3)))
-    with pytest.raises(UsageError, match="names each node once"):
+    with pytest.raises(UsageError, match="duplicate node name"):
         rig.feed(Converge(Roster((known("stranger", 1), known("b", 2), known("b", 3)))))
     assert rig.node.node_count == 1

@@ -92,8 +92,8 @@ def test_first_alive_carries_incarnation_one_and_is_queued() -> None:
     ("start", "reason"),
     [
         (Start(Address("10.0.0.1", 0)), "port must not be 0"),
-        (Start(OWN, 0), "incarnation 0"),
-        (Start(OWN, 1 << 32), "incarnation 4294967296"),
+        (Start(OWN, 0), "incarnation .* got 0"),
+        (Start(OWN, 1 << 32), "incarnation .* got 4294967296"),
         (Start(Address("here", 1)), "not an IP address"),
     ],
 )
@@ -102,7 +102,7 @@ def test_impossible_start_is_refused(start: Start, reason: str) -> None:
     with pytest.raises(UsageError, match=reason):
         node.handle(start, 0.0)
     assert node.handle(Start(OWN), 0.0)
-    with pytest.raises(UsageError, match="starts once"):
+    with pytest.raises(UsageError, match="already started"):
         node.handle(Start(OWN), 0.0)
 
 
@@ -304,11 +304,11 @@ def test_update_that_nobody_hears_in_time_is_in_effect_all_the_same() -> None:
 
 def test_impossible_updates_are_refused_and_change_nothing() -> None:
     rig = rig_with("b")
-    with pytest.raises(UsageError, match="513 bytes"):
+    with pytest.raises(UsageError, match="512 bytes, got 513"):
         rig.feed(UpdateMeta(5, bytes(513)))
     assert rig.own.incarnation == 1
     rig.own.incarnation = 0xFFFF_FFFF
-    with pytest.raises(UsageError, match="cannot be raised"):
+    with pytest.raises(UsageError, match="at its maximum"):
         rig.feed(UpdateMeta(5, b"x"))
     rig.feed(Leave(1))
     with pytest.raises(UsageError, match="has left"):
@@ -374,5 +374,5 @@ def test_shutdown_before_the_start_is_final() -> None:
 
 
 def test_foreign_timer_is_our_own_mistake() -> None:
-    with pytest.raises(UsageError, match="no timer"):
+    with pytest.raises(UsageError, match=r"unknown .* timer"):
         Rig().feed(TimerFired(Timer()))

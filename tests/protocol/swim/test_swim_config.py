@@ -72,10 +72,10 @@ def test_scale_multiplies_every_duration_and_nothing_else() -> None:
 
 
 def test_unknown_profile_and_impossible_scale_are_refused() -> None:
-    with pytest.raises(UsageError, match="allowed are lan, wan"):
+    with pytest.raises(UsageError, match="expected one of lan, wan"):
         profile_settings("moon")
     for scale in (0.0, -1.0, math.nan):
-        with pytest.raises(UsageError, match="above 0"):
+        with pytest.raises(UsageError, match="greater than 0"):
             profile_settings("lan", scale)
 
 

@@ -176,7 +176,7 @@ def test_no_label_has_no_header() -> None:
 
 def test_a_label_of_256_bytes_is_refused() -> None:
     """gossip-16."""
-    with pytest.raises(UsageError, match="at most 255 bytes, not 256"):
+    with pytest.raises(UsageError, match="at most 255 bytes, got 256"):
         label_bytes("ż" * 128)
 
 

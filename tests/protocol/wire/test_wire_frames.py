@@ -323,7 +323,7 @@ def test_reading_byte_by_byte_takes_linear_time() -> None:
 
 
 def test_impossible_settings_are_refused() -> None:
-    with pytest.raises(UsageError, match="encryption version is 0 or 1, not 2"):
+    with pytest.raises(UsageError, match="encryption version must be 0 or 1, got 2"):
         codec(StreamSettings(encryption_version=2))
     with pytest.raises(UsageError, match="at most 255 bytes"):
         codec(StreamSettings(label="l" * 256))

@@ -203,7 +203,7 @@ def test_an_empty_message_is_never_sent() -> None:
 
 
 def test_impossible_settings_are_refused() -> None:
-    with pytest.raises(UsageError, match="encryption version is 0 or 1, not 2"):
+    with pytest.raises(UsageError, match="encryption version must be 0 or 1, got 2"):
         codec(PacketSettings(encryption_version=2))
     with pytest.raises(UsageError, match="at most 255 bytes"):
         codec(PacketSettings(label="l" * 256))

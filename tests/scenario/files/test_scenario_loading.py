@@ -333,7 +333,9 @@ def test_a_file_may_be_saved_in_another_encoding_that_it_names(
 def test_bytes_that_are_no_text_are_named_with_their_line(tmp_path: Path) -> None:
     path = tmp_path / "case.yaml"
     path.write_bytes(f"# 1\ndescription: für alle\n{EXPECT}".encode("cp1252"))
-    with pytest.raises(ConfigError, match=r"case\.yaml:2: found bytes .* save the file as UTF-8"):
+    with pytest.raises(
+        ConfigError, match=r"case\.yaml:2: invalid UTF-8 bytes .* save the file as UTF-8"
+    ):
         load_scenario(path)
 
 

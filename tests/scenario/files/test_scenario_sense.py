@@ -36,7 +36,7 @@ TIMED = "duration: 5s\n"
         (
             "cluster: {overrides: {retransmit_mult: 0}}\n" + EXPECT,
             1,
-            "cluster.overrides: retransmit_mult is 0; allowed is 1 or more",
+            "cluster.overrides: retransmit_mult: expected 1 or more, got 0",
         ),
         (
             "steps:\n  - repeat:\n      times: 2\n      every: 3s\n"

@@ -87,8 +87,8 @@ def test_an_absolute_name_is_itself_and_a_folder_of_the_caller_does_not_matter(
 @pytest.mark.parametrize(
     ("value", "complaint"),
     [
-        ("{trace: nowhere}", "found 'nowhere': FOLDER/nowhere: No such file or directory; allowed"),
-        ("{shuffled: traces}", "found 'traces': FOLDER/traces: found something else; allowed is a"),
+        ("{trace: nowhere}", "found 'nowhere': FOLDER/nowhere: No such file or directory"),
+        ("{shuffled: traces}", "found 'traces': FOLDER/traces: not a regular file"),
         ("{trace: bad}", "found 'bad': FOLDER/bad:3: found 'fast'; allowed is a number of seconds"),
         ("{trace: none}", "found 'none': FOLDER/none: found 0 delays; allowed are 1 to"),
         ("{trace: 5ms}", "found '5ms': FOLDER/5ms: No such file"),
@@ -187,9 +187,9 @@ def test_a_trace_file_may_be_saved_in_other_ways(tmp_path: Path, data: bytes) ->
         (b"3601\n", ":1: found '3601'; allowed is"),
         (b"0.1 0.2\n", ":1: found '0.1 0.2'; allowed is"),
         (b"# nothing\n", ": found 0 delays; allowed are 1 to 1000000, one a line"),
-        (b"0.1\n\xff\n", ":2: found bytes that are no text in UTF-8 (ff); save the file as UTF-8"),
+        (b"0.1\n\xff\n", ":2: invalid UTF-8 bytes (ff); save the file as UTF-8"),
         (b"# x\r0.1\r#DIV/0!\r", ":3: found '#DIV/0!'; allowed is a number of seconds"),
-        (b"#" * (traces.TRACE_BYTES_MAX + 1), ": found more bytes than the 16777216 allowed"),
+        (b"#" * (traces.TRACE_BYTES_MAX + 1), ": the file exceeds the limit of 16777216 bytes"),
     ],
     ids=["word", "below", "nan", "above", "two", "empty", "binary", "sheet", "long"],
 )
@@ -206,8 +206,8 @@ def test_what_is_no_file_is_no_trace_and_is_not_waited_for(tmp_path: Path) -> No
     os.mkfifo(tmp_path / "pipe")
     for name, problem in (
         ("nowhere", "No such file"),
-        ("pipe", "allowed is a file of text"),
-        (".", "allowed is a file of text"),
+        ("pipe", "expected a text file"),
+        (".", "expected a text file"),
         ("a\0b", "null byte"),
         ("n" * 5000, "too long"),
     ):

@@ -167,7 +167,7 @@ def test_a_node_that_is_not_there_or_not_the_only_one_is_not_shown(site: Site) -
     assert unknown.status == 1
     unknown.assert_one_line("no node with the name or ID prefix 'b65f0'\n")
     misspelt = site.ask({NODES: recorded("nodes-prefix")}, "node", "Dev-1")
-    misspelt.assert_one_line("no node with the name 'Dev-1'", "did you mean 'dev1'?")
+    misspelt.assert_one_line("name or ID prefix 'Dev-1'", "did you mean 'dev1'?")
     both = site.ask({NODES: reply(nodes_called(dev1="ready", dev2="down"))}, "node", "b651")
     assert both.status == 1
     both.assert_one_line("several ids", f"{ids(0)} ('dev1', ready)", f"{ids(1)} ('dev2', down)")

@@ -140,7 +140,7 @@ def _usage_text(error: click.UsageError, words: Sequence[str]) -> str:
             text = f"{max(option.opts, key=len)} is missing"
         case click.BadParameter(param=click.Parameter() as parameter):
             is_option = isinstance(parameter, click.Option)
-            name = max(parameter.opts, key=len) if is_option else parameter.name
+            name = max(parameter.opts, key=len) if is_option else parameter.human_readable_name
             message = error.message.removesuffix(".")
             # Click's message exposes its type name: 'x' is not a valid integer range.
             message = re.sub(r"is not a valid integer( range)?$", "is not an integer", message)

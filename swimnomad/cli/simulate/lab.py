@@ -9,7 +9,6 @@ import click
 from swimnomad.cli.common.options import option
 from swimnomad.cli.simulate.run import SEED_MAX
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
-from swimnomad.scenario.spec.capabilities import capabilities
 
 if TYPE_CHECKING:
     from swimnomad.scenario.runtime.kinds import Scenario
@@ -84,6 +83,7 @@ def command(
     from swimnomad.base.names import Address, ip_of_host
     from swimnomad.cli.common.interrupts import cancelled_by_signals
     from swimnomad.cli.simulate.report import open_address
+    from swimnomad.scenario.spec.capabilities import capabilities
     from swimnomad.tools.lab.run import run_lab
 
     ip_of_host(bind)

@@ -30,7 +30,6 @@ from swimnomad.cli.simulate.report_directory import (
 )
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 from swimnomad.errors import DISK_FULL, UsageError, error_text
-from swimnomad.scenario.spec.capabilities import SIMULATORS, capabilities
 from swimnomad.scenario.spec.quantities import LARGE
 
 if TYPE_CHECKING:
@@ -72,7 +71,8 @@ seeds_option = partial(
 
 simulator_option = option(
     "--on",
-    type=click.Choice(["auto", *SIMULATORS]),
+    # Not read from the capabilities table, which is too slow to import for --help.
+    type=click.Choice(["auto", "sim", "model"]),
     default="auto",
     show_default=True,
     help=f"The exact simulator or the large-cluster model. auto uses the model above {LARGE:,}"
@@ -171,6 +171,8 @@ def command(
 
     Exit status: 0 if every check passes, 1 if one fails, 2 for invalid usage or an invalid file.
     """
+    from swimnomad.scenario.spec.capabilities import capabilities
+
     if seed is not None and seeds is not None:
         raise click.UsageError("--seed and --seeds cannot be combined")
     for flag, value in (("--journal", journal), ("--report", report), ("--narrate", narrate)):
@@ -231,10 +233,12 @@ class Runs:
     def __post_init__(self) -> None:
         """Load every scenario up front, so that an invalid file is reported before any run."""
         from swimnomad.scenario.files.loader import load_scenario
+        from swimnomad.scenario.spec.capabilities import capabilities
 
         with files_read(*(file.path for file in self.files)) as self._inputs:
             self.scenarios = {file: load_scenario(file.path, self.backend) for file in self.files}
         check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
+        self._capabilities = capabilities(self.backend)
         self.is_quiet = self.json_path == STDOUT
         self._unwritten = Unwritten()
         self._journal_bytes = 0
@@ -287,7 +291,7 @@ class Runs:
         if self.cluster is None:
             processes = min(processes or core_count(), total)
         engine: AbstractContextManager[Engine | None] = nullcontext()
-        if capabilities(self.backend).is_simulated and processes != 1:
+        if self._capabilities.is_simulated and processes != 1:
             engine = opened_engine(processes, self.cluster)
         with engine as opened:
 
@@ -385,7 +389,7 @@ class Runs:
         if directory is not None:
             recording = recorded(directory, self._unwritten)
         guard: AbstractContextManager[None] = nullcontext()
-        if not capabilities(self.backend).is_simulated:  # Stop real agents on SIGTERM too.
+        if not self._capabilities.is_simulated:  # Stop real agents on SIGTERM too.
             from swimnomad.cli.common.interrupts import endings_as_interrupts
 
             guard = endings_as_interrupts()
@@ -414,8 +418,7 @@ class Runs:
         click.echo(f"swimnomad run: {why}; repeat: {again}", err=True)
 
     def _journal_in(self, directory: Path | None) -> Path | None:
-        has_journal = capabilities(self.backend).has_journal
-        if self.journal is not None or directory is None or not has_journal:
+        if self.journal is not None or directory is None or not self._capabilities.has_journal:
             return self.journal
         return directory / JOURNAL if self.has_journals else None
 

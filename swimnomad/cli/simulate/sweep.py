@@ -18,7 +18,6 @@ from swimnomad.cli.simulate.kept_runs import cache_option, open_store
 from swimnomad.cli.simulate.report_directory import INDEX, clear_report
 from swimnomad.cli.simulate.run import FILE, check_parent, seeds_option, simulator_option
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
-from swimnomad.scenario.spec.capabilities import capabilities
 
 if TYPE_CHECKING:
     from swimnomad.tools.engines import Engine
@@ -161,6 +160,7 @@ def _report(
 ) -> None:
     from swimnomad.cli.simulate.report import open_page
     from swimnomad.cli.simulate.sweep_report import write_report
+    from swimnomad.scenario.spec.capabilities import capabilities
 
     for setting in sweep.grid.settings:
         words += ["--set", f"{setting.key}={','.join(setting.values)}"]

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import click
 
-from swimnomad.cli.root import CONTEXT, HEADINGS, SECTIONS, root
+from swimnomad.cli.root import HEADINGS, SECTIONS, root
 
 FILE = Path(__file__).resolve().parent.parent / "docs" / "reference" / "commands.md"
 INTRODUCTION = """\
@@ -30,7 +30,7 @@ _LITERAL = re.compile(r"`[^`]*`|(?<![\w-])(--[a-z][\w-]*|\S*[*<_]\S*\w)")
 
 def render() -> str:
     """Return the text of the page."""
-    top = click.Context(root, info_name="swimnomad", **CONTEXT)
+    top = click.Context(root, info_name="swimnomad")
     shared = _connection_options(top)
     blocks = [INTRODUCTION.rstrip()]
     for package, summaries in SECTIONS.items():

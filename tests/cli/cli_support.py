@@ -1,4 +1,4 @@
-"""What the tests of the command line share: run a command line, and agents that only answer."""
+"""Helpers for CLI tests: an in-process command runner and fake agents with canned responses."""
 
 from __future__ import annotations
 
@@ -26,31 +26,31 @@ RECORDED: Mapping[str, dict[str, Any]] = json.loads((HERE / "nomad_answers.json"
 
 @dataclass(frozen=True)
 class Outcome:
-    """What a command line did: exit status, standard output, standard error."""
+    """The exit status, standard output and standard error of a command."""
 
     status: int
     out: str
     err: str
 
     def json(self) -> Any:
-        """Standard output, which must be exactly one JSON value."""
+        """Parse standard output as a single JSON value."""
         return json.loads(self.out)
 
     def assert_usage_error(self, *words: str) -> None:
-        """Exit status 2, nothing on standard output, one line on standard error with `words`."""
+        """Assert exit status 2, no standard output, and a one-line error containing `words`."""
         assert self.status == 2, self
         assert self.out == ""
         self.assert_one_line(*words)
 
     def assert_one_line(self, *words: str) -> None:
-        """Standard error is one line that holds all of `words`."""
+        """Assert that standard error is a single line containing all of `words`."""
         assert self.err.endswith("\n")
         assert self.err.count("\n") == 1, self.err
         for word in words:
             assert word in self.err, self.err
 
     def assert_refusal(self, *words: str) -> None:
-        """One line with `words`, which leaves no doubt that nothing has happened."""
+        """Assert a one-line error containing `words` that does not claim an unknown outcome."""
         self.assert_one_line(*words)
         assert "outcome unknown" not in self.err
         assert "certainly not done" not in self.err  # which would only raise doubts
@@ -75,7 +75,7 @@ class CommandLine:
 
 @dataclass
 class Reply:
-    """One answer of a fake agent."""
+    """A canned response of a fake agent."""
 
     status: int
     body: bytes = b""
@@ -84,7 +84,7 @@ class Reply:
 
 
 def recorded(name: str) -> Reply:
-    """An answer of a real Nomad agent."""
+    """Return a response recorded from a real Nomad agent."""
     answer = RECORDED[name]
     body = answer["body"]
     if body is None:
@@ -97,12 +97,12 @@ def recorded(name: str) -> Reply:
 
 
 def reply(value: object, status: int = 200) -> Reply:
-    """An answer with a JSON body."""
+    """Return a response with a JSON body."""
     return Reply(status, json.dumps(value).encode(), "application/json")
 
 
 def members_reply(**statuses: str) -> Reply:
-    """A member list with these names (region `global`) and statuses."""
+    """Return a member list with the given names and statuses, in the region `global`."""
     template = recorded_members()[0]
     listed = [
         {**template, "Name": f"{name}.global", "Status": status}
@@ -112,14 +112,14 @@ def members_reply(**statuses: str) -> Reply:
 
 
 def recorded_members() -> list[dict[str, Any]]:
-    """The member records of the recorded answer."""
+    """Return the members in the recorded response."""
     members: list[dict[str, Any]] = RECORDED["members"]["body"]["Members"]
     return members
 
 
 @dataclass
 class Request:
-    """What a fake agent was asked."""
+    """A request received by a fake agent."""
 
     method: str
     path: str
@@ -128,20 +128,20 @@ class Request:
     body: bytes = b""
 
     def json(self) -> Any:
-        """The body, which must be JSON."""
+        """Parse the body as JSON."""
         return json.loads(self.body)
 
 
 @dataclass
 class FakeAgent:
-    """An HTTP server that gives each path its answers in turn, the last one for ever."""
+    """An HTTP server that returns each path's responses in order, then repeats the last one."""
 
     replies: dict[str, list[Reply]]
     address: str = ""
     requests: list[Request] = field(default_factory=list)
 
     def answer(self, method: str, target: str, headers: dict[str, str], body: bytes) -> Reply:
-        """Note the request and pick its answer."""
+        """Record the request and return its response."""
         parts = urlsplit(target)
         query = parse_qsl(parts.query, keep_blank_values=True)
         self.requests.append(Request(method, parts.path, query, headers, body))
@@ -178,7 +178,7 @@ def fake_agent(
         do_GET = do_PUT = do_DELETE = respond  # the names that http.server looks for
 
         def log_message(self, format: str, *args: object) -> None:  # noqa: A002 (its own name)
-            """Stay quiet: standard error is compared."""
+            """Suppress logging, because tests compare standard error."""
 
     with ThreadingHTTPServer(("127.0.77.1", 0), Handler) as server:
         host, port = server.server_address[:2]

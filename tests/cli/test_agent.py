@@ -1,4 +1,4 @@
-"""`swimnomad agent`: from flags to a configuration, and what is refused before anything starts."""
+"""`swimnomad agent`: how flags map to the configuration, and usage errors."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ def swimnomad(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatc
 
 
 def config_of(*words: str) -> AgentConfig:
-    """The configuration that a command line stands for."""
+    """Return the configuration that a command line produces."""
     parent = click.Context(root, help_option_names=["-h", "--help"])
     with command.make_context("agent", list(words), parent=parent) as context:
         given = dict(context.params)

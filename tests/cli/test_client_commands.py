@@ -1,4 +1,4 @@
-"""The commands that ask an agent, against recorded answers of real Nomad agents."""
+"""Commands that contact an agent, tested against recorded responses of real Nomad agents."""
 
 from __future__ import annotations
 
@@ -358,7 +358,7 @@ def test_force_leave_of_a_live_member_is_no_success(swimnomad: CommandLine) -> N
         outcome = swimnomad("force-leave", "s2.global", "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")
     outcome.assert_one_line(
-        "s2.global was alive and is leaving",
+        "s2.global was alive and is now leaving",
         "try again once it is marked failed",
         "outcome unknown",
     )
@@ -503,7 +503,7 @@ def test_a_log_is_shown_as_text(swimnomad: CommandLine) -> None:
 
 
 def test_a_log_that_never_begins_is_a_refusal(swimnomad: CommandLine) -> None:
-    """Servers answer so to a token that they do not know."""
+    """Servers respond to an unknown token with an empty stream."""
     with fake_agent({MONITOR: Reply(200, b"", "application/json")}) as agent:
         outcome = swimnomad("monitor", "--address", agent.address)
     assert (outcome.status, outcome.out) == (1, "")

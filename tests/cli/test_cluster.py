@@ -1,4 +1,4 @@
-"""`swimnomad cluster` where no process is needed; the rest is in test_cluster_processes.py."""
+"""`swimnomad cluster` without real agents; see also test_cluster_processes.py."""
 
 from __future__ import annotations
 

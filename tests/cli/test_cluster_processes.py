@@ -31,7 +31,7 @@ class Commands:
         here.environment.setenv("XDG_STATE_HOME", str(machine.home / "state"))
 
     def done(self, words: str) -> str:
-        """What a command prints; it must succeed and complain of nothing."""
+        """Run a command, assert that it succeeds without errors, and return its output."""
         if words.startswith(("up", "start")):
             process = self.machine.run("cluster", *words.split())
             outcome = Outcome(process.returncode, process.stdout, process.stderr)
@@ -41,19 +41,19 @@ class Commands:
         return outcome.out
 
     def refused(self, words: str, status: int = 1) -> str:
-        """Why a command fails, in one line."""
+        """Run a command that must fail, and return its one-line error."""
         outcome = self._here("cluster", *words.split())
         assert (outcome.status, outcome.out) == (status, ""), outcome
         outcome.assert_one_line()
         return outcome.err
 
     def status(self, words: str = "") -> dict[str, dict[str, Any]]:
-        """The nodes of a cluster by name."""
+        """Return the nodes of a cluster by name."""
         listed = json.loads(self.done(f"status --json {words}"))["nodes"]
         return {node["name"]: node for node in listed}
 
     def states(self, words: str = "") -> dict[str, str]:
-        """What the processes of a cluster do."""
+        """Return the state of each process in a cluster."""
         return {name: node["state"] for name, node in self.status(words).items()}
 
 

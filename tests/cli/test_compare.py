@@ -1,4 +1,4 @@
-"""`swimnomad compare`: what runs where, what is said, and the exit status."""
+"""`swimnomad compare`: backend selection, output and exit status."""
 
 from __future__ import annotations
 

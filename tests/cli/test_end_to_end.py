@@ -25,12 +25,12 @@ PROGRAM = [sys.executable, "-m", "swimnomad"]
 START_SECONDS = 60.0
 FAIL_SECONDS = 60.0
 SPREAD_SECONDS = 45.0
-"""Gossip may pass an agent by; then it learns from a push/pull, within 30 s with `local`."""
+"""If gossip misses an agent, a push/pull updates it within 30 s on the `local` profile."""
 STOP_SECONDS = 30.0
 
 
 class Machine:
-    """Runs the program with a home of its own, and knows which agents it left behind."""
+    """Runs the program with a temporary home directory and tracks the agents it starts."""
 
     def __init__(self, home: Path) -> None:
         self.home = home
@@ -43,7 +43,7 @@ class Machine:
         }
 
     def run(self, *words: str, seconds: float = START_SECONDS) -> subprocess.CompletedProcess[str]:
-        """Run a command line to its end."""
+        """Run a command and wait for it to exit."""
         return subprocess.run(
             [*PROGRAM, *words],
             env=self._environment,
@@ -57,7 +57,7 @@ class Machine:
     def running(
         self, *words: str, stderr: int = subprocess.STDOUT
     ) -> Iterator[subprocess.Popen[str]]:
-        """Run a command line for the length of the block; kill it if it is still there then."""
+        """Run a command during the block, and kill it afterwards if it is still running."""
         with subprocess.Popen(
             [*PROGRAM, *words],
             env=self._environment,
@@ -72,7 +72,7 @@ class Machine:
                     process.kill()
 
     def agents(self) -> list[psutil.Process]:
-        """Agents that were started with data in this home."""
+        """Find the agents whose data is in this home directory."""
         found = []
         for process in psutil.process_iter():
             try:
@@ -84,7 +84,7 @@ class Machine:
         return found
 
     def kill_agents(self) -> None:
-        """End what a failed test left."""
+        """Stop the processes that a failed test left running."""
         for process in self.agents():
             process.kill()
 
@@ -98,19 +98,19 @@ def machine(tmp_path: Path) -> Iterator[Machine]:
 
 @pytest.fixture
 def run(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> CommandLine:
-    """Commands that only ask agents: they need no process of their own."""
+    """Return an in-process runner for commands that only query agents."""
     return CommandLine(capsys, monkeypatch)
 
 
 def statuses(host: str) -> dict[str, str]:
-    """What an agent's member list says, by name."""
+    """Return an agent's member list, keyed by name."""
     answer = httpx.get(f"http://{host}:4646/v1/agent/members", trust_env=False, timeout=10)
     assert answer.status_code == 200
     return {member["Name"]: member["Status"] for member in answer.json()["Members"]}
 
 
 def peers(host: str) -> list[str]:
-    """Who takes part in Raft, as the leader says; none while there is no leader."""
+    """Return the Raft peers reported by the leader, or none if there is no leader."""
     answer = httpx.get(f"http://{host}:4646/v1/status/peers", trust_env=False, timeout=10)
     return answer.json() if answer.status_code == 200 else []
 
@@ -122,7 +122,7 @@ def wait_for_status(host: str, name: str, status: str, seconds: float) -> None:
 
 
 def wait_until(host: str, condition: Callable[[], bool], what: str, seconds: float) -> None:
-    """Wait until something is so at an agent; fail after `seconds`."""
+    """Wait until a condition is true for an agent; fail after `seconds`."""
     deadline = time.monotonic() + seconds
     events = f"http://{host}:4646/v1/swimnomad/events"
     with httpx.stream("GET", events, trust_env=False, timeout=10) as stream:
@@ -135,7 +135,7 @@ def wait_until(host: str, condition: Callable[[], bool], what: str, seconds: flo
 
 
 def nodes(machine: Machine) -> list[dict[str, Any]]:
-    """The cluster as `cluster status` tells it."""
+    """Return the output of `cluster status`."""
     status = machine.run("cluster", "status", "--json")
     assert status.returncode == 0, status.stderr
     listed: list[dict[str, Any]] = json.loads(status.stdout)["nodes"]
@@ -143,7 +143,7 @@ def nodes(machine: Machine) -> list[dict[str, Any]]:
 
 
 def lines_until(process: subprocess.Popen[str], text: str) -> str:
-    """Read the program's output until a line holds `text`; its end fails."""
+    """Read the program's output until a line contains `text`; fail if the output ends first."""
     seen = ""
     assert process.stdout is not None
     for line in process.stdout:

@@ -1,4 +1,4 @@
-"""`swimnomad faults`: against a live agent, and what it refuses before one is asked."""
+"""`swimnomad faults`: behaviour against a live agent, and usage errors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The commands for events, queries and keys, against an agent that only answers."""
+"""The event, query and keyring commands, tested against a fake agent."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Names, tags and payloads of strangers: a terminal shows them and obeys none."""
+"""Control characters in untrusted names, tags and payloads are escaped for the terminal."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Commands that ask an agent over HTTPS."""
+"""Commands that contact an agent over HTTPS."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ REPLIES = {
     "PUT /v1/agent/join": recorded("members"),
 }
 NAME = "server.global.nomad"
-"""In the certificate of the agents here; their address is not."""
+"""The name in the test agents' certificate, which does not include their address."""
 
 
 @pytest.fixture

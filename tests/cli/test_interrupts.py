@@ -1,4 +1,4 @@
-"""Signals that end a command which has processes to take down first."""
+"""Signal handling for commands that must stop child processes before they exit."""
 
 from __future__ import annotations
 

@@ -19,7 +19,7 @@ from tests.tools.measure.test_pings import BUSYBOX, IPUTILS
 def swimnomad(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> CommandLine:
-    """Command lines in a folder with measurements."""
+    """Return a command runner in a directory that contains measurement files."""
     monkeypatch.chdir(tmp_path)
     (tmp_path / "ping.txt").write_text(IPUTILS)
     (tmp_path / "wide.txt").write_bytes(BUSYBOX.replace("\n", "\r\n").encode("utf-16"))

@@ -1,4 +1,4 @@
-"""`swimnomad record`: what it writes, and what it says of agents that cannot be followed."""
+"""`swimnomad record`: its output, and errors for unreachable agents."""
 
 from __future__ import annotations
 
@@ -49,7 +49,7 @@ ANSWERS = {
 
 @pytest.fixture
 def _stops_when_followed(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Somebody presses Ctrl-C as soon as the command says that it follows an agent."""
+    """Simulate Ctrl-C as soon as the command reports that it is recording an agent."""
 
     def echo_and_interrupt(text: str, *, err: bool = False) -> None:
         echo_line(text, err=err)

@@ -1,4 +1,4 @@
-"""The commands about nodes, Raft, autopilot and ACLs, against answers of real Nomad agents."""
+"""The node, Raft, autopilot and ACL commands, tested against recorded Nomad responses."""
 
 from __future__ import annotations
 
@@ -41,19 +41,19 @@ TOKEN = f"/v1/acl/token/{ACCESSOR}"
 
 
 class Site:
-    """Command lines that ask one fake agent."""
+    """Runs commands against one fake agent."""
 
     def __init__(self, swimnomad: CommandLine) -> None:
         self._swimnomad = swimnomad
         self.agent: FakeAgent
 
     def ask(self, replies: Mapping[str, Reply | list[Reply]], *words: str) -> Outcome:
-        """Run a command line against an agent that answers so."""
+        """Run a command against an agent with the given responses."""
         with fake_agent(replies) as self.agent:
             return self._swimnomad(*words, "--address", self.agent.address)
 
     def asked(self) -> list[tuple[str, str, list[tuple[str, str]]]]:
-        """What the agent was asked: method, path, query."""
+        """The method, path and query of each request that the agent received."""
         return [(item.method, item.path, item.query) for item in self.agent.requests]
 
 
@@ -177,12 +177,12 @@ def test_a_node_that_is_not_there_or_not_the_only_one_is_not_shown(site: Site) -
 
 
 def ids(number: int) -> str:
-    """Ids that differ in their last character."""
+    """Return a node ID that differs from the others only in its last character."""
     return f"{NODE_ID[:-1]}{number}"
 
 
 def nodes_called(*pairs: tuple[str, str], **statuses: str) -> list[dict[str, Any]]:
-    """What `/v1/nodes` lists of nodes with these names and statuses; their ids are `ids`."""
+    """Return a `/v1/nodes` listing with the given names and statuses, and IDs from `ids`."""
     [one] = body_of("nodes-prefix")
     named = enumerate([*pairs, *statuses.items()])
     return [{**one, "ID": ids(n), "Name": name, "Status": status} for n, (name, status) in named]
@@ -371,7 +371,7 @@ def test_health_of_the_servers_is_a_table_and_a_status(site: Site) -> None:
     sick = site.ask({HEALTH: reply(region_health(healthy=False), 429)}, *words, "--json")
     assert sick.status == 1
     assert sick.json() == region_health(healthy=False)
-    sick.assert_one_line("not healthy: s2.global")
+    sick.assert_one_line("unhealthy: s2.global")
 
 
 def test_health_needs_a_new_raft_protocol(site: Site) -> None:

@@ -1,4 +1,4 @@
-"""`swimnomad replay`: equal, different, or not to be replayed."""
+"""`swimnomad replay` with matching, diverging and invalid journals."""
 
 from __future__ import annotations
 
@@ -107,7 +107,7 @@ def test_bytes_that_are_no_text_are_no_journal(swimnomad: CommandLine, journal: 
     journal.write_bytes(b"\xff\xfe")
     outcome = swimnomad("replay", str(journal), "--node", "a")
     assert outcome.status == 2
-    assert "it is not text" in outcome.err
+    assert "expected UTF-8 text" in outcome.err
 
 
 def test_a_gzipped_journal_is_read_unless_damaged(swimnomad: CommandLine, journal: Path) -> None:

@@ -1,4 +1,4 @@
-"""`swimnomad run`: outputs, exit status, seeds, and what is refused before anything runs."""
+"""`swimnomad run`: outputs, exit status, seeds and usage errors."""
 
 from __future__ import annotations
 
@@ -67,7 +67,7 @@ expect:
   - status: {of: node-2, as: alive}
     at: 40s
 """
-"""Holds unless chance, which is drawn from the seed, picks node-2."""
+"""A scenario that passes unless the seed picks node-2."""
 
 DETECTS = """\
 cluster: {nodes: 3, profile: lan, start: converged}

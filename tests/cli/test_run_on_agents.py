@@ -1,4 +1,4 @@
-"""`swimnomad run` on real agents: what it shows meanwhile, and what it keeps of them."""
+"""`swimnomad run` on real agents: progress output and saved files."""
 
 from __future__ import annotations
 
@@ -73,7 +73,7 @@ def test_a_run_shows_its_steps_and_keeps_what_agents_wrote(
 
 
 def check_record(path: Path, backend: str) -> None:
-    """The record of the run is what a simulated one has."""
+    """A real run produces the same kind of record as a simulated one."""
     record = read_record(path)
     assert record.header.backend == backend
     assert record.ending is not None
@@ -88,7 +88,7 @@ def check_record(path: Path, backend: str) -> None:
 
 
 def read_all(terminal: int) -> str:
-    """What is drawn on a terminal until its last user has closed it."""
+    """Read a pseudo-terminal's output until the last writer closes it."""
     data = b""
     while True:
         try:

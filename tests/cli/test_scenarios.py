@@ -1,4 +1,4 @@
-"""Scenarios that come with the program: listed, shown, copied, run by name, completed."""
+"""Listing, showing, copying, running and completing the built-in scenarios."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ expect:
 def swimnomad(
     capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> CommandLine:
-    """Command lines in an empty folder."""
+    """Return a command runner in an empty directory."""
     monkeypatch.chdir(tmp_path)
     return CommandLine(capsys, monkeypatch)
 
@@ -153,7 +153,7 @@ def test_the_command_that_repeats_a_run_has_the_name(
 
 
 def completions(*words: str) -> list[str]:
-    """What a shell offers for the last of these words."""
+    """Return the shell completions for the last word."""
     completion = ShellComplete(root, {}, "swimnomad", "_SWIMNOMAD_COMPLETE")
     *before, incomplete = words
     return [
@@ -192,7 +192,7 @@ def test_only_names_are_completed_where_only_names_can_stand() -> None:
 
 
 def test_a_shell_gets_its_completions_from_the_program() -> None:
-    """As the script does that `_SWIMNOMAD_COMPLETE=bash_source swimnomad` prints."""
+    """Request completions the way the generated Bash completion script does."""
     words = {"COMP_WORDS": "swimnomad run kil", "COMP_CWORD": "2"}
     done = subprocess.run(
         [sys.executable, "-c", "from swimnomad.cli import main; main()"],

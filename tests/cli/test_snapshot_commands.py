@@ -1,4 +1,4 @@
-"""`swimnomad operator snapshot`, against an agent that only answers."""
+"""`swimnomad operator snapshot`, tested against a fake agent."""
 
 from __future__ import annotations
 

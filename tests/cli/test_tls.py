@@ -1,4 +1,4 @@
-"""`swimnomad tls`: files with the right names, contents and modes, and never half of them."""
+"""`swimnomad tls`: file names, contents and modes, and no partial output."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Help, bad usage, and how long it takes to say so."""
+"""Help output, usage errors and startup time."""
 
 from __future__ import annotations
 
@@ -146,9 +146,9 @@ def test_a_word_that_is_no_text_is_bad_usage(swimnomad: CommandLine) -> None:
 
 
 def seconds_of(*words: str) -> float:
-    """Seconds of processor time that this Python needs for `words`, the least of several runs.
+    """Return the minimum CPU time in seconds over several runs of Python with these arguments.
 
-    Not the time on the wall: that is the same on an idle machine, and says nothing on a busy one.
+    Wall-clock time would be meaningless on a busy machine.
     """
     runs = []
     for _ in range(5):

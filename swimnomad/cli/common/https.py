@@ -97,10 +97,13 @@ def explain(error: BaseException, host: str) -> str:
     return f"{why} ({hint})" if hint else why
 
 
+_SET_CA = "set --ca-cert or NOMAD_CACERT to the agent's CA certificate"
 _HINTS = (
-    ("signed by", "set --ca-cert or NOMAD_CACERT to the agent's CA certificate"),
+    ("signed by", _SET_CA),
+    ("self-signed", _SET_CA),
     ("not valid for the name", "set --tls-server-name or NOMAD_TLS_SERVER_NAME to a valid name"),
-    ("wants a certificate", "set --client-cert and --client-key"),
-    ("does not know the authority", "is --client-cert signed by the agent's CA?"),
+    ("requires a client certificate", "set --client-cert and --client-key"),
+    ("does not trust the authority", "is --client-cert signed by the agent's CA?"),
     (NOT_TLS, "should the address start with http://?"),
 )
+"""Fragments of the messages from `describe_failure`, each with its hint."""

@@ -43,7 +43,7 @@ def command(*, agent: AgentClient, as_json: bool, name: str, prune: bool) -> Non
         click.echo(json_text({"node": name, "before": before[name], "after": status}))
     if status not in ("left", "forgotten"):
         raise OperationError(
-            f"force-leave: {name} was {before[name]} and is {status}: a live member refutes the"
+            f"force-leave: {name} was {before[name]} and is now {status}: a live member refutes the"
             " leave; if it has just crashed, try again once it is marked failed",
             may_have_happened=True,
         )

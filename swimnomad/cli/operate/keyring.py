@@ -62,7 +62,7 @@ def list_keys(*, agent: AgentClient) -> Answers:
 def install(*, agent: AgentClient, key: str) -> Answers:
     """Install KEY on all members without using it for encryption yet."""
     yield _change(agent, "install", key)
-    click.echo("All members have the key")
+    click.echo("Installed the key on all members")
 
 
 @command.command("use")
@@ -71,7 +71,7 @@ def install(*, agent: AgentClient, key: str) -> Answers:
 def use(*, agent: AgentClient, key: str) -> Answers:
     """Make KEY the primary key on all members. It must already be installed."""
     yield _change(agent, "use", key)
-    click.echo("All members encrypt with the key")
+    click.echo("All members now use the key for encryption")
 
 
 @command.command("remove")

@@ -125,7 +125,7 @@ def health(*, agent: AgentClient, as_json: bool) -> None:
         _describe(region)
     if not region.healthy:
         unhealthy = [server.name for server in region.servers or () if not server.healthy]
-        raise CheckFailed(f"health: not healthy: {', '.join(unhealthy) or 'the region'}")
+        raise CheckFailed(f"health: unhealthy: {', '.join(unhealthy) or 'the region'}")
 
 
 def _describe(region: RegionHealth) -> None:

@@ -39,7 +39,7 @@ def command(journal: Path, node: str, *, as_json: bool) -> int:
         with _open_journal(journal) as lines:
             result = replay(lines, node)
     except UnicodeDecodeError:
-        raise UsageError(f"{journal}: not a journal: it is not text") from None
+        raise UsageError(f"{journal}: not a journal: expected UTF-8 text") from None
     except (gzip.BadGzipFile, EOFError, zlib.error) as error:
         raise UsageError(f"{journal}: damaged gzip file: {error}") from None
     except UsageError as error:

@@ -92,11 +92,11 @@ def test_a_certificate_that_is_wanted_is_named_with_what_to_set(
         tls = ["--address", agent.address, "--ca-cert", pki.ca, "--tls-server-name", NAME]
         outcome = swimnomad("members", *tls)
         assert outcome.status == 1
-        outcome.assert_one_line("wants a certificate and was given none", "--client-cert")
+        outcome.assert_one_line("requires a client certificate", "--client-cert")
         outcome = swimnomad("join", "127.0.0.1", *tls)
         assert outcome.status == 1
         # The request may have been sent; nobody has read it.
-        outcome.assert_refusal("wants a certificate and was given none")
+        outcome.assert_refusal("requires a client certificate")
         old = pki.issue(CertificateRole.CLI, validity=EXPIRED)
         shown = ["--client-cert", old.certificate, "--client-key", old.key]
         swimnomad("members", *tls, *shown).assert_one_line("says that our certificate has expired")

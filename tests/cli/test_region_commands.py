@@ -170,7 +170,7 @@ def test_a_node_that_is_not_there_or_not_the_only_one_is_not_shown(site: Site) -
     misspelt.assert_one_line("name or ID prefix 'Dev-1'", "did you mean 'dev1'?")
     both = site.ask({NODES: reply(nodes_called(dev1="ready", dev2="down"))}, "node", "b651")
     assert both.status == 1
-    both.assert_one_line("several ids", f"{ids(0)} ('dev1', ready)", f"{ids(1)} ('dev2', down)")
+    both.assert_one_line("matches several", f"{ids(0)} ('dev1', ready)", f"{ids(1)} ('dev2', down)")
     assert len(site.asked()) == 1
     short = site.ask({NODES: recorded("nodes-prefix")}, "node", "b")
     short.assert_one_line("no node is named 'b'", "2 or more characters")

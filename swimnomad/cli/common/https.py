@@ -97,10 +97,8 @@ def explain(error: BaseException, host: str) -> str:
     return f"{why} ({hint})" if hint else why
 
 
-_SET_CA = "set --ca-cert or NOMAD_CACERT to the agent's CA certificate"
 _HINTS = (
-    ("signed by", _SET_CA),
-    ("self-signed", _SET_CA),
+    ("signed by", "set --ca-cert or NOMAD_CACERT to the agent's CA certificate"),
     ("not valid for the name", "set --tls-server-name or NOMAD_TLS_SERVER_NAME to a valid name"),
     ("requires a client certificate", "set --client-cert and --client-key"),
     ("does not trust the authority", "is --client-cert signed by the agent's CA?"),

@@ -139,11 +139,11 @@ async def test_a_certificate_is_asked_for_with_verify_https_client(
         known = user_context(pki.ca, pki.issue(CertificateRole.CLI))
         assert (await answer_on(await one.secure(known))).startswith(b"HTTP/1.1 200")
         without = await failure_on(await one.secure(user_context(pki.ca)))
-        assert describe_failure(without) == "the peer wants a certificate and was given none"
+        assert describe_failure(without) == "the peer requires a client certificate"
         stranger = user_context(pki.ca, foreign.issue(CertificateRole.CLI))
         error = await failure_on(await one.secure(stranger))
         assert is_refusal(error)
-        assert describe_failure(error).startswith("the peer does not know the authority")
+        assert describe_failure(error).startswith("the peer does not trust the authority")
         old = user_context(pki.ca, pki.issue(CertificateRole.CLI, validity=EXPIRED, name="old"))
         error = await failure_on(await one.secure(old))
         assert describe_failure(error) == "the peer says that our certificate has expired"

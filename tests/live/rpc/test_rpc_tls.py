@@ -128,7 +128,9 @@ async def test_an_unknown_authority_is_refused_at_both_ends(pki: Pki, tmp_path: 
         assert "signed by an unknown authority" in failure.text
         assert not failure.may_have_happened
         await trio.testing.wait_all_tasks_blocked()
-        assert world.warning == ("the peer does not know the authority that signed our certificate")
+        assert world.warning == (
+            "the peer does not trust the authority that signed our certificate"
+        )
 
 
 async def test_a_caller_whose_certificate_is_refused_learns_why(pki: Pki) -> None:

@@ -53,7 +53,7 @@ def foreign(tmp_path: Path) -> Pki:
 
 STRICT = {"verify_server_hostname": True}
 UNKNOWN = "the peer's certificate is signed by an unknown authority"
-UNKNOWN_OVER_THERE = "the peer does not know the authority that signed our certificate"
+UNKNOWN_OVER_THERE = "the peer does not trust the authority that signed our certificate"
 CLOSED = "the peer closed the connection during the TLS handshake"
 
 
@@ -143,7 +143,7 @@ def test_a_dialler_without_a_certificate_is_turned_away(pki: Pki) -> None:
     assert far.error is not None
     assert near.error is not None
     assert describe_failure(far.error) == "the peer presented no certificate"
-    assert describe_failure(near.error) == "the peer wants a certificate and was given none"
+    assert describe_failure(near.error) == "the peer requires a client certificate"
     assert is_refusal(near.error)
     assert not is_refusal(far.error)
 

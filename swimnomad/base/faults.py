@@ -120,11 +120,7 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
         return values[place - 1] + part * (values[place] - values[place - 1])
 
     def validate(self, where: str = "latency") -> None:
-        """Check the parameters.
-
-        Raises:
-            UsageError: If a field is invalid. The message names it, prefixed with `where`.
-        """
+        """Raise `UsageError` if a field is invalid, naming it with the prefix `where`."""
         _check_range(f"{where}.a", self.a, 0.0, DELAY_MAX)
         if self.kind not in ("trace", "quantiles") and (self.values or self.shuffled):
             raise UsageError(f"{where}.values and shuffled must be absent when kind is {self.kind}")
@@ -191,11 +187,7 @@ class Burst(Value, frozen=True, forbid_unknown_fields=True):
     loss_good: Share = 0.0
 
     def validate(self, where: str = "burst") -> None:
-        """Check the parameters.
-
-        Raises:
-            UsageError: If a field is invalid. The message names it, prefixed with `where`.
-        """
+        """Raise `UsageError` if a field is invalid, naming it with the prefix `where`."""
         for field in self.__struct_fields__:
             _check_range(f"{where}.{field}", getattr(self, field), 0.0, 1.0)
 
@@ -210,11 +202,7 @@ class Bandwidth(Value, frozen=True, forbid_unknown_fields=True):
     queue_bytes: int = 262_144
 
     def validate(self, where: str = "bandwidth") -> None:
-        """Check the parameters.
-
-        Raises:
-            UsageError: If a field is invalid. The message names it, prefixed with `where`.
-        """
+        """Raise `UsageError` if a field is invalid, naming it with the prefix `where`."""
         _check_range(f"{where}.rate", self.rate, 1.0, RATE_MAX)
         _check_range(f"{where}.queue_bytes", self.queue_bytes, 0, RATE_MAX)
 

@@ -14,10 +14,10 @@ from swimnomad.base.names import Value
 from swimnomad.protocol.raft.servers import Configuration
 
 INDEX_MAX = 2**62
-"""Greatest index and term accepted from peers; far beyond what a cluster reaches."""
+"""Maximum index and term accepted from peers, far beyond what a real cluster reaches."""
 
 ENTRY_OVERHEAD_BYTES = 64
-"""Bytes counted for an entry besides its data when a message is filled."""
+"""Per-entry overhead in bytes, counted towards the size limit of a message."""
 
 
 class EntryKind(enum.IntEnum):

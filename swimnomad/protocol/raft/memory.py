@@ -169,7 +169,7 @@ class Memory:
         for mark in marks:
             known = self._marks.get(mark.server)
             if known is None and len(self._marks) >= context.config.servers_max:
-                self._forget_strangers()
+                self._drop_unknown_marks()
             if known is None or mark.index > known.index:
                 self._marks[mark.server] = mark
             if mark.server == context.config.id:
@@ -181,13 +181,13 @@ class Memory:
         copied = () if self.copied is None else (self.copied,)
         self._context.effects.append(Remember((*self._marks.values(), *copied)))
 
-    def _forget_strangers(self) -> None:
+    def _drop_unknown_marks(self) -> None:
         """Drop the marks of servers that are no longer in the configuration."""
         by_id = self._context.configurations.latest.by_id
         self._marks = {name: mark for name, mark in self._marks.items() if by_id(name) is not None}
 
     def _compare(self, mark: Mark) -> None:
-        """Check whether this server still has what it had acknowledged."""
+        """Check that the local log still contains the entries that this server acknowledged."""
         context = self._context
         if self._is_settled or self.has_lost:
             return

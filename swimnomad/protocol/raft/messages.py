@@ -86,7 +86,7 @@ class PreVoteReply(Value, frozen=True):
 
 
 class InstallSnapshot(Value, frozen=True):
-    """The leader of `term` sends a snapshot, because its log does not reach back far enough."""
+    """The leader's request to install a snapshot, sent when it has compacted the needed entries."""
 
     term: int
     leader: ServerAddress

@@ -225,7 +225,7 @@ class RaftNode:
 
     @property
     def state(self) -> State:
-        """Follower, candidate, leader or stopped."""
+        """The node's Raft state: follower, candidate, leader or stopped."""
         return self._context.state
 
     @property

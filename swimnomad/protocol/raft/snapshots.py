@@ -46,7 +46,7 @@ class Snapshots:
         self._receiving: tuple[Ticket, InstallSnapshot] | None = None
 
     def start(self) -> None:
-        """Arm the timer for the next check whether a snapshot is due."""
+        """Set the timer for the next snapshot check."""
         context = self._context
         context.set_timer(
             SnapshotTick(), context.now + context.stretch(context.config.snapshot_interval)
@@ -121,12 +121,12 @@ class Snapshots:
         if request.snapshot.last_index <= context.commit_index:
             context.answer(ticket, InstallSnapshotReply(context.term, True))
             return
-        self._give_up_receiving()
+        self._abort_receiving()
         self._receiving = ticket, request
         context.write_term()
         context.effects.append(ReceiveSnapshot(ticket, request.snapshot))
 
-    def _give_up_receiving(self) -> None:
+    def _abort_receiving(self) -> None:
         """Abandon the current snapshot transfer, which a new one has superseded."""
         if self._receiving is not None:
             ticket, _ = self._receiving

@@ -22,7 +22,7 @@ from swimnomad.protocol.raft.effects import (
 )
 
 CHANGES: Final = (PersistTerm, PersistEntries, PersistTruncation, PersistCompaction)
-"""The classes of `Change`."""
+"""The members of the `Change` union, for use with `isinstance`."""
 WRITE_ENTRIES_MAX: Final = 4096
 WRITE_BYTES_MAX: Final = 16 * 1024 * 1024
 """Maximum bytes per batched write. A single `Persist*` effect may exceed it."""

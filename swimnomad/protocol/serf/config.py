@@ -72,7 +72,7 @@ class SerfConfig(Value, frozen=True):
     coordinates: bool = False
     """Whether the node keeps a network coordinate and sends it in its acks, as Serf does."""
     name_conflict_vote: bool = False
-    """Whether a vote decides which of two nodes keeps a name, as with Serf; see `name_vote`."""
+    """Whether to resolve node name conflicts by a vote, as Serf does; see `name_vote`."""
 
     def validate(self) -> None:
         """Check every field, those of the gossip layer included.

@@ -61,8 +61,8 @@ class Clocks:
 
     def __init__(self) -> None:
         self.member = LamportClock(1)
-        """Orders join and leave intents."""
+        """The clock that orders join and leave intents."""
         self.event = LamportClock(1)
-        """Orders user events."""
+        """The clock that orders user events."""
         self.query = LamportClock(1)
-        """Orders queries."""
+        """The clock that orders queries."""

@@ -125,7 +125,7 @@ class SerfMembership:
         events: list[MemberEvent] = []
         if known is None:
             if len(self.table) >= self._config.swim.nodes_max:
-                events += self._make_room()
+                events += self._evict_oldest()
             status, ltime = self._status_by_buffered_intent(node.name)
         else:
             status, ltime = _ALIVE, known.status_ltime
@@ -282,7 +282,7 @@ class SerfMembership:
         member = self.table.store(replace(ghost, status=_ALIVE, status_ltime=ltime))
         return IntentDecision(rebroadcast=True, event=MemberJoined(member))
 
-    def _make_room(self) -> list[MemberEvent]:
+    def _evict_oldest(self) -> list[MemberEvent]:
         """Evict the member that has been gone longest, because the table is full.
 
         The gossip layer's limit is not enough, because Serf keeps departed members much longer.

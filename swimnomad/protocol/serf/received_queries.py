@@ -125,7 +125,7 @@ class ReceivedQueries:
             context.emit(MessageDropped(f"the internal query {name!r} is unknown"))
 
     def _answer_conflict(self, query: Query, now: float) -> None:
-        """Answer a vote on a name, unless this node is one of the two that claim it."""
+        """Answer a name conflict query, unless the disputed name is our own."""
         context = self._context
         claimed = (query.payload or b"").decode("utf-8", "surrogateescape")
         if claimed == context.name:

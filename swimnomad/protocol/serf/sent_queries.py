@@ -199,16 +199,18 @@ class SentQueries:
         if response.flags & ResponseFlag.ACK:
             if not sent.request.wants_acks:
                 return False
-            is_news = self._is_news(response, sent.acks, "acks")
+            is_news = self._is_first_reply(response, sent.acks, "acks")
             if is_news and len(sent.acks) < room:
                 sent.acks[response.sender] = None
                 return True
-        elif self._is_news(response, sent.answers, "responses") and (len(sent.answers) < room):
+        elif self._is_first_reply(response, sent.answers, "responses") and (
+            len(sent.answers) < room
+        ):
             sent.answers[response.sender] = response.payload or b""
             return True
         return False
 
-    def _is_news(self, response: QueryResponse, known: Container[str], kind: str) -> bool:
+    def _is_first_reply(self, response: QueryResponse, known: Container[str], kind: str) -> bool:
         """Count a reply and return whether it is the node's first of this kind."""
         is_news = response.sender not in known
         self._context.count(f"query_{kind}" if is_news else f"query_duplicate_{kind}")

@@ -59,7 +59,7 @@ def is_public(host: str) -> bool:
 
 
 class AllowedNetworks:
-    """The networks that members may come from. None or an empty list allows all.
+    """An allowlist of networks for members. None or an empty list allows all addresses.
 
     IPv4 addresses mapped into IPv6 count as IPv4.
 

@@ -68,7 +68,7 @@ class TransmitLimitedQueue:
         self._multiplier = multiplier
         self._items_max = items_max
         self._tiers: list[list[int]] = [[]]
-        """Sorted keys, by the number of transmissions."""
+        """A sorted list of keys for each transmit count."""
         self._messages: dict[int, bytes] = {}
         self._names: dict[int, str] = {}
         self._tokens: dict[int, object] = {}

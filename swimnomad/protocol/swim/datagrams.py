@@ -74,7 +74,7 @@ class Sender:
             self.send(to, message)
 
     def gossip(self, entry: NodeEntry) -> bool:
-        """Send a datagram of broadcasts; return False if there was nothing to send."""
+        """Send a packet of queued broadcasts, and return whether there were any to send."""
         budget = self._context.config.packet_bytes_max - HEADER_BYTES - self._codec.overhead
         parts = self.fetch(budget)
         if parts:

@@ -83,7 +83,7 @@ class StreamOpened(Value, frozen=True):
 
 
 class StreamReceived(Value, frozen=True):
-    """The next bytes of a stream, in order; never empty."""
+    """More bytes arrived on a stream. `data` is in order and never empty."""
 
     stream: Stream
     data: bytes
@@ -129,7 +129,7 @@ class Join(Value, frozen=True):
     operation: Operation
     targets: tuple[JoinTarget, ...]
     ignore_old: bool = False
-    """For the layer above: do not deliver user events older than the join."""
+    """Whether Serf should discard user events that predate the join."""
 
 
 class Leave(Value, frozen=True):

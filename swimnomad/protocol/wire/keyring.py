@@ -53,7 +53,7 @@ class Keyring:
             raise KeyringError("a non-empty keyring needs a primary key")
         self._keys: tuple[bytes, ...] = ()
         self.primary: bytes | None = None
-        """The key that encrypts, None if the ring is empty. Change it with `use`."""
+        """The key used to encrypt, or None if the keyring is empty. Change it with `use`."""
         for key in (primary, *others) if primary else ():
             self.add(key)
 

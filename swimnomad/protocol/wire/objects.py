@@ -23,7 +23,7 @@ OBJECT_BYTES_MAX: Final = 16 * 1024 * 1024
 _SMALL_OBJECTS_MAX: Final = 64
 """Maximum number of elements scanned in Python before switching to the C parser."""
 _LONG_OBJECT_BYTES: Final = 1024 * 1024
-"""Size from which an object is collected in a `BytesIO`, which returns it without a copy."""
+"""Minimum size of an object that is buffered in a `BytesIO`, which avoids a final copy."""
 
 
 class ObjectSplitter:

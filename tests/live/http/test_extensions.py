@@ -285,7 +285,7 @@ async def test_faults_are_set_shown_and_removed() -> None:
             'invalid link fault: the input is empty; expected JSON such as {"hosts": [',
         ),
         (b'{"lss": 0.5}', "unknown field lss: expected one of hosts, direction, "),
-        (b'{"bandwidth": {"rate": 10}}', "bandwidth works in the simulator only: a live agent"),
+        (b'{"bandwidth": {"rate": 10}}', "bandwidth works in the simulator only: live agents"),
         (b"{", "invalid link fault: "),
         (b"[]", "invalid link fault: "),
         (b'{"loss": 2}', "loss must be 0 to 1, got 2"),

@@ -71,7 +71,7 @@ test-containers: $(DEV)  ## real clusters in containers; the image must have bee
 test-nomad-api: $(DEV)  ## HashiCorp's tests of its Go client against our agents; needs Go and root
 	$(BIN)/python -m pytest tests/interop/test_nomad_api.py -m nomad_api -q --needed
 
-check: $(DEV)
+check: $(DEV) docs
 	$(BIN)/ruff format --check .
 	$(BIN)/ruff check .
 	$(BIN)/mypy

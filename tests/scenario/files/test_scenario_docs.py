@@ -81,9 +81,9 @@ def test_every_example_loads_and_can_be_written(place: int) -> None:
     if "steps" not in part and "expect" in part:
         text += """
 steps:
-  - {after: 1s, leave: node-4, id: farewell}
+  - {after: 1s, leave: node-4, id: graceful}
   - {after: 1s, kill: node-5, id: crash}
-  - {after: 1s, heal: , id: mended}
+  - {after: 1s, heal: , id: healed}
   - {after: 1s, event: deploy, id: sent}
   - {after: 1s, query: ready, id: asked}
 """

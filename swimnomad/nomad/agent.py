@@ -1,7 +1,7 @@
-"""The agent as its APIs see it: one facade that answers from the core and commands it.
+"""The agent facade that the HTTP and RPC APIs call.
 
-It holds no state of its own; what it says is read from the core at that moment. Everything that
-waits goes through `Services`. What a request cannot have is a `RequestFailed` with Nomad's words.
+The facade keeps no protocol state: it reads from the core on every call. All waiting goes through
+`Services`. Failed requests raise `RequestFailed` with Nomad's error message.
 
 Source: nomad v1.0.4, command/agent/agent_endpoint.go.
 """
@@ -63,33 +63,33 @@ Reply = TypeVar("Reply")
 
 
 class HealthPart(Value, frozen=True):
-    """Health of one role."""
+    """Health check result for the client or the server role."""
 
     ok: bool
     message: str
 
 
 class Health(Value, frozen=True):
-    """Health of the roles that were asked about; None for the others."""
+    """Health check results by role. A role that was not checked is None."""
 
     client: HealthPart | None = None
     server: HealthPart | None = None
 
     @property
     def ok(self) -> bool:
-        """Whether nothing that was asked about is unhealthy."""
+        """Whether all checked roles are healthy."""
         return all(part.ok for part in (self.client, self.server) if part is not None)
 
 
 class Agent:
-    """Everything that can be asked of one agent, over HTTP or RPC.
+    """The operations that one agent offers over HTTP and RPC.
 
     Attributes:
-        config: As the agent goes by it now.
-        access: Who may do what here; every caller of the HTTP API is asked for its rights.
-        meter: What the agent measures of itself.
-        monitors: Those that are open, readers of events among them.
-        on_answer: Called when servers have answered something that its node did not ask.
+        config: The current configuration.
+        access: The ACL checks, applied to every HTTP request.
+        meter: The agent's metrics.
+        monitors: The open log monitors and event streams.
+        on_answer: Called when a server replies to a request that the client node did not send.
     """
 
     def __init__(
@@ -100,18 +100,18 @@ class Agent:
         replicated: Replicated | None = None,
         node: ClientNode | None = None,
     ) -> None:
-        """Make the facade.
+        """Create the facade.
 
         Args:
-            config: As the agent was started.
-            core: The protocol stack of a server; None for an agent that is a client only.
-            services: The world.
-            replicated: The replicated state of a server; None with `core`.
-            node: The node of an agent that is a client; None for one that does not register.
+            config: The configuration at startup.
+            core: The server's protocol stack, or None for a client-only agent.
+            services: Access to the clock, the network and the host.
+            replicated: The server's replicated state, or None if `core` is None.
+            node: The client node, or None if the agent does not register one.
         """
         self.config = config
         self.before_join: Callable[[Sequence[Address]], Awaitable[None]] = _join_at_once
-        """Awaited with the addresses of a join, before anybody there hears of this agent."""
+        """Hook that is awaited with the target addresses before a join contacts them."""
         self._core = core
         self._services = services
         self._server: ServerRequests | None = None
@@ -139,7 +139,7 @@ class Agent:
         self.on_answer: Callable[[], None] = lambda: None
 
     def _make_access(self, replicated: Replicated | None, catch_up: CatchUp | None) -> Access:
-        """Tokens are those of our own state, or what servers say if we have none."""
+        """Set up ACL checks: a server resolves tokens locally, a client asks the servers."""
         acl, region = self.config.acl, self.config.region
         tokens: Tokens | None = None
         if not acl.enforced:
@@ -154,7 +154,7 @@ class Agent:
 
     @property
     def is_server(self) -> bool:
-        """Whether this agent runs the server role, and so gossips."""
+        """Whether this agent is a server. Only servers take part in gossip."""
         return self._core is not None
 
     @property
@@ -163,24 +163,24 @@ class Agent:
         return self.config.client.enabled
 
     def require_server(self) -> NomadCore:
-        """The gossip core, for what only servers do.
+        """Return the gossip core, which only servers have.
 
         Raises:
-            RequestFailed: This agent is no server.
+            RequestFailed: This agent is not a server.
         """
         if self._core is None:
             raise role_missing()
         return self._core
 
     async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
-        """Have a request answered: here, by the leader, in another region, by one of our servers.
+        """Handle a request locally, or forward it to the agent that must handle it.
 
         Args:
-            request: What is asked.
-            link: The connection of another agent that it came over, if that can be called back.
+            request: The request.
+            link: The connection it arrived on, if that supports requests in the other direction.
 
         Raises:
-            OperationError: It was refused, or the agent that must answer it cannot be reached.
+            OperationError: The request was rejected, or the target agent is unreachable.
         """
         if self._client is not None and self._is_for_client(request):
             return await self._client.ask(request)
@@ -191,10 +191,10 @@ class Agent:
         return reply
 
     async def ask_servers(self, request: Request[Reply]) -> Reply:
-        """Ask for the node of this agent: the servers, or the one in the same agent.
+        """Send a request from the client node to the local server, or else to a remote one.
 
         Raises:
-            OperationError: It was refused, or no server can be reached.
+            OperationError: The request was rejected, or no server is reachable.
         """
         if self._server is not None:
             return await self._answer(self._server, request, self._own_link)
@@ -210,30 +210,30 @@ class Agent:
             note_end()
 
     def use_servers(self, servers: Sequence[Address]) -> None:
-        """Know exactly these servers from now on, as a heartbeat was answered."""
+        """Replace the server list with the one from a heartbeat response."""
         self._known.use(servers)
 
     def pass_over_server(self) -> None:
-        """Ask other servers first: this one has kept the node waiting too long."""
+        """Move the current server to the end of the list because it is too slow to respond."""
         self._known.pass_over()
 
     def forget_link(self, link: NodeLink) -> None:
-        """A connection that requests came over is closed."""
+        """Unregister a client connection that has closed."""
         if self._server is not None:
             self._server.forget_link(link)
 
     @property
     def client(self) -> ClientRequests | None:
-        """What servers may ask of the node of this agent; None if it has none."""
+        """The handler for requests from servers to the client node, or None without a node."""
         return self._client
 
     @property
     def node_id(self) -> str:
-        """Identifier of the node of this agent; empty if it has none."""
+        """The ID of this agent's client node, or an empty string if it has none."""
         return "" if self._node is None else self._node.node.id
 
     def _is_for_client(self, request: Request[Reply]) -> bool:
-        """Whether a request is for the node of this agent."""
+        """Return whether a request targets this agent's client node."""
         assert self._node is not None
         if not isinstance(request, Targeted):
             return False
@@ -242,12 +242,12 @@ class Agent:
         return self._server is None and isinstance(request, AgentHost) and not request.server_id
 
     async def host(self, request: AgentHost) -> HostFound:
-        """The host of the agent that a request names, or of this one.
+        """Return host information for the target agent, which defaults to this one.
 
         Raises:
-            OperationError: It is refused, here or there, or there is no way to that agent.
+            OperationError: The request was rejected, or the target agent is unreachable.
         """
-        # Here as well as where it ends: so Nomad.
+        # Like Nomad, check permissions both here and on the target agent.
         await self.access.check(request)
         self.access.check_debug()
         if request.server_id and request.node_id:
@@ -256,10 +256,10 @@ class Agent:
         return await self.ask(request)
 
     def monitor(self, request: Streamed) -> AbstractAsyncContextManager[Pieces]:
-        """The log of an agent or the event stream, piece by piece, for the length of the block.
+        """Return a context manager that streams an agent's log or the event stream.
 
         Raises:
-            StreamFailed: From the block's entry or from the pieces.
+            RemoteStreamFailed: The stream could not be opened, or failed while being read.
         """
         if isinstance(request, EventStream):
             return (
@@ -282,15 +282,15 @@ class Agent:
                 yield pieces
 
     async def profile_process(self, request: AgentProfile) -> Profile:
-        """A profile of the process that this agent runs in, whatever `request` aims at.
+        """Profile the local process, ignoring the target in `request`.
 
         Raises:
-            RequestFailed: There is no such profile, or somebody is taking it already.
+            RequestFailed: The profile type is unknown, or that profile is already running.
         """
         return await take_profile(request, self.config.member_name, self._services)
 
     def describe_self(self) -> Json:
-        """Configuration, own member and statistics."""
+        """Return the agent's configuration, member record and statistics."""
         core = self._core
         stats = describe_stats(self.config, core, self._services.task_count(), self._consensus)
         if self._node is not None:
@@ -305,31 +305,31 @@ class Agent:
         }
 
     def adopt(self, config: AgentConfig) -> None:
-        """Go by this configuration from now on, as after a reload."""
+        """Switch to a new configuration, for example after a reload."""
         self.config = config
         self.__dict__.pop("_described_config", None)
 
     @cached_property
     def _described_config(self) -> Json:
-        # Half a millisecond of work; only `adopt` changes its outcome.
+        # Cached because it takes 0.5 ms and only changes in `adopt`.
         return describe_config(self.config)
 
     async def join(self, addresses: Sequence[str], *, replay: bool | None = None) -> JoinReport:
-        """Contact every address and exchange states; an outcome without success is no failure.
+        """Join the pool through these addresses. Failures are returned in the report.
 
         Args:
-            addresses: As `joining` describes them.
-            replay: Whether user events from before the join are heard; None for what suits Nomad.
+            addresses: Addresses in the form `[name/]host[:port]`.
+            replay: Whether to deliver user events from before the join. None selects the default.
         """
         core = self.require_server()
         if core.serf.lifecycle != Lifecycle.ALIVE:
             return JoinReport(0, "Serf can't Join after Leave or Shutdown")
-        # Port 0 let the system choose: then what was chosen stands for it.
+        # If the configured port is 0, use the port that the OS assigned.
         port = self.config.ports.serf or core.serf.swim.address.port
         found = await find_targets(addresses, port, self._services.resolve)
         targets = tuple(item for item in found if isinstance(item, JoinTarget))
-        # Nomad never wants user events from before a join. An agent that is among others already,
-        # because it tries again, say, would miss what is on its way.
+        # Nomad always ignores user events from before a join. We only do so on the first join: an
+        # agent that already has peers would miss events that are still in flight.
         ignore_old = len(core.serf.members) == 1 if replay is None else not replay
         outcome: JoinFinished | None = None
         if targets:
@@ -345,57 +345,57 @@ class Agent:
         return report(found, outcome)
 
     async def force_leave(self, node: str, *, prune: bool) -> None:
-        """Turn a failed member into a left one, or with `prune` forget it.
+        """Mark a failed member as left, or with `prune` remove it from the member list.
 
-        An unknown name is no failure. Pruning is what Nomad does from 1.1 on.
+        An unknown name is not an error. Pruning follows Nomad 1.1 and later.
 
         Raises:
-            RequestFailed: The role is missing, or the others could not be notified in time.
+            RequestFailed: This agent is not a server, or the broadcast timed out.
         """
         await self._command(lambda op: ForceLeave(op, node, prune))
         if prune and self._core is not None:
             await wait_until_pruned(node, self._core.serf, self._services)
 
     async def change_keys(self, action: KeyAction, key: bytes = b"") -> KeysFinished:
-        """Have every server of every region install, use, remove or list gossip keys.
+        """Install, use, remove or list gossip keys on all servers in all regions.
 
         Raises:
-            RequestFailed: The role is missing, or not all servers carried it out.
+            RequestFailed: This agent is not a server, or the operation failed on some server.
         """
         outcome = await self._command(lambda op: ChangeKeys(op, action, key))
         assert isinstance(outcome, KeysFinished)
         return outcome
 
     async def send_event(self, name: str, payload: bytes, *, coalesce: bool = False) -> None:
-        """Broadcast a user event to the pool; our own extension.
+        """Broadcast a user event to the pool (swimnomad extension).
 
         Raises:
-            RequestFailed: The role is missing, or the event is not allowed.
+            RequestFailed: This agent is not a server, or the event was rejected.
         """
         await self._command(lambda op: SendUserEvent(op, name, payload, coalesce), refusal=400)
 
     async def query(self, make_query: Callable[[Operation], SendQuery]) -> QueryFinished:
-        """Ask the pool something, and wait until its time is up; our own extension.
+        """Send a Serf query and collect responses until it times out (swimnomad extension).
 
         Raises:
-            RequestFailed: The role is missing, or the query is not allowed.
+            RequestFailed: This agent is not a server, or the query was rejected.
         """
         outcome = await self._command(make_query, refusal=400)
         assert isinstance(outcome, QueryFinished)
         return outcome
 
     async def answer_query(self, ltime: int, query_id: int, payload: bytes) -> None:
-        """Answer a query that `events` reported; our own extension.
+        """Respond to a query that was received through `events` (swimnomad extension).
 
         Raises:
-            RequestFailed: The role is missing, or nobody waits for this answer.
+            RequestFailed: This agent is not a server, or the query is no longer open.
         """
         await self._command(lambda op: AnswerQuery(op, ltime, query_id, payload), refusal=400)
 
     async def _command(
         self, make: Callable[[Operation], SerfInput], *, refusal: int = 500
     ) -> Outcome:
-        """Let the gossip core do something; `refusal` is the HTTP status if it did nothing."""
+        """Run a command on the gossip core. `refusal` is the HTTP status if it is rejected."""
         self.require_server()
         outcome = await self._services.execute(make)
         assert isinstance(outcome, Outcome)
@@ -408,41 +408,37 @@ class Agent:
         return outcome
 
     async def servers(self) -> list[str]:
-        """RPC addresses of the servers that the client role knows, sorted.
+        """Return the sorted RPC addresses of the servers that the client knows.
 
         Raises:
-            RequestFailed: This agent is no client.
+            RequestFailed: This agent is not a client.
         """
         self.require_client()
         return await self._known.addresses()
 
     async def set_servers(self, addresses: Sequence[str]) -> None:
-        """Know exactly those of these servers, written `host` or `host:port`, that answer a ping.
+        """Replace the server list with those `host[:port]` addresses that answer a ping.
 
         Raises:
-            RequestFailed: This agent is no client, or none of them answers: then nothing changes.
+            RequestFailed: This agent is not a client, or no server answered. The list is unchanged.
         """
         self.require_client()
         await self._known.replace(addresses)
         self.on_answer()
 
     async def keep_servers_balanced(self) -> None:
-        """Reorder the servers of a client now and then; never returns."""
+        """Periodically rebalance the client's server list. Never returns."""
         await self._known.keep_balanced()
 
     def require_client(self) -> None:
-        """Refuse what only clients do.
-
-        Raises:
-            RequestFailed: This agent is no client.
-        """
+        """Raise `RequestFailed` unless this agent is a client."""
         if not self.is_client:
             raise role_missing()
 
     async def health(
         self, kinds: Sequence[str], region: str, *, stale: bool, voter: bool = False
     ) -> Health:
-        """Check the roles named in `kinds`, or those that run if it is empty.
+        """Check the health of the roles in `kinds`, or of all enabled roles if it is empty.
 
         With `voter`, the server role is checked too, and must be an up-to-date Raft voter.
         """
@@ -473,39 +469,39 @@ class Agent:
         return HealthPart(True, "ok") if leader else HealthPart(False, "no leader")
 
     def gossip(self) -> Json:
-        """The gossip layer as it is now: our own extension.
+        """Return the current state of the gossip layer (swimnomad extension).
 
-        `Clock` is the time that the core and its journal use; `Time` is that of the wall clock.
+        `Clock` is the monotonic time used by the core and its journal. `Time` is wall-clock time.
         """
         now = self._services.now()
         clock = {"Time": self._services.wall_time(), "Clock": now}
         return describe_gossip(self.require_server().serf, now) | clock
 
     def round_trips(self, node: str = "") -> tuple[str, dict[str, float]]:
-        """Estimated round trips from a member (this agent if empty) to others, in seconds.
+        """Estimate round-trip times from `node`, by default this agent (swimnomad extension).
 
         Returns:
-            Name of the member, and the times by name; our own extension.
+            The node's name, and the round-trip time in seconds to each other member.
 
         Raises:
-            RequestFailed: No coordinates are kept here, or none of that member is known.
+            RequestFailed: Network coordinates are disabled, or the node has none yet.
         """
         serf = self.require_server().serf
         known, node = serf.coordinates, node or serf.name
         if known is None:
             raise RequestFailed(
-                "this agent keeps no coordinates: start it with coordinates = true in its gossip "
-                "block",
+                "network coordinates are disabled on this agent: "
+                "start it with coordinates = true in its gossip block",
                 status=400,
             )
         if node not in known:
-            raise RequestFailed(f"no coordinate of {node!r} is known", status=404)
+            raise RequestFailed(f"no network coordinate for node {node!r}", status=404)
         return node, estimates(known, node)
 
     async def events(self, *, recent: bool = False) -> AsyncGenerator[Json, None]:
-        """Events from now on as objects, each with its wall time; our own extension.
+        """Yield gossip events as timestamped JSON objects (swimnomad extension).
 
-        With `recent` the latest changes in the pool come first.
+        With `recent`, replay the most recent membership changes first.
         """
         serf = self.require_server().serf
         async with open_events(self._services, recent=recent) as source:
@@ -515,13 +511,13 @@ class Agent:
                     yield {"time": time, **described}
 
     async def leave(self) -> bool:
-        """Leave Raft and the pool on purpose, and let the agent stop.
+        """Gracefully leave Raft and the gossip pool, then stop the agent.
 
         Returns:
-            Whether the broadcast was out in time, so that the others heard it.
+            Whether the leave message was broadcast before the timeout.
 
         Raises:
-            OperationError: This agent is no server, or stopped before the outcome was known.
+            OperationError: This agent is not a server, or it stopped before the leave finished.
         """
         self.require_server()
         assert self._consensus is not None, "a server has Raft"
@@ -531,10 +527,10 @@ class Agent:
 
     @property
     def faults(self) -> FaultPort:
-        """The fault shim; our own extension.
+        """The fault injection interface (swimnomad extension).
 
         Raises:
-            RequestFailed: The agent was not started with fault injection allowed.
+            RequestFailed: Fault injection is not enabled on this agent.
         """
         port = self._services.faults
         if port is None:
@@ -547,7 +543,7 @@ class Agent:
 
 
 def _servers_of(config: AgentConfig) -> Sequence[str]:
-    """The servers that the client role starts with; if this agent is a server, itself."""
+    """Return the client's initial servers. An agent that is also a server uses itself."""
     if config.server.enabled:
         own = (config.bind("rpc"), config.advertised("rpc"))
         return [str(address) for address in dict.fromkeys(own)]
@@ -555,4 +551,4 @@ def _servers_of(config: AgentConfig) -> Sequence[str]:
 
 
 async def _join_at_once(targets: Sequence[Address]) -> None:
-    """Nothing is to be done before a join."""
+    """Do nothing. This is the default `before_join` hook."""

@@ -1,6 +1,6 @@
-"""Carries out what a server does on its own: bootstrapping, and the leader's duties.
+"""Driver for the server duties: bootstrapping and the leader's periodic tasks.
 
-The rules are in `nomad.duties`. They get the events of gossip and Raft as soon as these happen.
+It feeds gossip and Raft events to the state machine in `nomad.duties` and executes its effects.
 """
 
 from __future__ import annotations
@@ -30,43 +30,43 @@ from swimnomad.protocol.serf.events import MemberEvent
 
 
 class ServerSurroundings(Protocol):
-    """What the duties of a server need besides Raft."""
+    """The services other than Raft that the server duties depend on."""
 
     def wall_time(self) -> float:
-        """Seconds since the epoch."""
+        """Return the Unix time in seconds."""
         ...
 
     def ask(
         self, server: Address, region: str, request: Request[Any], seconds: float, then: Then
     ) -> Callable[[], None]:
-        """Ask another server; `then` gets the reply, or an `OperationError` within `seconds`.
+        """Send an RPC and call `then` with the reply or an `OperationError` within `seconds`.
 
         Returns:
-            Calls it off: `then` is not called any more.
+            A function that cancels the request, after which `then` is not called.
         """
         ...
 
     def force_leave(self, name: str) -> None:
-        """Turn a failed member into a left one."""
+        """Mark a failed member as left."""
         ...
 
     def gossip_as(self, region: str) -> None:
-        """Tell the others that this is a server of `region`."""
+        """Advertise this server as belonging to `region`."""
         ...
 
     def write_log(self, level: str, text: str) -> None:
-        """Write a line."""
+        """Write a log message."""
         ...
 
 
 class ServerDuties:
-    """Drives the duties of one server.
+    """The driver for one server's duties.
 
     Args:
-        node: The rules.
-        raft: Raft at this server.
-        gossip: The gossip core beside it.
-        surroundings: Everything else.
+        node: The duties state machine.
+        raft: This server's Raft core.
+        gossip: This server's gossip core.
+        surroundings: RPC, logging and the wall clock.
     """
 
     def __init__(
@@ -110,9 +110,9 @@ class ServerDuties:
         }
 
     def feed(self, incoming: duty.DutyInput) -> None:
-        """Give the rules an input and begin what they ask for; nothing before `start`.
+        """Pass an input to the state machine and execute its effects. Ignored before `start`.
 
-        What is asked for may fail at once, which is an input again: it waits for its turn.
+        An effect can fail immediately and produce another input, so inputs are queued.
         """
         if not self._has_begun:
             return
@@ -128,7 +128,7 @@ class ServerDuties:
             self._is_feeding = False
 
     def start(self, *known: duty.DutyInput) -> None:
-        """Gossip and Raft run; `known` is what the rules have to know first."""
+        """Start the duties once gossip and Raft are running, delivering `known` first."""
         self._has_begun = True
         for incoming in (*known, duty.Started()):
             self.feed(incoming)
@@ -138,14 +138,14 @@ class ServerDuties:
     # --- events -----------------------------------------------------------------------------------
 
     def on_gossip(self, event: object) -> None:
-        """Gossip announced something."""
+        """Handle a gossip event."""
         if isinstance(event, MemberEvent):
             self.feed(duty.MemberChanged(event))
         if isinstance(event, INTRODUCING):
             self.introduce()
 
     def on_raft(self, event: object) -> None:
-        """Raft announced something."""
+        """Handle a Raft event."""
         if isinstance(event, LeadershipReady):
             self.feed(duty.LeadBegan())
         elif isinstance(event, LostLeadership):
@@ -156,13 +156,13 @@ class ServerDuties:
             self.introduce()
 
     def introduce(self) -> None:
-        """Tell Raft which servers it may listen to besides its peers, and which it must not."""
+        """Update the sets of non-peer servers that Raft accepts and rejects."""
         found = self.node.servers.introduced()
         self._raft.moved = {str(old): str(new) for old, new in found.moved.items()}
         foreign = found.strangers | self._gossip.servers.foreign
         self._raft.give(Introduce(frozenset(map(str, found.known)), frozenset(map(str, foreign))))
 
-    # --- what is asked for ------------------------------------------------------------------------
+    # --- effects ----------------------------------------------------------------------------------
 
     def _finish(self, effect: duty.ConfirmLead | duty.Propose | duty.ChangePeer) -> Then:
         return lambda outcome: self.feed(duty.Finished.after(effect.number, outcome))
@@ -203,7 +203,7 @@ class ServerDuties:
     def _ask_all(
         self, servers: tuple[Server, ...], request: Request[Any], seconds: float, then: Then
     ) -> None:
-        """Ask each server; all answers together, by name, None where nothing came in time."""
+        """Query all servers and call `then` with the replies by name, using None for failures."""
         answers: dict[str, Any] = {}
 
         def note(name: str, answer: object) -> None:

@@ -1,4 +1,4 @@
-"""The named sections of ACL policies, with capabilities: namespaces, volumes and node pools.
+"""ACL policy blocks that grant capabilities: namespaces, host volumes and node pools.
 
 Source: nomad v1.0.4, acl/policy.go, Parse; acl/acl.go, NewACL, findAllMatchingWildcards; for node
 pools and `_LATER`, the same files in v1.11.3.
@@ -94,12 +94,12 @@ class NamedRule(NamedTuple):
 
     @property
     def capabilities(self) -> tuple[str, ...]:
-        """Those that it lists, and those that its level stands for."""
+        """The listed capabilities plus those implied by the policy level."""
         return (*self.given, *_OF_LEVELS[self.section].get(self.level, ()))
 
     @property
     def flaw(self) -> str:
-        """What is wrong with it, in Nomad's words; empty if nothing is."""
+        """Nomad's validation error for this block, or an empty string if it is valid."""
         unknown = [one for one in self.given if one not in _KNOWN[self.section]]
         if not (_POOL_NAME if self.section == "node_pool" else _NAME).fullmatch(self.name):
             what = "name"
@@ -129,7 +129,7 @@ def named_rules(sections: Mapping[str, object], section: str) -> Iterator[NamedR
 
 
 def blocks_of(found: object) -> Iterator[dict[str, object]]:
-    """A block as often as it comes."""
+    """Yield each occurrence of an HCL block, which may be repeated."""
     for each in found if isinstance(found, list) else [found]:
         if isinstance(each, dict):
             yield each

@@ -1,6 +1,6 @@
-"""The rules of an ACL policy: what they may look like, and what they say.
+"""Parsing and validation of ACL policy rules.
 
-Rules are HCL or JSON. Sections about host volumes and quotas are checked, and allow nothing here.
+Rules are HCL or JSON. Host volume and quota sections are validated but grant no permissions.
 
 Source: nomad v1.0.4, acl/policy.go.
 """
@@ -17,19 +17,23 @@ from swimnomad.nomad.acl.rights import SECTIONS
 from swimnomad.nomad.config.hcl import HclEntry, Items, Leaf, Object, Tree, parse, plain
 
 LEVELS = ("deny", "read", "write", "scale")
-"""`scale` is about jobs; elsewhere it is taken and allows nothing."""
+"""Valid policy levels. `scale` only applies to jobs; elsewhere it is accepted but grants nothing.
+"""
 _CHECKED = {"agent": "Agent", "node": "Node", "operator": "Operator", "quota": "Quota"}
 _LABELLED = ("namespace", "host_volume", "node_pool")
 _KNOWN = (*_CHECKED, *_LABELLED, "plugin")
 
 PARSE_COST = 32
-"""The `cost` of rules for `Services.offload`: parsing the longest takes about a second."""
+"""The `Services.offload` cost of parsing rules. The longest rules take about a second."""
 CACHED_MAX = 512
-"""Policies whose rules are remembered as they were read."""
+"""Maximum number of parsed policies to cache."""
 
 
 def rules_flaw(rules: str) -> str:
-    """Why rules are refused, in Nomad's words where the mistake is in a level or a capability."""
+    """Return the validation error for `rules`, or an empty string if they are valid.
+
+    Errors about a policy level or a capability use Nomad's wording.
+    """
     with suppress(ConfigError, RecursionError):  # Reported below.
         if rules and any(
             one.get("capabilities") for one in blocks_of(_read(rules).get("operator"))
@@ -46,14 +50,14 @@ def rules_flaw(rules: str) -> str:
 
 
 def _why_unreadable(rules: str) -> str:
-    """Fewer checks than `rules_flaw`: version 0.1.0 stored policies that pass only these."""
+    """Validate less strictly than `rules_problem`, to accept policies stored by version 0.1.0."""
     if not rules:
         return ""
     try:
         sections = _read(rules)
     except (ConfigError, RecursionError) as error:
         return f"Failed to parse ACL Policy: {error}"
-    if not any(name in sections for name in _KNOWN):  # a typing error would allow nothing
+    if not any(name in sections for name in _KNOWN):  # A typo would silently grant nothing.
         return f"Invalid policy: {rules}"
     for key, name in _CHECKED.items():
         for level in _levels(sections.get(key)):
@@ -64,18 +68,18 @@ def _why_unreadable(rules: str) -> str:
 
 @lru_cache(CACHED_MAX)
 def levels_of(rules: str) -> Mapping[str, str]:
-    """The level of each section that rights of agents come from.
+    """Return the policy level of each section in `SECTIONS`.
 
-    A policy that cannot be read, though it could when it was written, allows nothing.
+    A stored policy that no longer parses grants nothing.
     """
     sections = sections_of(rules)
-    # A section that comes twice is a mistake that HCL lets pass: the last one holds.
+    # HCL allows a section to be repeated. The last one wins.
     return {key: levels[-1] for key in SECTIONS if (levels := _levels(sections.get(key)))}
 
 
 @lru_cache(CACHED_MAX)
 def namespace_rules(rules: str) -> tuple[NamedRule, ...]:
-    """What a policy says about namespaces."""
+    """Return the `namespace` blocks of a policy."""
     return tuple(named_rules(sections_of(rules), "namespace"))
 
 
@@ -86,7 +90,7 @@ def pool_rules(rules: str) -> tuple[NamedRule, ...]:
 
 
 def sections_of(rules: str) -> Mapping[str, object]:
-    """What stands in rules, by section; nothing if they cannot be read."""
+    """Parse `rules` into sections; return an empty mapping if they are invalid."""
     return {} if _why_unreadable(rules) or not rules else _read(rules)
 
 
@@ -97,9 +101,9 @@ def _read(rules: str) -> dict[str, object]:
 
 
 def _lowered(tree: Tree, section: str | None = None) -> Tree:
-    """The tree with small letters in all keys, since `Agent { Policy = "deny" }` denies, too.
+    """Lowercase all keys, so that `Agent { Policy = "deny" }` also denies access.
 
-    Only the names of namespaces, volumes and node pools stay as they are.
+    The names of namespaces, volumes and node pools keep their case.
     """
     match tree:
         case Object(line, entries):
@@ -116,7 +120,7 @@ def _lowered(tree: Tree, section: str | None = None) -> Tree:
 
 
 def _levels(found: object) -> list[str]:
-    """The levels in a section, which may come more than once."""
+    """Return the policy level of each occurrence of a section."""
     levels = []
     for section in found if isinstance(found, list) else [found]:
         if section is not None:

@@ -1,7 +1,7 @@
-"""What a token may do.
+"""The permissions of an ACL token.
 
-Rights have levels: who may write may read. Several policies together allow what the most generous
-one does, but whatever one of them denies is denied.
+Write access implies read access. When policies are combined, the most permissive one wins, except
+that `deny` overrides everything else.
 
 Source: nomad v1.0.4, acl/acl.go.
 """
@@ -18,31 +18,31 @@ DENY, READ, WRITE = "deny", "read", "write"
 
 
 class Rights(Value, frozen=True):
-    """All that one token may do. A management token may do everything."""
+    """The set of permissions that a token grants. A management token has all of them."""
 
     allowed: frozenset[Right] = frozenset()
 
     def allow(self, right: Right) -> bool:
-        """Whether that is among it."""
+        """Return whether this permission is granted."""
         return right in self.allowed
 
     @property
     def is_management(self) -> bool:
-        """Whether it may do everything."""
+        """Whether these are the permissions of a management token."""
         return Right.MANAGEMENT in self.allowed
 
 
 EVERYTHING: Final = Rights(frozenset(Right))
 
 SECTIONS: Final = ("agent", "node", "operator", "plugin")
-"""Sections of a policy whose level gives rights; for namespaces see `capabilities`."""
+"""Policy sections whose level grants permissions. For namespaces, see `capabilities`."""
 
 
 def combine(policies: Iterable[Mapping[str, str]]) -> Rights:
-    """What policies allow together.
+    """Return the combined permissions of several policies.
 
     Args:
-        policies: The level of each section that a policy has.
+        policies: For each policy, a mapping from section name to policy level.
     """
     levels: dict[str, set[str]] = {section: set() for section in SECTIONS}
     for policy in policies:

@@ -1,18 +1,16 @@
-"""The node of a client agent: when it registers, sends heartbeats, and asks what to run.
+"""State machine of a client node: registration, heartbeats and polling for allocations.
 
-    registering   Node.Register is sent, again after a pause while it fails
-    beating       Node.UpdateStatus is sent, each one TTL after the reply to the one before
+The node sends `Node.Register` until it succeeds. It then sends `Node.UpdateStatus` one TTL after
+each reply. From the start, it also keeps one blocking `Node.GetClientAllocs` query open. Any
+successful RPC shows that the servers are reachable, so it triggers the next heartbeat and all
+pending retries immediately.
 
-Beside both, from the start, one Node.GetClientAllocs is kept waiting at a server. Whenever some
-call of the agent succeeds, the next heartbeat comes at once, and so does whatever waits after a
-failure: the servers are back.
+At most one call of each kind is in flight, and its result arrives as an input. Calls have no
+timeout here: the transport detects dead servers.
 
-Of each kind of call one is under way at most; its outcome is an input. A call takes as long as it
-takes: that a server is gone is for the way to it to notice.
-
-Where Nomad differs: nothing here goes round without a pause. A poll that is answered without news
-sooner than a second is not repeated at once and hurries nothing; heartbeats are not hurried twice
-within a second; a TTL below one second counts as one.
+Unlike in Nomad, every loop is rate limited. A poll that returns no changes within a second is not
+repeated immediately and triggers nothing. Heartbeats are sent early at most once a second, and a
+TTL below one second is rounded up.
 
 Source: nomad v1.0.4, client/client.go, registerAndHeartbeat, watchAllocations.
 """
@@ -42,18 +40,18 @@ from swimnomad.nomad.gossip.joining import BadAddress
 from swimnomad.nomad.state.records import READY
 
 REGISTER_RETRY = 15.0
-"""Seconds until a failed registration is tried again; up to twice that."""
+"""Minimum delay in seconds before retrying a failed registration. Jitter can double it."""
 FIRST_BEAT_MAX = 10.0
-"""Seconds from a registration to the first heartbeat at most."""
+"""Maximum delay in seconds between registration and the first heartbeat."""
 CHANGED_WAIT = 5.0
-"""Seconds from a change of the node to its registration; up to twice that."""
+"""Minimum delay in seconds before re-registering a changed node. Jitter can double it."""
 POLL_RETRY = 30.0
-"""Seconds until a failed poll is tried again; up to twice that."""
+"""Minimum delay in seconds before retrying a failed poll. Jitter can double it."""
 POLL_INTERVAL_MIN = 1.0
-"""Shortest time between two polls that bring nothing."""
+"""Minimum interval in seconds between polls that return no changes."""
 BEAT_INTERVAL_MIN = 1.0
 BEAT_INTERVAL_MAX = 3600.0
-"""Bounds of the time between two heartbeats, whatever a server says."""
+"""Bounds on the heartbeat interval in seconds, regardless of the TTL that a server sends."""
 DEV_RETRY = 1.0
 BEAT_RETRY_MIN = 1.0
 BEAT_RETRY_MAX = 30.0
@@ -61,7 +59,7 @@ NO_SERVERS = "heartbeat response returned no valid servers"
 
 
 class NodeCall(enum.Enum):
-    """What a node asks servers for."""
+    """The RPCs that a client node sends to servers."""
 
     REGISTER = "Node.Register"
     BEAT = "Node.UpdateStatus"
@@ -72,11 +70,11 @@ class NodeCall(enum.Enum):
 
 
 class Started(Value, frozen=True):
-    """The agent runs, its servers can be asked."""
+    """The agent has started and can send RPCs."""
 
 
 class NodeChanged(Value, frozen=True):
-    """The node looks different now; its id and secret are the same."""
+    """The node's attributes changed. Its ID and secret are the same."""
 
     node: Node
 
@@ -100,18 +98,18 @@ class Polled(Value, frozen=True):
 
 
 class CallFailed(Value, frozen=True):
-    """A call of the node failed, after every server that could be asked was asked."""
+    """An RPC failed on every server that was tried."""
 
     call: NodeCall
     text: str
 
 
 class OtherCallSucceeded(Value, frozen=True):
-    """The agent asked a server something else, and was answered."""
+    """An unrelated RPC from this agent to a server succeeded."""
 
 
 class TimerFired(Value, frozen=True):
-    """It is time for a call."""
+    """The timer for a call expired."""
 
     call: NodeCall
 
@@ -131,33 +129,33 @@ NodeInput = (
 
 
 class CallServers(Value, frozen=True):
-    """Ask the servers; `Registered`, `Beaten`, `Polled` or `CallFailed` follows."""
+    """Send an RPC. The result is a `Registered`, `Beaten`, `Polled` or `CallFailed` input."""
 
     call: NodeCall
     request: NodeRegister | NodeUpdateStatus | NodeGetClientAllocs
 
 
 class SetTimer(Value, frozen=True):
-    """Feed `TimerFired(call)` at `at` (seconds). Replaces the timer of the same call."""
+    """Deliver `TimerFired(call)` at time `at` (seconds), replacing any timer for that call."""
 
     call: NodeCall
     at: float
 
 
 class CancelTimer(Value, frozen=True):
-    """Forget the timer."""
+    """Cancel the timer for a call."""
 
     call: NodeCall
 
 
 class UseServers(Value, frozen=True):
-    """Know exactly these servers from now on (`ServerList.replace`)."""
+    """Replace the server list (see `ServerList.replace`)."""
 
     servers: tuple[Address, ...]
 
 
 class Log(Value, frozen=True):
-    """Write a line."""
+    """Write a log message."""
 
     level: Literal["debug", "info", "warn", "error"]
     message: str
@@ -167,13 +165,13 @@ NodeEffect = CallServers | SetTimer | CancelTimer | UseServers | Log
 
 
 class ClientNode:
-    """One node, sans-I/O.
+    """Sans-I/O state machine of one client node.
 
     Args:
-        node: As it registers; its status is for this class to say.
-        region: Of the agent.
-        rng: Spreads calls, or nodes that lost one server would all come back together.
-        dev_mode: Pauses are short, as with Nomad's `-dev`.
+        node: The node to register. This class manages its status.
+        region: The agent's region.
+        rng: Source of jitter, so that nodes that lose a server do not all retry at once.
+        dev_mode: Use short delays, like Nomad's `-dev` flag.
     """
 
     def __init__(
@@ -187,7 +185,7 @@ class ClientNode:
         self._must_register_again = False
         self._under_way: set[NodeCall] = set()
         self._timers: set[NodeCall] = set()
-        self._retrying: set[NodeCall] = set()  # those of the timers that wait after a failure
+        self._retrying: set[NodeCall] = set()  # timers that are retry backoffs
         self._started_at = 0.0
         self._heard_at: float | None = None
         self._ttl = 0.0
@@ -197,21 +195,21 @@ class ClientNode:
 
     @property
     def node(self) -> Node:
-        """The node as it registers next."""
+        """The node record that the next registration will send."""
         return self._node
 
     @property
     def is_registered(self) -> bool:
-        """Whether the servers know the node, as far as it has heard."""
+        """Whether the node was registered, according to the latest server response."""
         return self._is_registered
 
     @property
     def heartbeat_ttl(self) -> float:
-        """Seconds that the servers gave it last; 0 before that."""
+        """The most recent heartbeat TTL in seconds, or 0 before the first response."""
         return self._ttl
 
     def since_heartbeat(self, now: float) -> float:
-        """Seconds since the servers last answered a registration or heartbeat, or the start."""
+        """Return the seconds since the last successful registration or heartbeat, or startup."""
         return now - (self._started_at if self._heard_at is None else self._heard_at)
 
     def handle(self, incoming: NodeInput, now: float) -> list[NodeEffect]:
@@ -250,7 +248,7 @@ class ClientNode:
         if NodeCall.REGISTER in self._under_way:
             self._must_register_again = True
         elif NodeCall.REGISTER not in self._timers:
-            # More may change at the same time; and all nodes see some changes together.
+            # Wait, to batch further changes and to spread out changes that affect all nodes.
             self._wait(NodeCall.REGISTER, now, self._spread(CHANGED_WAIT))
 
     def _on_registered(self, reply: NodeUpdate, now: float) -> None:
@@ -264,7 +262,7 @@ class ClientNode:
             self._wait(NodeCall.REGISTER, now, self._spread(CHANGED_WAIT))
         self._hurry(now)
         if NodeCall.BEAT in self._under_way or NodeCall.BEAT in self._timers:
-            return  # it was only registered anew
+            return  # A re-registration: heartbeats are already running.
         if self._dev_mode:
             self._call(NodeCall.BEAT, now)
         else:
@@ -274,7 +272,7 @@ class ClientNode:
 
     def _on_beaten(self, reply: NodeUpdate, now: float) -> None:
         self._under_way.discard(NodeCall.BEAT)
-        # It was ready, and the servers had to write that it is: they had taken it for down.
+        # A non-zero index means the servers wrote a status change: they had marked us down.
         if reply.index and self._node.status == READY:
             self._effects.append(Log("warn", "missed heartbeat"))
         self._heard(reply, now)
@@ -296,7 +294,7 @@ class ClientNode:
         self._wait(NodeCall.BEAT, now, pause, is_retry=True)
 
     def _pause_after_failure(self, now: float) -> float:
-        """Seconds until the next heartbeat after one that failed."""
+        """Return the delay in seconds before retrying a failed heartbeat."""
         if self._dev_mode:
             return DEV_RETRY
         if self._heard_at is None:
@@ -304,7 +302,7 @@ class ClientNode:
         left = self._heard_at + self._ttl - now
         if -BEAT_RETRY_MAX <= left < 0:
             return self._spread(BEAT_RETRY_MIN)
-        # Long overdue: the longer, the less it matters when.
+        # The longer the heartbeat is overdue, the less urgent the retry.
         pause = self._rng.uniform(0.0, abs(left))
         if pause < BEAT_RETRY_MIN:
             return self._spread(BEAT_RETRY_MIN)
@@ -335,7 +333,7 @@ class ClientNode:
                 pause = DEV_RETRY if self._dev_mode else self._spread(REGISTER_RETRY)
                 self._wait(NodeCall.REGISTER, now, pause, is_retry=True)
             case NodeCall.BEAT if "node not found" in text:
-                # The servers forgot it, or it registered where nobody keeps anything.
+                # The node was garbage collected, or the servers lost their state.
                 self._effects.append(Log("error", f"error updating node status: error={text}"))
                 self._is_registered = False
                 self._call(NodeCall.REGISTER, now)
@@ -348,7 +346,7 @@ class ClientNode:
                 assert_never(call)
 
     def _hurry(self, now: float) -> None:
-        """The servers can be reached: heartbeat, and try again what failed."""
+        """Send a heartbeat and retry failed calls now that the servers are reachable."""
         for call in NodeCall:
             if call not in self._timers:
                 continue
@@ -363,7 +361,7 @@ class ClientNode:
             return
         self._cancel(call)
         if call is NodeCall.BEAT and not self._is_registered:
-            return  # the registration decides about the next heartbeat
+            return  # Registration will schedule the next heartbeat.
         self._under_way.add(call)
         self._effects.append(CallServers(call, self._request(call, now)))
 
@@ -409,7 +407,7 @@ class ClientNode:
 
 
 def addresses_of(servers: Sequence[ServerInfo]) -> tuple[Address, ...]:
-    """The addresses in a reply to a heartbeat; those that are none are left out."""
+    """Return the server addresses in a heartbeat response, skipping invalid ones."""
     found = []
     for server in servers[:SERVERS_MAX]:
         try:

@@ -1,7 +1,6 @@
-"""The node that a client agent registers, made from what its host says.
+"""Construction of a client's node record from its host's fingerprint.
 
-Only what this program knows is said: it runs nothing, so there are no drivers, and what it has of
-resources is what the host has.
+swimnomad runs no tasks, so the node has no drivers and reports all of the host's resources.
 
 Source: nomad v1.0.4, client/client.go, setupNode; client/fingerprint.
 """
@@ -28,9 +27,9 @@ CONNECT_META = {
 
 
 class NodeFacts(Value, frozen=True, kw_only=True):
-    """What the host of a node says of itself. Nothing is said of what is 0 or empty.
+    """The fingerprint of a node's host. Zero and empty values are not reported.
 
-    `ip` and `interface` are those that the node is reached at. `cpu_mhz` is that of one core.
+    `ip` and `interface` are where the node can be reached. `cpu_mhz` is per core.
     """
 
     kernel: str = ""
@@ -52,7 +51,7 @@ class NodeFacts(Value, frozen=True, kw_only=True):
 
 
 class NodeIdentity(Value, frozen=True, kw_only=True):
-    """Who a node is: what its configuration and its data directory say."""
+    """A node's identity, taken from its configuration and data directory."""
 
     id: str
     secret_id: str
@@ -65,7 +64,7 @@ class NodeIdentity(Value, frozen=True, kw_only=True):
 
 
 def make_node(identity: NodeIdentity, facts: NodeFacts) -> Node:
-    """The node as it registers."""
+    """Build the node record to register."""
     return Node(
         id=identity.id,
         secret_id=identity.secret_id,
@@ -112,7 +111,7 @@ def _number(number: int) -> str:
 
 
 def _details(facts: NodeFacts) -> dict[str, object]:
-    """Resources in Nomad's two forms."""
+    """Return the node's resources in both of Nomad's formats, current and legacy."""
     megahertz = facts.cpu_mhz * facts.cpu_count
     memory_mb, disk_mb = facts.memory_bytes >> 20, facts.disk_free_bytes >> 20
     family, bits = ("ipv6", 128) if ":" in facts.ip else ("ipv4", 32)

@@ -1,4 +1,4 @@
-"""How an agent that is a client asks its servers.
+"""RPCs from a client agent to its servers, with retries and failover.
 
 Source: nomad v1.0.4, client/rpc.go, RPC; client/client.go.
 """
@@ -27,23 +27,23 @@ logger = logging.getLogger("swimnomad.client.server_mgr")
 
 REBALANCE_MIN = 300.0
 REBALANCE_MAX = 600.0
-"""Seconds between two rebalances of the list, drawn anew each time."""
+"""Bounds in seconds on the random interval between rebalances of the server list."""
 BLOCK_MAX = 300.0
-"""Seconds that a waiting read waits at most, and unless it says otherwise."""
+"""Maximum and default wait time of a blocking query, in seconds."""
 
 Reply = TypeVar("Reply")
 
 
 class KnownServers:
-    """The servers of one client agent, and requests to them.
+    """A client agent's server list, and the RPCs that it sends to those servers.
 
-    Names among the servers it was configured with are looked up when servers are first needed;
-    those without an address are passed over then, as Nomad does. Once nobody can be reached, they
-    are looked up again for the next request: who was replaced has another address.
+    Configured host names are resolved on first use. As in Nomad, names that do not resolve are
+    skipped. If no server is reachable, the names are resolved again for the next request, because a
+    replacement server may have a new address.
     """
 
     def __init__(self, written: Sequence[str], region: str, services: Services) -> None:
-        """Start with the servers written in the configuration, as `host` or `host:port`."""
+        """Start with the configured servers, each given as `host` or `host:port`."""
         self._region = region
         self._services = services
         self._written = self._unresolved = tuple(written)
@@ -51,32 +51,32 @@ class KnownServers:
 
     @property
     def known(self) -> Sequence[Address]:
-        """Every server whose address is known by now, the one to ask first."""
+        """The servers resolved so far, in order of preference."""
         return self._list.in_order
 
     def use(self, servers: Iterable[Address]) -> None:
-        """Know exactly these from now on, as the servers themselves said."""
+        """Replace the list with the addresses that the servers reported."""
         self._unresolved = ()
         self._list.replace(servers)
 
     def pass_over(self) -> None:
-        """Ask others first: the one that is asked first has kept somebody waiting too long."""
+        """Move the first server to the end of the list because it is too slow to respond."""
         if self.known:
             self._list.note_failure(self.known[0])
 
     async def addresses(self) -> list[str]:
-        """Every known server, reachable or not, as sorted text."""
+        """Return the sorted addresses of all known servers, reachable or not."""
         return sorted(map(str, (await self._resolved()).in_order))
 
     async def ask(self, request: Request[Reply]) -> Reply:
-        """Ask the first server that can be reached.
+        """Send a request to the first reachable server.
 
-        A server that cannot be reached has certainly done nothing: the next one is asked at once,
-        each one once. A region without a leader is asked again for a while. A read is asked again
-        if the connection was lost under it. Anything else is an answer.
+        An unreachable server cannot have executed the request, so the next one is tried
+        immediately, each at most once. If the region has no leader, the request is retried for a
+        limited time. Reads are also retried after a lost connection. Other errors are final.
 
         Raises:
-            OperationError: No servers, or what the last one asked said.
+            OperationError: There are no servers, or the last attempt failed.
         """
         known, remote = await self._resolved(), self._remote
         deadline = self._services.now() + HOLD_TIME + _time_to_block(request)
@@ -100,15 +100,15 @@ class KnownServers:
                     raise
                 if not _may_ask_again(request, text) or self._services.now() >= deadline:
                     raise
-            # Or all that lost the same leader would come back together.
+            # Add jitter, so that clients that lost the same leader do not all retry at once.
             await self._services.sleep(self._services.rng.uniform(0.0, PAUSE_MAX))
 
     @asynccontextmanager
     async def stream(self, request: Streamed) -> AsyncIterator[Pieces]:
-        """The log of an agent, by way of the first server.
+        """Open a log or event stream through the first server.
 
         Raises:
-            StreamFailed: From the block's entry or from the pieces.
+            RemoteStreamFailed: The stream could not be opened, or failed while being read.
         """
         known = await self._resolved()
         if not known.in_order:
@@ -117,10 +117,10 @@ class KnownServers:
             yield pieces
 
     async def replace(self, written: Sequence[str]) -> None:
-        """Know exactly those of these servers that answer a ping; all are pinged at once.
+        """Ping these servers concurrently and replace the list with those that answer.
 
         Raises:
-            RequestFailed: With status 400, if none does; then the old list stays.
+            RequestFailed: No server answered (status 400). The list is unchanged.
         """
         calls = [partial(self._outcomes, text) for text in written]
         outcomes = [one for its in await self._services.all_of(calls) for one in its]
@@ -132,7 +132,7 @@ class KnownServers:
         self._list.replace(found)
 
     async def rebalance(self) -> None:
-        """Shuffle the list so that a server comes first that answers; without one it stays."""
+        """Shuffle the list and put a healthy server first. Do nothing if none is healthy."""
         known = await self._resolved()
         order = known.candidates()
         for _ in range(len(order)):
@@ -147,7 +147,7 @@ class KnownServers:
         logger.debug("no healthy servers during rebalance")
 
     async def keep_balanced(self) -> None:
-        """Rebalance now and then; never returns."""
+        """Rebalance the server list periodically. Never returns."""
         while True:
             await self._services.sleep(self._services.rng.uniform(REBALANCE_MIN, REBALANCE_MAX))
             await self.rebalance()
@@ -167,12 +167,12 @@ class KnownServers:
                     found += await resolve_servers(text, self._services.resolve)
                 except BadAddress as error:
                     logger.warning("ignoring server %s: %s", text, error)
-            # Those that are known may come back under the addresses they had.
+            # Keep the known servers: they may come back at their old addresses.
             self._list.replace([*self._list.in_order, *found])
         return self._list
 
     async def _outcomes(self, text: str) -> list[Address | str]:
-        """The addresses behind a text at which a server answers; or in what way none does."""
+        """Resolve `text` and ping each address; return the address or an error for each."""
         try:
             servers = await resolve_servers(text, self._services.resolve)
         except BadAddress as error:
@@ -198,6 +198,6 @@ def _time_to_block(request: Request[Reply]) -> float:
 
 def _may_ask_again(request: Request[Reply], text: str) -> bool:
     if NO_LEADER in text:
-        return True  # nothing can have changed without one
+        return True  # Without a leader, the request cannot have had any effect.
     is_lost = "stream closed" in text or "session shutdown" in text or text.endswith(": EOF")
     return is_lost and isinstance(request, Read | StatusPing)

@@ -1,8 +1,8 @@
-"""The servers a client agent knows, in the order in which it asks them.
+"""The ordered list of servers that a client agent knows.
 
-The first one is asked. One that fails goes to the end, so the next request finds another. A new
-list is shuffled, as is every list now and then: clients that were all given the same list must not
-all ask the same server.
+Requests go to the first server. A server that fails moves to the end. The list is shuffled when it
+is replaced and periodically after that, so that clients with the same configuration spread their
+load over all servers.
 
 Source: nomad v1.0.4, client/servers/manager.go; client/rpc.go, resolveServer.
 """
@@ -18,13 +18,13 @@ from swimnomad.nomad.gossip.joining import BadAddress, find_hosts
 
 RPC_PORT_DEFAULT = 4647
 SERVERS_MAX = 1024
-"""Most servers in one list; a region has a handful."""
+"""Maximum length of the server list. A typical region has only a few servers."""
 
 Resolve = Callable[[str, int], Awaitable[list[str]]]
 
 
 class ServerList:
-    """Servers in the order of use; knows nothing of how they are asked."""
+    """Server addresses in order of preference. This class does no I/O."""
 
     def __init__(self, servers: Iterable[Address], rng: random.Random) -> None:
         self._rng = rng
@@ -33,13 +33,13 @@ class ServerList:
 
     @property
     def in_order(self) -> Sequence[Address]:
-        """Every server, the one to ask first."""
+        """All servers, in order of preference."""
         return tuple(self._servers)
 
     def replace(self, servers: Iterable[Address]) -> bool:
-        """Know exactly these from now on; False if they are the same set as before.
+        """Replace and shuffle the list; return whether the set of servers changed.
 
-        The same set in another order changes nothing, not even the order of use.
+        If the set is the same, the current order is kept.
         """
         new = list(dict.fromkeys(servers))[:SERVERS_MAX]
         if set(new) == set(self._servers):
@@ -49,29 +49,29 @@ class ServerList:
         return True
 
     def note_failure(self, server: Address) -> None:
-        """Ask others before this one. Only the first moves: of the rest nobody was asked."""
+        """Move a failed server to the end of the list if it is currently first."""
         if self._servers and self._servers[0] == server:
             self._servers.append(self._servers.pop(0))
 
     def candidates(self) -> list[Address]:
-        """The servers shuffled, as they are to be tried when the list is rebalanced."""
+        """Return the servers in random order, for rebalancing."""
         shuffled = list(self._servers)
         self._rng.shuffle(shuffled)
         return shuffled
 
     def use_order(self, servers: Sequence[Address]) -> None:
-        """Use the known servers in that order; nothing happens if others are known by now."""
+        """Adopt this order, unless the set of servers has changed in the meantime."""
         if sorted(servers) == sorted(self._servers):
             self._servers = list(servers)
 
 
 async def resolve_servers(text: str, resolve: Resolve) -> list[Address]:
-    """The RPC addresses behind `host` or `host:port`, at least one; an empty host is this one.
+    """Resolve `host[:port]` to one or more RPC addresses. An empty host means localhost.
 
-    Nomad takes the first address of a name only. One name may stand for all servers of a region.
+    Nomad only uses the first address of a name. Here one name can cover all servers of a region.
 
     Raises:
-        BadAddress: With the reference's words.
+        BadAddress: The address is invalid or does not resolve. The message matches Nomad's.
     """
     host, port = split_server(text)
     if not host:
@@ -80,10 +80,10 @@ async def resolve_servers(text: str, resolve: Resolve) -> list[Address]:
 
 
 def split_server(text: str) -> tuple[str, int]:
-    """Host and port of a server's address; 4647 if it has no port.
+    """Split a server address into host and port. The default port is 4647.
 
     Raises:
-        BadAddress: With the reference's words.
+        BadAddress: The address is invalid. The message matches Nomad's.
     """
     if text.startswith("[") and "]" in text:
         host, _, rest = text[1:].partition("]")

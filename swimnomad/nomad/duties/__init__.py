@@ -1,5 +1,5 @@
-"""What a server does on its own: it bootstraps its region, and when it leads, looks after it.
+"""A server's background work: bootstrapping its region, and maintaining it while leader.
 
-`bootstrap`, `reconcile`, `autopilot` and `heartbeats` hold the rules, each by itself; `node` asks
-them and says what is to be done. All of it is sans-I/O: inputs and the time in, effects out.
+Start with `node.py`, which combines the rules in `bootstrap`, `reconcile`, `autopilot` and
+`heartbeats`. All of it is sans-I/O: it takes inputs and the current time, and returns effects.
 """

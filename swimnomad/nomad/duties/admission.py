@@ -1,16 +1,16 @@
-"""Which servers Raft may deal with: those that answered over RPC and are of this cluster.
+"""Identity checks that a server must pass before it can take part in Raft.
 
-Gossip proves nothing: anybody can announce a server with a few datagrams. So each server that is to
-become a peer, or that wants to be listened to, is asked who it is (`AskIdentity`):
+Gossip is not proof of identity: a few UDP packets are enough to announce a server. So every server
+that is about to become a peer, or that sends Raft messages, is asked for its identity over RPC
+(`AskIdentity`). It is rejected if:
 
-    nobody answers                  it may come up yet, or never have existed
-    it runs another program         a real Nomad server cannot read our log, nor we its
-    it is of another cluster        or region, or not the one that gossip calls by its name
-    another has its node ID         a copied disk; a server that is a peer already keeps the ID
+- It does not respond. It may still be starting, or may not exist.
+- It runs a different program. A real Nomad server's log is incompatible with ours.
+- Its cluster, region or name differs from what gossip reports.
+- Another server has its node ID, usually because of a copied disk. An existing peer keeps the ID.
 
-A server that does not pass is named in the log, once for each reason, and is asked again after
-pauses that grow. Until it passes it is evidence of nothing: it blocks no other server, and counts
-in no majority.
+A rejected server is logged once per reason and retried with exponential backoff. Until it passes,
+it neither blocks other servers nor counts toward a quorum.
 """
 
 from __future__ import annotations
@@ -35,18 +35,18 @@ from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 
 FRESH_TIME: Final = 5.0
-"""Seconds for which an answer is taken for what it says: a server may be replaced at any time."""
+"""Seconds for which an identity response is trusted. A server can be replaced at any time."""
 PAUSE: Final = 1.0
-"""Seconds until a server that did not pass is asked again; doubles with each time."""
+"""Initial delay in seconds before a rejected server is checked again. Doubles each time."""
 PAUSE_MAX: Final = 600.0
 CLAIMANTS_MAX: Final = 8
-"""Servers with one node ID that are asked for it, besides peers."""
+"""Maximum number of non-peer servers to check for the same node ID."""
 ASKED_MAX: Final = 32
-"""Servers asked at one time; the others wait for the next look at all."""
+"""Maximum number of concurrent identity checks. Further servers wait for the next sweep."""
 
 
 class _Answer(NamedTuple):
-    """What came from an address: who is there, or why nobody is known to be."""
+    """The result of an identity check: either an identity or an error."""
 
     at: float
     identity: ServerIdentity | None
@@ -54,7 +54,7 @@ class _Answer(NamedTuple):
 
 
 class _Refusal(NamedTuple):
-    """A server that did not pass: when to ask again, and why it did not."""
+    """A rejected server, with the reason and the time of the next check."""
 
     server: tuple[str, Address]
     tries: int
@@ -64,9 +64,9 @@ class _Refusal(NamedTuple):
 
 
 class Admission:
-    """What one server knows of who the others are.
+    """The results of one server's identity checks on the other servers.
 
-    Methods that ask for effects put them into `effects`.
+    Methods append their effects to `effects`.
     """
 
     def __init__(self, view: Moment, next_number: Callable[[], int]) -> None:
@@ -80,39 +80,39 @@ class Admission:
         self._recognised: dict[Address, str] = {}
         self.effects: list[DutyEffect] = []
 
-    # --- what others may know ---------------------------------------------------------------------
+    # --- queries ----------------------------------------------------------------------------------
 
     @property
     def recognised(self) -> frozenset[Address]:
-        """Where servers of this cluster are, peers or not."""
+        """Addresses of the verified servers of this cluster, whether or not they are peers."""
         return frozenset(self._recognised)
 
     def is_waited_for(self, server: Server) -> bool:
-        """Whether it was asked, and may still answer."""
+        """Return whether an identity check of this server is in progress."""
         return server.name in self._waiting
 
     def is_refused(self, server: Server, now: float) -> bool:
-        """Whether it did not pass a short while ago, and is still there."""
+        """Return whether this server was rejected recently and is still alive."""
         refusal = self._refusals.get(server.name)
         return refusal is not None and now < refusal.again_at and server.status is Status.ALIVE
 
     def former_address(self, server: Server) -> Address | None:
-        """Where a server of this name was a peer, if that was elsewhere."""
+        """Return the server's previous address as a peer, or None if it has not moved."""
         former = self._formerly.get(server.name)
         return None if former == server.address else former
 
     def has_original(self, server: Server, peer: RaftPeer) -> bool:
-        """Whether a peer with a server's ID was another member: then the server is a copy of it."""
+        """Return whether the peer with this server's ID is a different member, its original."""
         return any(
             peer.address in (other.address, self._formerly.get(other.name))
             for other in self._view.called(server.id)
             if other.name != server.name
         )
 
-    # --- what happens -----------------------------------------------------------------------------
+    # --- inputs -----------------------------------------------------------------------------------
 
     def note(self, server: Server) -> None:
-        """Gossip has news of a server: it may have become another one."""
+        """Handle a gossip update, which may mean that the server has been replaced."""
         if any(peer.address == server.address for peer in self._view.peers):
             self._formerly[server.name] = server.address
         known = self._refusals.get(server.name)
@@ -123,7 +123,7 @@ class Admission:
             self._forget(server.address)
 
     def tidy(self) -> None:
-        """Forget the servers that gossip does not know any more."""
+        """Drop the records of servers that are no longer in the member list."""
         servers = self._view.servers
         tables: tuple[dict[str, Any], ...] = (self._refusals, self._formerly, self._waiting)
         for table in tables:
@@ -145,7 +145,7 @@ class Admission:
             self.effects.append(IntroduceServers())
 
     def on_report(self, report: IdentityReported, now: float) -> tuple[Server, ...]:
-        """Somebody answered, or nobody; those that may pass or fail by now."""
+        """Record the result of an identity check; return the servers to evaluate again."""
         address = self._asked.pop(report.number, None)
         if address is None:
             return ()
@@ -155,7 +155,7 @@ class Admission:
         return tuple(servers[name] for name in waiting if name in servers)
 
     def due(self, now: float) -> tuple[Server, ...]:
-        """Servers that are to be asked again."""
+        """Return the rejected servers that are due for another check."""
         servers = self._view.servers
         return tuple(
             servers[name]
@@ -164,20 +164,20 @@ class Admission:
         )
 
     def arm(self, now: float) -> None:
-        """See to it that the next of them is not forgotten."""
+        """Set the timer for the next retry."""
         later = [each.again_at for each in self._refusals.values() if each.again_at > now]
         if later:
             self.effects.append(SetTimer(DutyTimer.ADMISSION, min(later)))
 
-    # --- judging ----------------------------------------------------------------------------------
+    # --- admission --------------------------------------------------------------------------------
 
     def admits(self, server: Server, now: float) -> bool:
-        """Whether a server may be a peer. If that is not known, it is asked, and this says no."""
+        """Return whether a server may be a peer. If unknown, start a check and return False."""
         if self.is_refused(server, now):
             return False
         claimants = self._claimants(server)
         refusal = self._refusals.get(server.name)
-        # Ask again about whatever it was refused for.
+        # Ignore responses from before the last rejection.
         since = now - FRESH_TIME if refusal is None else max(now - FRESH_TIME, refusal.at)
         missing = [
             address
@@ -220,7 +220,7 @@ class Admission:
         self.arm(now)
 
     def _problem(self, server: Server) -> str:
-        """Why what answered at its address is no server of this cluster; empty if it is one."""
+        """Return why the process at this address is not part of this cluster, or "" if it is."""
         _, found, error = self._answers[server.address]
         if found is None:
             return f"it does not answer over RPC: {error}"
@@ -246,7 +246,7 @@ class Admission:
     # --- copied disks -----------------------------------------------------------------------------
 
     def _claimants(self, server: Server) -> dict[Address, str]:
-        """Where others may be that go by its node ID; with their names, if gossip has one."""
+        """Return the address and name, if known, of each other server that may use this ID."""
         if server.id == NO_ID:
             return {}
         view = self._view
@@ -268,11 +268,11 @@ class Admission:
         return found
 
     def _rank(self, name: str) -> tuple[bool, str]:
-        """Which of several with one node ID keeps it: first one that was a peer where it was."""
+        """Return the sort key for servers that share a node ID. Existing peers come first."""
         return name not in self._formerly, name
 
     def _conflict(self, server: Server, claimants: dict[Address, str]) -> str:
-        """Whose node ID this server has a copy of; empty if it holds its ID alone."""
+        """Return an error if this server duplicates another server's node ID, or else ""."""
         own = self._answers[server.address].identity
         assert own is not None
         peers = {peer.address for peer in self._view.peers}
@@ -280,7 +280,7 @@ class Admission:
             other = self._answers[address].identity
             is_peer = address in peers
             if other is None:
-                # Gone, if only its old address is left. A peer may be away for a moment.
+                # An unnamed address is just stale, but a known peer may be down temporarily.
                 if name and is_peer:
                     return (
                         f"it has the node ID of {name} ({address}), which does not answer; "
@@ -288,11 +288,11 @@ class Admission:
                     )
                 continue
             if other.node_id != server.id and (other.node_id or not name):
-                continue  # somebody else has that address by now
+                continue  # A different server has that address now.
             if other.instance and other.instance == own.instance:
-                continue  # one process that was given another name or address
+                continue  # The same process under another name or address.
             if other.instance and not other.node_id:
-                continue  # a copy that knows it is one
+                continue  # A copy that has already given up the ID.
             if is_peer or (name and self._rank(name) < self._rank(server.name)):
                 holder = f"{name or other.name} ({address})"
                 return (

@@ -1,4 +1,4 @@
-"""What the leader does about servers that died or are new, and how it sees their health.
+"""Autopilot: dead server cleanup, server health, and promotion of new servers.
 
 Source: Nomad v1.0.4, its vendored copy of Consul's autopilot.
 """
@@ -22,7 +22,10 @@ from swimnomad.protocol.serf.events import Status
 
 
 class CleanUp(NamedTuple):
-    """Failed members to force out, peers unknown to gossip to remove; `refused` are too many."""
+    """Failed members to force-leave and stale peers to remove.
+
+    `refused` is the number of dead servers if there are too many to remove safely.
+    """
 
     force_leave: tuple[str, ...] = ()
     remove: tuple[RaftPeer, ...] = ()
@@ -30,7 +33,7 @@ class CleanUp(NamedTuple):
 
 
 def clean_up(view: ServerView, config: AutopilotConfig) -> CleanUp:
-    """Which dead servers may go without endangering the quorum."""
+    """Return the dead servers that can be removed without risking the quorum."""
     if not config.cleanup_dead_servers:
         return CleanUp()
     servers, peers = view.servers, view.peers
@@ -38,7 +41,7 @@ def clean_up(view: ServerView, config: AutopilotConfig) -> CleanUp:
     stale = tuple(
         peer for peer in peers if not any(stands_for(peer, server) for server in servers.values())
     )
-    # Who has no vote does not count, so it may always go. Who was only announced never had one.
+    # Non-voters, including servers that never became peers, are always safe to remove.
     nonvoters = {
         server.name
         for server in failed
@@ -52,20 +55,20 @@ def clean_up(view: ServerView, config: AutopilotConfig) -> CleanUp:
 
 
 class _Seen(Value, frozen=True):
-    """One server as it was seen last; `since` is the node's clock."""
+    """A server's latest health, and the monotonic time since which it has been stable."""
 
     health: ServerHealth
     since: float
 
 
 class HealthTable:
-    """How the servers are, as the leader saw them when it asked last."""
+    """The health of each server, as of the leader's latest poll."""
 
     def __init__(self) -> None:
         self._seen: dict[str, _Seen] = {}
 
     def clear(self) -> None:
-        """Forget it all: somebody else leads."""
+        """Discard all health records after losing leadership."""
         self._seen.clear()
 
     def update(
@@ -76,11 +79,11 @@ class HealthTable:
         now: float,
         wall_time: float,
     ) -> None:
-        """Take in what servers said; `now` is of the clock, `wall_time` of the epoch."""
+        """Update health from Raft statistics. `now` is monotonic, `wall_time` is Unix time."""
         seen: dict[str, _Seen] = {}
         for name, server in view.servers.items():
             peer = next((peer for peer in view.peers if stands_for(peer, server)), None)
-            # What is no peer and does not answer may never have existed.
+            # Skip non-peers that do not respond: they may not exist.
             if peer is None and (server.status is not Status.ALIVE or answers.get(name) is None):
                 continue
             health = _health(server, peer, view, config, answers.get(name))
@@ -93,7 +96,7 @@ class HealthTable:
         self._seen = seen
 
     def region(self) -> RegionHealth:
-        """The region as a whole."""
+        """Return the overall health of the region."""
         servers = tuple(self._seen[name].health for name in sorted(self._seen))
         voters = [server for server in servers if server.voter]
         healthy = sum(server.healthy for server in voters)
@@ -106,7 +109,7 @@ class HealthTable:
     def promotable(
         self, view: ServerView, config: AutopilotConfig, now: float
     ) -> tuple[RaftPeer, ...]:
-        """Nonvoters that were healthy for long enough to become voters."""
+        """Return the non-voters that have been healthy long enough to become voters."""
         found = []
         for name, server in view.servers.items():
             seen = self._seen.get(name)
@@ -155,7 +158,7 @@ def _health(
 
 
 def _contact(stats: RaftStats | None) -> float | None:
-    """Seconds since a server heard the leader; None if never, or it does not say."""
+    """Return the seconds since a server's last contact with the leader, or None if unknown."""
     if stats is None:
         return None
     try:

@@ -1,13 +1,13 @@
-"""How a region gets its first Raft configuration.
+"""Bootstrapping of a region's first Raft configuration.
 
-A single server writes its own at the start. Of several, each waits until it knows as many servers
-as `bootstrap_expect` says and asks all of them whether they already know of peers. If none does, it
-writes the configuration that they make up. That is the same on every server, so it does not
+A single server writes its configuration at startup. Otherwise each server waits until it knows
+`bootstrap_expect` servers and asks them all for their Raft peers. If none has any, it writes a
+configuration with those servers. Every server computes the same configuration, so it does not
 matter how many of them write it.
 
-Only servers that have said who they are count (`admission`). The others get a moment to answer, so
-that all servers arrive at the same configuration; a server that was only announced delays nobody
-for longer.
+Only servers that passed the identity check count (see `admission`). Pending checks get a short
+grace period, so that all servers reach the same configuration but a server that exists only in
+gossip cannot block bootstrapping.
 
 Source: Nomad v1.0.4, nomad/serf.go, maybeBootstrap, which counts every server that gossip knows.
 """
@@ -33,14 +33,14 @@ from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 
 PAUSE = 1.0
-"""Seconds after the first failure to hear of a server's peers; doubles with each."""
+"""Initial delay in seconds before retrying a failed peer query. Doubles each time."""
 PAUSE_MAX = 32.0
 PATIENCE = 1.5 * IDENTITY_TIME
-"""Seconds that enough servers wait for others that may still say who they are."""
+"""Seconds to wait for pending identity checks once enough servers are known."""
 
 
 class Bootstrapping:
-    """The attempts of one server, as long as it expects anything."""
+    """One server's attempts to bootstrap its region."""
 
     def __init__(
         self,
@@ -53,7 +53,7 @@ class Bootstrapping:
         self._admission = admission
         self._next_number = next_number
         self.expect = expect
-        """How many servers are expected; 0: none (any more)."""
+        """Number of servers to wait for, or 0 if bootstrapping is disabled or finished."""
         self._number = 0
         self._asking: dict[str, Server] = {}
         self._tries = 0
@@ -61,7 +61,7 @@ class Bootstrapping:
         self._said = ""
 
     def start(self, now: float) -> list[DutyEffect]:
-        """The server is up."""
+        """Start bootstrapping, unless the server already has Raft state."""
         if self._has_raft_state():
             self.expect = 0
         if self.expect == 1:
@@ -71,7 +71,7 @@ class Bootstrapping:
         return self.attempt(now)
 
     def attempt(self, now: float) -> list[DutyEffect]:
-        """There is another server, maybe, or somebody said who it is."""
+        """Try to bootstrap. Call this when a server joins or an identity check finishes."""
         if not self.expect or self._asking:
             return []
         if self._has_raft_state():
@@ -94,7 +94,7 @@ class Bootstrapping:
         return self._ask()
 
     def _heard(self, now: float) -> dict[str, Server]:
-        """This server, and those that are alive and said who they are."""
+        """Return this server and all live servers that passed the identity check."""
         own = self._view.own_name
         return {
             name: server
@@ -107,7 +107,7 @@ class Bootstrapping:
         own = servers.get(self._view.own_name)
         for server in servers.values():
             if own is not None and own is not server and own.id == server.id != NO_ID:
-                # The others do not count this one either: see `Admission`.
+                # The other servers reject this one too; see `Admission`.
                 return (
                     f"this server has a copy of the node ID of {server.name} ({server.address}): "
                     f"{server.id}; stop it and delete the folder `server` in its data directory"
@@ -122,14 +122,14 @@ class Bootstrapping:
         return ""
 
     def _say(self, text: str) -> list[DutyEffect]:
-        """Log an error, unless it was the last thing said."""
+        """Log an error unless it repeats the previous one."""
         if text == self._said:
             return []
         self._said = text
         return [Log("error", text)]
 
     def on_peers(self, report: PeersReported, now: float) -> list[DutyEffect]:
-        """Servers reported their peers."""
+        """Bootstrap if all servers responded and none of them has Raft peers."""
         if report.number != self._number or not self._asking:
             return []
         for name, peers in report.answers.items():
@@ -139,7 +139,7 @@ class Bootstrapping:
                 return [Log("info", f"{text}: peer_name={name}")]
         unheard = [name for name in self._asking if report.answers.get(name) is None]
         if unheard:
-            # Start again: servers that are gone no longer count, and others may have come.
+            # Start over: servers may have left or joined in the meantime.
             self._asking = {}
             pause = min(PAUSE * 2 ** (self._tries - 1), PAUSE_MAX)
             text = f"failed to confirm peer status: peers={', '.join(unheard)}"

@@ -1,4 +1,4 @@
-"""The two kinds of records that regions copy from the authoritative one, under one face.
+"""A common interface for replicating ACL policies and global tokens between regions.
 
 Source: nomad v1.0.4, nomad/leader.go, diffACLPolicies, diffACLTokens.
 """
@@ -39,9 +39,9 @@ Record = Policy | ListedPolicy | Token | ListedToken
 
 
 class CopySource(Redacted, frozen=True):
-    """Where records are copied from: a region, and the secret of a management token there.
+    """The region to replicate from, and the secret of a management token in that region.
 
-    Nothing is copied if there is no region.
+    An empty region disables replication.
     """
 
     region: str = ""
@@ -52,37 +52,37 @@ NOWHERE: Final = CopySource()
 
 
 class Copied(Protocol):
-    """A kind of records. Keys are what its requests call a record by."""
+    """A type of replicated record. A key is the name or ID that identifies a record in RPCs."""
 
     name: str
     timer: DutyTimer
 
     def listing(self, source: CopySource, index: int) -> Read[Any]:
-        """Which are there? To be answered after a write behind `index`, or after a while."""
+        """Return a blocking query that lists the records once they change after `index`."""
         ...
 
     def fetching(self, source: CopySource, keys: tuple[str, ...]) -> Read[Any]:
-        """What are these?"""
+        """Return a request that fetches the records with these keys."""
         ...
 
     def read(self, reply: Answered) -> Mapping[str, Record]:
-        """The records in the answer to either request; those of a listing are not whole."""
+        """Return the records in a reply by key. A list reply only contains stubs."""
         ...
 
     def kept(self, state: StateStore) -> Mapping[str, Record]:
-        """What is here of that kind."""
+        """Return the local records of this type by key."""
         ...
 
     def flaw(self, record: Record) -> str:
-        """Why a record cannot be kept; empty if it can."""
+        """Return the validation error for a record, or an empty string if it is valid."""
         ...
 
     def upsert(self, records: Iterable[Record]) -> Command:
-        """Keep these."""
+        """Return the command that stores these records."""
         ...
 
     def delete(self, keys: tuple[str, ...]) -> Command:
-        """Forget these."""
+        """Return the command that deletes the records with these keys."""
         ...
 
 
@@ -132,7 +132,7 @@ class _GlobalTokens:
         assert isinstance(reply, TokensListed | TokensFound)
         found = reply.tokens or ()
         tokens = found.values() if isinstance(found, Mapping) else found
-        # One that is not global is none of ours, whatever the other side says.
+        # Never replicate a local token, even if the other region sends one.
         return {token.accessor_id: token for token in tokens if token.is_global}
 
     def kept(self, state: StateStore) -> Mapping[str, Record]:

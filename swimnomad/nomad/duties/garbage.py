@@ -1,8 +1,7 @@
 """Garbage collection of client nodes that are down and of ACL tokens that have expired.
 
-A node that comes back under its id before that keeps what operators decided about it; one that was
-forgotten registers anew. The leader looks at regular times, and a request for a collection has
-all nodes forgotten that are down at that moment.
+A node that returns before it is collected keeps its operator settings; after that it registers as a
+new node. The leader collects periodically. A forced collection removes all nodes that are down.
 """
 
 from __future__ import annotations
@@ -14,21 +13,21 @@ from swimnomad.nomad.state.records import DOWN
 from swimnomad.nomad.state.store import StateStore
 
 COLLECTION_INTERVAL = 300.0
-"""Seconds between two looks of the leader."""
+"""Seconds between garbage collections on the leader."""
 NODE_THRESHOLD = 24 * 3600.0
-"""Seconds that a node has been down for before it is forgotten, unless the configuration says."""
+"""Default number of seconds that a node must be down before it is garbage collected."""
 TOKEN_THRESHOLD = 3600.0
 """Seconds for which an expired token is still listed."""
 BATCH_MAX = 1_000
-"""Nodes or tokens that one log entry removes."""
+"""Maximum number of nodes or tokens removed by one log entry."""
 
 
 def forgetting(state: StateStore, down_since: float | None = None) -> Iterator[DeregisterNodes]:
-    """What has to be written to forget the nodes that are down.
+    """Yield the commands that deregister the nodes that are down.
 
     Args:
-        state: Has the nodes.
-        down_since: Only those that went down at this time (seconds since the epoch) or before.
+        state: The state store.
+        down_since: If given, only include nodes that went down at or before this Unix time.
     """
     found = tuple(
         node.id

@@ -1,13 +1,13 @@
-"""A server of this program in a region of real Nomad servers.
+"""Guest mode, for a swimnomad server that joins a region of real Nomad servers.
 
-It cannot take part in their Raft: the log holds what only a Nomad server can apply. But their
-leader gives a vote to every server that gossips as one of its region, and a vote that is never cast
-can cost the region its majority. So a guest gossips as a server of another region, whose name says
-why: best before it joins (`RegionIsForeign`), else as soon as it finds out. It goes back to its
-region when all servers that are alive there are of this program, or when the real ones have left.
+A guest cannot take part in their Raft cluster, because only Nomad can apply its log entries. But
+their leader makes every server that gossips in its region a voter, and a voter that never votes can
+cost the region its quorum. So a guest advertises a different region, ideally before it joins
+(`RegionIsForeign`) and otherwise as soon as it detects the situation. It switches back when all
+live servers in the region run swimnomad, or when the real servers have left.
 
-Whose region it is, is decided by who has Raft peers. A real server without any that joins servers
-of ours is the guest, and of two regions of one name that both have a leader neither gives way.
+The region belongs to the side that has Raft peers. A real server without peers that joins our
+servers is itself the guest. If both sides have a leader, neither yields.
 """
 
 from __future__ import annotations
@@ -25,19 +25,19 @@ _SUFFIX: Final = ".swimnomad"
 
 
 def guest_region(region: str) -> str:
-    """The region that a server gossips as its own while it is a guest in this one."""
+    """Return the region that a server advertises while it is a guest in `region`."""
     return region + _SUFFIX
 
 
 class Guest:
-    """Finds out whether this server is one.
+    """Detector for whether this server is a guest among real Nomad servers.
 
     Attributes:
-        stands_aside: Whether it is.
+        stands_aside: Whether this server is currently a guest.
     """
 
     _has_met = False
-    """Whether a real server was seen in this run."""
+    """Whether a real Nomad server has been seen since startup."""
 
     def __init__(self, view: Moment, next_number: Callable[[], int]) -> None:
         self._view = view
@@ -46,7 +46,7 @@ class Guest:
         self.stands_aside = False
 
     def on_nomad_server(self, server: Server) -> list[DutyEffect]:
-        """There is a real Nomad server in the region."""
+        """Ask a newly discovered real Nomad server whether it has Raft peers."""
         self._has_met = True
         if self.stands_aside or self._asking is not None or self._has_company():
             return []
@@ -54,14 +54,14 @@ class Guest:
         return [AskPeers(self._asking, (server,))]
 
     def on_peers(self, report: PeersReported) -> list[DutyEffect]:
-        """A server reported its peers."""
+        """Become a guest if the real Nomad server reported Raft peers."""
         if report.number != self._asking:
             return []
         self._asking = None
         return self.stand_aside() if any(report.answers.values()) else []
 
     def stand_aside(self) -> list[DutyEffect]:
-        """The region has a Raft configuration, of real Nomad servers."""
+        """Become a guest, unless this server already has Raft peers of its own."""
         if self.stands_aside or self._has_company():
             return []
         self.stands_aside = True
@@ -74,10 +74,10 @@ class Guest:
         return [Log("error", text), GossipAs(guest_region(region))]
 
     def look_again(self, recognised: Collection[Address]) -> list[DutyEffect]:
-        """Go back to the region if it does not belong to real Nomad servers any more.
+        """Leave guest mode if the region no longer belongs to real Nomad servers.
 
         Args:
-            recognised: Where servers of this program and cluster are.
+            recognised: Addresses of the verified swimnomad servers of this cluster.
         """
         if not self.stands_aside:
             return []
@@ -99,8 +99,8 @@ class Guest:
         return [Log("info", text), GossipAs(region)]
 
     def _has_company(self) -> bool:
-        """Whether this server has peers besides itself: then the region is theirs."""
+        """Return whether this server has Raft peers other than itself."""
         peers, own = self._view.peers, self._view.servers.get(self._view.own_name)
-        if own is None:  # it gossips as one of another region already
+        if own is None:  # It already advertises the guest region.
             return len(peers) > 1
         return any(peer.address != own.address for peer in peers)

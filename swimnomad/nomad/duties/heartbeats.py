@@ -1,12 +1,12 @@
-"""When the leader considers a client node down.
+"""Heartbeat deadlines, which the leader uses to mark client nodes as down.
 
-Every registration and heartbeat of a node resets its deadline: the TTL that it was given, and a
-grace period. Only the leader has these deadlines, and only while it leads. A new leader gives every
-node a long time, since a node may have heard from another leader just before.
+Every registration or heartbeat resets a node's deadline to its TTL plus a grace period. Only the
+leader tracks deadlines. A new leader starts with a long failover TTL, because a node may just have
+received a TTL from the previous leader.
 
-Time in which this server itself stood still does not count: it could not have heard anybody. A gap
-between two signs of life of its own moves every deadline by as much. And no node counts as down
-before a quorum has confirmed that this server still leads: the caller of `expire` ensures that.
+Time during which this server was paused does not count, since it could not receive heartbeats: a
+gap between its own ticks extends all deadlines. The caller of `expire` must first confirm
+leadership with a quorum.
 
 Source: Nomad v1.0.4, nomad/heartbeat.go.
 """
@@ -21,18 +21,18 @@ from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.interfaces.identifiers import key_of
 
 TICK_INTERVAL = 1.0
-"""Seconds between two looks at the deadlines."""
+"""Seconds between checks of the heartbeat deadlines."""
 STANDSTILL_MIN = 2.5 * TICK_INTERVAL
-"""Shortest gap that counts as this server's own standstill."""
+"""Gap between ticks, in seconds, above which this server assumes that it was paused."""
 RETRY_INTERVAL = 10.0
-"""Seconds until a node is looked at again whose status could not be written."""
+"""Seconds to wait before retrying a failed write of a node's status."""
 
 
 class HeartbeatSettings(Value, frozen=True, kw_only=True):
-    """Nomad's settings; seconds, and heartbeats a second.
+    """Nomad's heartbeat settings. Durations are in seconds.
 
-    The shortest TTL is `ttl_min`; with many nodes it grows, so that all of them together send no
-    more than `per_second_max`. A new leader gives `failover_ttl`.
+    The TTL is at least `ttl_min` and grows with the cluster, to keep the total heartbeat rate below
+    `per_second_max`. A new leader uses `failover_ttl`.
     """
 
     ttl_min: float = 10.0
@@ -42,41 +42,41 @@ class HeartbeatSettings(Value, frozen=True, kw_only=True):
 
 
 class HeartbeatDeadlines:
-    """The deadlines of all nodes that are not down, while this server leads."""
+    """The leader's heartbeat deadlines for all nodes that are not down."""
 
     def __init__(self, settings: HeartbeatSettings, rng: random.Random) -> None:
         self._settings = settings
         self._rng = rng
-        self._deadlines: dict[str, float] = {}  # by key of the node, without `_stood_still`
+        self._deadlines: dict[str, float] = {}  # by node key, minus `_paused_time`
         self._stood_still = 0.0
         self._seen_at: float | None = None
 
     @property
     def is_armed(self) -> bool:
-        """Whether this server leads, so that nodes are watched."""
+        """Whether deadlines are being tracked, which is the case on the leader only."""
         return self._seen_at is not None
 
     @property
     def active(self) -> int:
-        """Nodes that are watched."""
+        """Number of nodes with an active deadline."""
         return len(self._deadlines)
 
     def arm(self, node_ids: Iterable[str], now: float) -> None:
-        """Begin to watch, as a new leader; `node_ids` are the nodes that are not down."""
+        """Start tracking these nodes with the failover TTL after becoming leader."""
         self._stood_still, self._seen_at = 0.0, now
         deadline = now + self._settings.failover_ttl
         self._deadlines = {key_of(node_id): deadline for node_id in node_ids}
 
     def disarm(self) -> None:
-        """Watch no more."""
+        """Stop tracking all nodes."""
         self._deadlines.clear()
         self._seen_at = None
 
     def reset(self, node_id: str, now: float) -> float:
-        """A node was heard; return the seconds after which it has to send its next heartbeat.
+        """Record a heartbeat and return the node's new TTL in seconds.
 
         Raises:
-            RequestFailed: This server does not lead any more. What the node said was done.
+            RequestFailed: This server is no longer the leader. The node's update was still applied.
         """
         if not self.is_armed:
             raise RequestFailed(
@@ -87,16 +87,16 @@ class HeartbeatDeadlines:
         count = len(self._deadlines) + (key not in self._deadlines)
         settings = self._settings
         base = max(settings.ttl_min, count / settings.per_second_max)
-        ttl = base + self._rng.uniform(0.0, base)  # or all would come at once, for ever
+        ttl = base + self._rng.uniform(0.0, base)  # Jitter keeps nodes from synchronizing.
         self._deadlines[key] = now + ttl + settings.grace - self._stood_still
         return ttl
 
     def forget(self, node_id: str) -> None:
-        """Watch a node no longer: it is down, or gone."""
+        """Stop tracking a node that is down or deregistered."""
         self._deadlines.pop(key_of(node_id), None)
 
     def overdue(self, now: float) -> tuple[str, ...]:
-        """Keys of the nodes whose time is up. Has to be called every `TICK_INTERVAL`."""
+        """Return the keys of the overdue nodes. Must be called every `TICK_INTERVAL`."""
         if not self.is_armed:
             return ()
         self._note_time(now)
@@ -104,7 +104,7 @@ class HeartbeatDeadlines:
         return tuple(key for key, deadline in self._deadlines.items() if deadline <= shown)
 
     def expire(self, keys: Iterable[str], now: float) -> tuple[str, ...]:
-        """Those of the nodes that were not heard meanwhile; they are watched no longer."""
+        """Stop tracking those of `keys` that are still overdue, and return them."""
         late = set(self.overdue(now))
         expired = tuple(key for key in keys if key in late)
         for key in expired:
@@ -112,7 +112,7 @@ class HeartbeatDeadlines:
         return expired
 
     def try_again(self, key: str, now: float) -> None:
-        """The status of a node could not be written: look at it again after a while."""
+        """Schedule another expiry for a node whose status could not be written."""
         if self.is_armed:
             later = now + RETRY_INTERVAL - self._stood_still
             self._deadlines.setdefault(key, later)

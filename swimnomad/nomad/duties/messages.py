@@ -1,8 +1,8 @@
-"""What comes into the duties of a server, and what they ask for.
+"""Inputs and effects of the server duties state machine.
 
-An effect with a number is reported on by one input with that number, when it is done or has failed;
-what is never reported on holds up those behind it until the lead changes. Deadlines of timers are
-absolute, in seconds of the node's clock. `StandAside` and `TakePart` are for Raft as they are.
+Every numbered effect is answered by one input with the same number when it succeeds or fails. An
+unanswered effect blocks later ones until leadership changes. Timer deadlines are absolute, in
+seconds on the node's clock. `StandAside` and `TakePart` are passed to Raft unchanged.
 """
 
 from __future__ import annotations
@@ -23,48 +23,48 @@ from swimnomad.protocol.raft.inputs import StandAside, TakePart
 from swimnomad.protocol.serf.events import MemberEvent
 
 IDENTITY_TIME: Final = 2.0
-"""Seconds that a server may take to say who it is."""
+"""Timeout in seconds for an identity check."""
 PEERS_TIME: Final = 5.0
-"""Seconds that a server may take to tell its peers."""
+"""Timeout in seconds for querying a server's Raft peers."""
 STATS_TIME: Final = 2.0
-"""Seconds that a server may take to tell how far it is."""
+"""Timeout in seconds for querying a server's Raft statistics."""
 BOOTSTRAP_TIME: Final = 10.0
-"""Seconds that the disk may take for the first entry."""
+"""Timeout in seconds for writing the first log entry to disk."""
 REGION_TIME: Final = 330.0
-"""Seconds that another region may take: a read that waits for a change takes up to 319."""
+"""Timeout in seconds for a cross-region request. A blocking query can take up to 319 s."""
 
 # --- inputs ---------------------------------------------------------------------------------------
 
 
 class Started(Value, frozen=True):
-    """The server is up: its log is read, its gossip runs."""
+    """The server has loaded its log and started gossiping."""
 
 
 class MemberChanged(Value, frozen=True):
-    """Gossip announced something about a member."""
+    """Gossip reported a member event."""
 
     event: MemberEvent
 
 
 class LeadBegan(Value, frozen=True):
-    """This server leads, and has applied everything that was committed before.
+    """This server became leader and has applied all previously committed entries.
 
-    To be fed before any request is answered by this leader: only then heartbeats are accepted.
+    Deliver this before the new leader handles any request, or it will reject heartbeats.
     """
 
 
 class LeadEnded(Value, frozen=True):
-    """This server leads no more."""
+    """This server lost leadership."""
 
 
 class TimerFired(Value, frozen=True):
-    """A timer is due."""
+    """A timer expired."""
 
     timer: DutyTimer
 
 
 class IdentityReported(Value, frozen=True):
-    """Outcome of `AskIdentity`: who answered, or without anybody the error."""
+    """Result of `AskIdentity`: the server's identity, or None and an error."""
 
     number: int
     identity: ServerIdentity | None
@@ -72,27 +72,27 @@ class IdentityReported(Value, frozen=True):
 
 
 class RegionIsForeign(Value, frozen=True):
-    """Before this server joined anybody: its region belongs to real Nomad servers.
+    """The region was found to belong to real Nomad servers before this server joined it.
 
-    May come before `Started`: then this server knows it from an earlier run.
+    May arrive before `Started` if this is known from an earlier run.
     """
 
 
 class SenderRefused(Value, frozen=True):
-    """Raft has refused a request: it does not know the server of this address (`ip:port`)."""
+    """Raft rejected a request from an unknown server at this `ip:port` address."""
 
     sender: str
 
 
 class PeersReported(Value, frozen=True):
-    """Outcome of `AskPeers`: the Raft peers that each server reported, None where it failed."""
+    """Result of `AskPeers`: each server's Raft peers, or None if the request failed."""
 
     number: int
     answers: Mapping[str, tuple[str, ...] | None]
 
 
 class StatsReported(Value, frozen=True):
-    """Outcome of `AskStats`, by member name, None where it failed; `wall_time` is of the epoch."""
+    """Result of `AskStats` by member name, with None for failures. `wall_time` is Unix time."""
 
     number: int
     answers: Mapping[str, RaftStats | None]
@@ -100,9 +100,9 @@ class StatsReported(Value, frozen=True):
 
 
 class Finished(Value, frozen=True):
-    """Outcome of `Propose`, `ChangePeer`, `ConfirmLead`; `error` is empty on success.
+    """Result of `Propose`, `ChangePeer` or `ConfirmLead`. `error` is empty on success.
 
-    A proposal that found its condition not met has succeeded all the same.
+    A conditional write whose condition was not met still counts as a success.
     """
 
     number: int
@@ -110,7 +110,7 @@ class Finished(Value, frozen=True):
 
     @classmethod
     def after(cls, number: int, outcome: object) -> Finished:
-        """The report on a step with this outcome: an `OperationError`, or whatever it gave."""
+        """Build the input from an operation's result, which may be an `OperationError`."""
         match outcome:
             case OperationError():
                 return cls(number, str(outcome) or type(outcome).__name__)
@@ -121,7 +121,7 @@ class Finished(Value, frozen=True):
 
 
 class RegionAnswered(Value, frozen=True):
-    """Outcome of `AskRegion`: the reply, or without one the error."""
+    """Result of `AskRegion`: the reply, or None and an error."""
 
     number: int
     reply: Answered | None
@@ -147,7 +147,7 @@ DutyInput = (
 
 
 class DutyTimer(enum.Enum):
-    """What is done again and again, or once after a while."""
+    """The periodic and one-shot timers of the server duties."""
 
     ADMISSION = "ask servers who they are again"
     ORIGINAL = "ask whether the original of a copied disk runs"
@@ -162,20 +162,20 @@ class DutyTimer(enum.Enum):
 
 
 class SetTimer(Value, frozen=True):
-    """Feed `TimerFired(timer)` at `at`. Replaces the same timer."""
+    """Deliver `TimerFired(timer)` at time `at`, replacing any earlier deadline for it."""
 
     timer: DutyTimer
     at: float
 
 
 class CancelTimer(Value, frozen=True):
-    """Forget the timer."""
+    """Cancel a timer."""
 
     timer: DutyTimer
 
 
 class AskIdentity(Value, frozen=True):
-    """Ask who answers RPC at an address, for `IDENTITY_TIME`."""
+    """Request the identity of the server at an RPC address, with timeout `IDENTITY_TIME`."""
 
     number: int
     address: Address
@@ -186,36 +186,36 @@ class IntroduceServers(Value, frozen=True):
 
 
 class GossipAs(Value, frozen=True):
-    """Gossip as a server of `region` from now on.
+    """Advertise this server as belonging to `region`.
 
-    Leaders of real Nomad servers give a vote to every member that gossips as one of their region.
+    A real Nomad leader makes every server that gossips in its region a voter.
     """
 
     region: str
 
 
 class AskPeers(Value, frozen=True):
-    """Ask each of these servers `Status.Peers`, stale, for `PEERS_TIME`; report all together."""
+    """Send a stale `Status.Peers` query to each server, with timeout `PEERS_TIME`."""
 
     number: int
     servers: tuple[Server, ...]
 
 
 class BootstrapRaft(Value, frozen=True):
-    """Write the first configuration. Failure is for the driver to log; nothing follows."""
+    """Write the first Raft configuration. No input follows; the driver logs any failure."""
 
     peers: tuple[RaftPeer, ...]
 
 
 class AskStats(Value, frozen=True):
-    """Ask each of these servers `Status.RaftStats`, for `STATS_TIME`; report all together."""
+    """Send `Status.RaftStats` to each server, with timeout `STATS_TIME`."""
 
     number: int
     servers: tuple[Server, ...]
 
 
 class AskRegion(Value, frozen=True):
-    """Ask a server of another region, for `REGION_TIME`."""
+    """Send a request to a server in another region, with timeout `REGION_TIME`."""
 
     number: int
     server: Server
@@ -223,26 +223,26 @@ class AskRegion(Value, frozen=True):
 
 
 class StopAsking(Value, frozen=True):
-    """Nobody waits any more for the answer to `AskRegion` of this number; it is not reported."""
+    """Cancel the `AskRegion` request with this number. No result is delivered."""
 
     number: int
 
 
 class ConfirmLead(Value, frozen=True):
-    """Have a quorum confirm that this server leads (`Consensus.read_index`)."""
+    """Confirm this server's leadership with a quorum (`Consensus.read_index`)."""
 
     number: int
 
 
 class Propose(Value, frozen=True):
-    """Have a command kept. Its wall times are those of the clock `wall_time` given to the core."""
+    """Commit a command through Raft. Its timestamps come from the core's `wall_time` clock."""
 
     number: int
     command: Command
 
 
 class ChangePeer(Value, frozen=True):
-    """Let a server take part, count, or take part no longer. One at a time is asked for."""
+    """Add, promote or remove a Raft peer. Only one change is in flight at a time."""
 
     number: int
     action: Literal["add", "remove"]
@@ -250,13 +250,13 @@ class ChangePeer(Value, frozen=True):
 
 
 class ForceLeave(Value, frozen=True):
-    """Turn a failed member into a left one."""
+    """Mark a failed member as left."""
 
     name: str
 
 
 class Log(Value, frozen=True):
-    """Write a line."""
+    """Write a log message."""
 
     level: Literal["debug", "info", "warn", "error"]
     message: str

@@ -1,18 +1,17 @@
-"""The duties of one server: it bootstraps its region, and while it leads, looks after it.
+"""The state machine that bootstraps a region and runs the leader's periodic tasks.
 
-While a server leads, these things run, each on a timer:
+The leader runs each of these on a timer:
 
-    heartbeats   nodes that are overdue: confirm the lead, then write that they are down
-    sweep        compare all of gossip with Raft's peers; single servers as gossip announces them
-    autopilot    force out the dead, take peers out that gossip does not know, promote
-    health       ask all servers how far they are
-    garbage      forget client nodes that have been down for long
-    replication  copy what the authoritative region says of access, if that is another one
+- Heartbeats: confirm leadership, then mark overdue nodes as down.
+- Sweep: reconcile Raft's peers with the member list. Member events also trigger this per server.
+- Autopilot: force-leave dead servers, remove stale peers and promote stable non-voters.
+- Health: poll the Raft statistics of all servers.
+- Garbage collection: remove client nodes that have been down for a long time.
+- Replication: copy ACL policies and global tokens from the authoritative region.
 
-Changes of Raft's configuration go one by one (`peer_changes`). When the lead ends everything is
-forgotten; the next leader finds it all again, since nothing here is known that gossip, Raft, the
-state and the other servers do not know. Reports about what an earlier lead asked for are ignored:
-numbers are never used twice.
+Raft configuration changes are made one at a time (see `peer_changes`). All leader state is dropped
+when leadership is lost; the next leader rebuilds it from gossip, Raft, the state store and the
+other servers. Effect numbers are never reused, so results from an earlier term are ignored.
 
 Source: Nomad v1.0.4, nomad/leader.go, nomad/heartbeat.go.
 """
@@ -78,7 +77,7 @@ SWEEP_INTERVAL = 60.0
 AUTOPILOT_INTERVAL = 10.0
 HEALTH_INTERVAL = 2.0
 EXPIRIES_MAX = 64
-"""Nodes whose status is being written at one time; the others wait for the next tick."""
+"""Maximum number of nodes being marked down at once. Others wait for the next tick."""
 
 _LEADERS_TIMERS = {
     DutyTimer.SWEEP: SWEEP_INTERVAL,
@@ -90,20 +89,20 @@ _LEADERS_TIMERS = {
 
 
 class DutyNode:
-    """The duties of one server, sans-I/O.
+    """Sans-I/O state machine for one server's background duties.
 
     Args:
-        expect: `bootstrap_expect` of the server.
-        view: What it looks at.
-        heartbeats: The deadlines, which requests set.
-        rng: Draws the cluster's id.
-        wall_time: Seconds since the epoch, for what is written; no decision depends on it.
+        expect: The server's `bootstrap_expect` setting.
+        view: Read access to gossip, Raft and the state store.
+        heartbeats: The heartbeat deadlines, shared with the request handlers.
+        rng: Used to generate the cluster ID.
+        wall_time: Returns the Unix time, for the timestamps in commands.
         autopilot: The autopilot settings that a region's first leader stores.
-        source: Where policies and global tokens are copied from.
-        node_threshold: Seconds that a client node has been down for before it is forgotten.
+        source: The region to replicate policies and global tokens from.
+        node_threshold: Seconds that a client node must be down before it is garbage collected.
 
     Attributes:
-        servers: What it does about the other servers of its region.
+        servers: Manages the other servers of the region.
     """
 
     def __init__(
@@ -135,11 +134,11 @@ class DutyNode:
 
     @property
     def leads(self) -> bool:
-        """Whether the leader's duties are done here."""
+        """Whether this server is running the leader's duties."""
         return self._leads
 
     def health(self) -> RegionHealth:
-        """How the servers are; nothing is known while another leads."""
+        """Return the health of the region's servers. The result is empty on a follower."""
         return self._health.region()
 
     def handle(self, incoming: DutyInput, now: float) -> list[DutyEffect]:
@@ -178,7 +177,7 @@ class DutyNode:
     # --- leading ------------------------------------------------------------------------------
 
     def _on_lead(self, now: float) -> None:
-        self._on_lead_ended()  # of an earlier term, if nobody said so
+        self._on_lead_ended()  # In case the end of an earlier term was not reported.
         self._leads = True
         state = self._view.state
         ready = (node.id for node in state.nodes() if node.status != DOWN)
@@ -196,7 +195,7 @@ class DutyNode:
         self._effects += self._replication.begin(now)
 
     def _note_keys(self) -> None:
-        """Keep in the state which gossip keys the region uses, if that is not known."""
+        """Record the fingerprints of the gossip keys in the state store if they have changed."""
         keys = tuple(map(fingerprint, self._view.gossip_keys))
         known = self._view.state.keyring
         if keys and (known is None or known.fingerprints != keys):
@@ -298,8 +297,8 @@ class DutyNode:
         overdue = self._heartbeats.overdue(now)
         if not overdue or self._confirming is not None:
             return
-        # A leader that was cut off, or stood still, may have been replaced meanwhile: then the
-        # nodes were heard by another.
+        # A leader that was partitioned or paused may have been replaced, in which case the nodes
+        # have been sending their heartbeats to the new leader.
         number = self._next_number()
         room = EXPIRIES_MAX - len(self._expiring)
         if room > 0:

@@ -1,19 +1,19 @@
-"""Two servers with one node ID, as copied disks have it: which of them takes no part in Raft.
+"""Resolution of duplicate node IDs, which result from copying a server's disk.
 
-Where Raft calls servers by their node IDs, a copied log says that the vote of the original is the
-copy's own, and the copy of an only voter would elect itself. So one of the two takes no part
-(`StandAside`). It stays a member of gossip, says in the log what to do, and asks again:
+When Raft identifies servers by node ID, a copy believes it holds the original's vote, and the copy
+of a sole voter would elect itself. So one of the two stays out of Raft (`StandAside`). It remains
+in the gossip pool, logs instructions for the operator, and keeps checking. The rules are:
 
-    the log has this server elsewhere   it has moved, or is a copy: the server there is asked first,
-                                        and has the ID if it says so
-    gossip knows another with the ID    it is asked, too. A voter among others has the ID, next an
-                                        only voter; of two such the one that has run for longer
-    the other is silent                 this server takes part, as one that has lost entries: it may
-                                        have missed writes, and waits for a leader to send them
+- If the log lists this server at another address, it has either moved or been copied. The server at
+  that address is asked first, and keeps the ID if it claims it.
+- If gossip shows another server with the same ID, that one is asked too. One of several voters
+  takes precedence over a sole voter. Between two sole voters, the one with the longer uptime wins.
+- If the other server does not respond, this one rejoins Raft. It assumes that it has missed writes
+  and waits for a leader to send them.
 
-A copy that has met an only voter does not replace it, however long that is silent: this costs the
-writes since the copy was made, which an operator has to decide (`peers.json`). A copy that starts
-while the only voter is away cannot be told from a server that has moved, and leads.
+A copy that has seen a sole voter never replaces it automatically. That would lose all writes since
+the copy was made, so an operator must decide (`peers.json`). A copy that starts while the sole
+voter is down is indistinguishable from a server that has moved, and becomes leader.
 """
 
 from __future__ import annotations
@@ -38,29 +38,29 @@ from swimnomad.protocol.raft.inputs import StandAside, TakePart
 from swimnomad.protocol.serf.events import Status
 
 INTERVAL: Final = 10.0
-"""Seconds until the other server is asked again."""
+"""Seconds between checks of the other server with the same node ID."""
 UNSURE: Final = "it is not known yet whether another server uses this one's node ID"
 
 
 class Original:
-    """Whether another server runs that has this one's node ID, and more right to it."""
+    """Detector for a running server that has a stronger claim to this server's node ID."""
 
     def __init__(self, view: Moment, next_number: Callable[[], int]) -> None:
         self._view = view
         self._next_number = next_number
         self._asking: dict[int, Address] = {}
         self._asked: list[Address] = []
-        """The others that were asked last."""
+        """The addresses queried in the latest check."""
         self._answers: dict[Address, ServerIdentity] = {}
         self._at: Address | None = None
-        """Where the other is, or may be; None if there is no sign of one."""
+        """The possible address of the duplicate, or None if there is no sign of one."""
         self._name = ""
-        """Its name, once it was found to have the ID."""
+        """The name of the duplicate, once confirmed."""
         self._is_aside = False
         self._own_id = NO_ID
 
     def start(self) -> list[DutyEffect]:
-        """The server is up: is it where its log says?"""
+        """Check at startup that this server's address matches the one in its log."""
         own = self._own
         if own is None:
             return []
@@ -72,22 +72,22 @@ class Original:
         return [StandAside(UNSURE), *self._ask(own)]
 
     def on_member(self, server: Server) -> list[DutyEffect]:
-        """Gossip has news of a server: does it go by this one's ID?"""
+        """Start a check if gossip reports another server with this server's ID."""
         if server.id != self._own_id or server.name == self._view.own_name:
             return []
         return self.on_timer()
 
     def on_refused(self) -> list[DutyEffect]:
-        """Raft has refused somebody: a leader may have taken this server in by now."""
+        """Check again after Raft rejects a sender, since a leader may have added this server."""
         return self.on_timer() if self._is_aside and self._name else []
 
     def on_timer(self) -> list[DutyEffect]:
-        """Is it still there, or there again?"""
+        """Check whether the duplicate is running."""
         own = self._own
         return [] if own is None else self._ask(own)
 
     def on_identity(self, report: IdentityReported, now: float) -> list[DutyEffect]:
-        """The other answered, or this server itself, or nobody."""
+        """Record an identity response, and decide who keeps the ID once all have arrived."""
         at = self._asking.pop(report.number, None)
         if at is None:
             return []
@@ -108,7 +108,7 @@ class Original:
             effects = self._take_part(own, now)
             is_news = any(place not in self._asked for place in self._places(own))
             return effects + self._ask(own) if is_news else effects
-        # The other gives way, or both are about to become voters.
+        # Either the other server will yield, or both are about to become voters.
         return [SetTimer(DutyTimer.ORIGINAL, now + INTERVAL)]
 
     @property
@@ -116,7 +116,7 @@ class Original:
         return self._view.servers.get(self._view.own_name)
 
     def _places(self, own: Server) -> list[Address]:
-        """Where others may be that have this server's ID."""
+        """Return the addresses of other servers that may have this server's ID."""
         called = [] if own.id == NO_ID else self._view.called(own.id)[:CLAIMANTS_MAX]
         seen = [other.address for other in called if other.status is Status.ALIVE]
         found = dict.fromkeys(seen if self._at is None else (self._at, *seen))
@@ -163,9 +163,9 @@ class Original:
 
 
 def _has_more_right(found: ServerIdentity, ours: ServerIdentity) -> bool:
-    """Whether another server keeps the node ID that both have."""
+    """Return whether the other server has the stronger claim to the shared node ID."""
     if not ours.node_id:
-        return True  # this one is known to be a copy
+        return True  # This server is already known to be a copy.
     theirs, own = min(found.voters, 2), min(ours.voters, 2)
     if theirs != own or own != 1:
         return theirs > own

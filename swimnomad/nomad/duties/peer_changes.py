@@ -1,7 +1,7 @@
-"""How a leader keeps Raft's peers in step with gossip: one change at a time.
+"""The queue of Raft configuration changes that keeps the peers in sync with gossip.
 
-Each change is decided when its turn comes, on what is true then: `reconcile` says what is to be
-done about one server, `admission` whether that server may be a peer at all.
+Changes are made one at a time, and each is decided from the current state when it reaches the
+front. `reconcile` picks the change for a server, and `admission` decides whether it may be a peer.
 """
 
 from __future__ import annotations
@@ -19,14 +19,14 @@ from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 
 QUEUE_MAX: Final = 32
-"""Servers that gossip announced and nobody looked at yet; further ones wait for the sweep."""
+"""Maximum number of queued member events. Any further servers wait for the next sweep."""
 
 
 class PeerChanges:
-    """The changes that are to be made, and the one that is under way.
+    """The pending Raft configuration changes and the one in progress.
 
     Attributes:
-        dropped: Announcements that found the queue full.
+        dropped: Number of member events dropped because the queue was full.
     """
 
     def __init__(self, view: Moment, admission: Admission, next_number: Callable[[], int]) -> None:
@@ -38,13 +38,13 @@ class PeerChanges:
         self._stale: deque[str] = deque()
         self._promoting: deque[str] = deque()
         self._put_off: dict[str, tuple[Server, bool]] = {}
-        """Servers whose removal would cost the quorum now."""
+        """Servers whose removal is deferred because it would break the quorum."""
         self._changing: int | None = None
         self._again: tuple[Server, bool] | None = None
         self.dropped = 0
 
     def clear(self) -> None:
-        """The lead is over."""
+        """Discard all pending changes after losing leadership."""
         self._announced.clear()
         self._put_off.clear()
         for queue in (self._sweeping, self._stale, self._promoting):
@@ -52,7 +52,7 @@ class PeerChanges:
         self._changing = self._again = None
 
     def announce(self, server: Server, now: float, *, is_reaped: bool = False) -> list[DutyEffect]:
-        """There is news of a server."""
+        """Queue a server for reconciliation after a member event."""
         if server.name not in self._announced and len(self._announced) >= QUEUE_MAX:
             self.dropped += 1
             return []
@@ -60,14 +60,14 @@ class PeerChanges:
         return self._proceed(now)
 
     def sweep(self, now: float) -> list[DutyEffect]:
-        """Compare all of gossip with Raft's peers."""
+        """Queue all known servers for reconciliation."""
         self._sweeping = deque(sorted(self._view.servers))
         return self._proceed(now)
 
     def tidy(
         self, stale: Iterable[RaftPeer], promotable: Iterable[RaftPeer], now: float
     ) -> list[DutyEffect]:
-        """Take out peers that gossip does not know, and give others their vote."""
+        """Queue the removal of stale peers and the promotion of non-voters."""
         put_off, self._put_off = self._put_off, {}
         self._announced = {**put_off, **self._announced}
         self._stale = deque(peer.id for peer in stale)
@@ -75,11 +75,11 @@ class PeerChanges:
         return self._proceed(now)
 
     def is_changing(self, number: int) -> bool:
-        """Whether this is the number of the change that is under way."""
+        """Return whether `number` identifies the change in progress."""
         return number == self._changing
 
     def on_changed(self, error: str, now: float) -> list[DutyEffect]:
-        """The change under way is made, or failed."""
+        """Handle the result of the current change and start the next one."""
         self._changing = None
         if not error:
             return self._proceed(now)
@@ -87,7 +87,7 @@ class PeerChanges:
         return [Log("error", f"failed to change Raft's peers: {error}"), *self._proceed(now)]
 
     def _proceed(self, now: float) -> list[DutyEffect]:
-        """Ask for the next change, unless one is under way."""
+        """Start the next change, unless one is in progress."""
         effects: list[DutyEffect] = []
         while self._changing is None:
             step = self._next_step(now)
@@ -101,7 +101,7 @@ class PeerChanges:
         return effects
 
     def _next_step(self, now: float) -> Step | Log | None:
-        """The next thing that is to be done; None if nothing is."""
+        """Return the next change or log message, or None if there is nothing to do."""
         view, admission = self._view, self._admission
         servers = view.servers
         while (found := self._next_server(servers)) is not None:
@@ -114,7 +114,7 @@ class PeerChanges:
                 continue
             is_gone = is_reaped or server.status is not Status.ALIVE
             if not is_gone and server.name != view.own_name and not admission.admits(server, now):
-                continue  # it comes again when it has answered
+                continue  # It is queued again once it passes the identity check.
             if isinstance(step, Step) and self._must_wait(step):
                 self._put_off[server.name] = found
                 continue
@@ -127,7 +127,7 @@ class PeerChanges:
         return step.action == "remove" and costs_the_quorum(step.peer, self._view)
 
     def _next_server(self, servers: Mapping[str, Server]) -> tuple[Server, bool] | None:
-        """The next server to be looked at, and whether gossip has forgotten it."""
+        """Return the next server to reconcile, and whether it has been reaped."""
         if self._again is not None:
             (server, is_reaped), self._again = self._again, None
         elif self._announced:
@@ -138,12 +138,12 @@ class PeerChanges:
             if not self._sweeping:
                 return None
             return servers[self._sweeping.popleft()], False
-        # A server that came back after its record was queued is no longer gone.
+        # Use the current record: the server may have rejoined since it was queued.
         current = servers.get(server.name)
         return (server, is_reaped) if current is None else (current, False)
 
     def _peer_step(self) -> Step | None:
-        """The next of what autopilot wants, if it still makes sense."""
+        """Return the next autopilot change that still applies."""
         peers = {peer.id: peer for peer in self._view.peers}
         while self._stale:
             peer = peers.get(self._stale.popleft())

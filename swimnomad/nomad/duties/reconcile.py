@@ -1,14 +1,14 @@
-"""What has to be done in Raft so that it has the servers that gossip has: one step at a time.
+"""Rules for reconciling one server's Raft membership with its gossip status.
 
-A server that moved keeps its vote. Where Raft calls servers by their UUIDs its entry gets the new
-address, in one change. Where it calls them by their addresses the old entry goes first: without a
-dead voter no majority is harder to reach, with a new one beside it some are.
+A server that changes its address keeps its vote. If Raft identifies servers by UUID, the entry is
+updated in a single change. If it identifies them by address, the old entry is removed first:
+removing a dead voter never makes a quorum harder to reach, but adding a new one next to it can.
 
-Only servers that passed `Admission` are added, and only peers count as reasons against others.
+Only servers that passed `Admission` are added, and only existing peers can block an addition.
 
-Source: Nomad v1.0.4, nomad/leader.go: reconcileMember, addRaftPeer, removeRaftPeer. It removes a
-server that moved and adds it without a vote, and leaves the leader's own entry of a small region
-alone.
+Source: Nomad v1.0.4, nomad/leader.go: reconcileMember, addRaftPeer, removeRaftPeer. Nomad removes a
+moved server and re-adds it as a non-voter, and never updates the leader's own entry in a small
+region.
 """
 
 from __future__ import annotations
@@ -23,11 +23,11 @@ from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 
 CONTACT_TIME: Final = 1.0
-"""Seconds since a voter answered after which it may be dead."""
+"""Seconds without a response after which a voter is considered possibly dead."""
 
 
 class Step(NamedTuple):
-    """One change of Raft's configuration; if `more`, look at the same server again afterwards."""
+    """One Raft configuration change. If `more` is set, reconcile the server again afterwards."""
 
     action: Literal["add", "remove"]
     peer: RaftPeer
@@ -38,16 +38,16 @@ class Step(NamedTuple):
 def next_step(
     server: Server, view: Moment, *, is_reaped: bool = False, former: Address | None = None
 ) -> Step | Log | None:
-    """What is to be done about one server; None for nothing.
+    """Return the next change for a server, or None if it needs none.
 
     Args:
-        server: As gossip knows it, or knew it last.
-        view: The rest.
-        is_reaped: Gossip has forgotten it.
-        former: Where it was a peer before it moved, if that is known.
+        server: The server's current or last known gossip record.
+        view: The current cluster state.
+        is_reaped: Whether the server has been removed from the member list.
+        former: The server's previous address as a peer, if known.
     """
     if server.name == view.own_name:
-        # A leader that leaves hands over first, and is then removed by the next.
+        # A leaving leader transfers leadership first, and its successor removes it.
         return _own_address(server, view) if server.status is Status.ALIVE else None
     if is_reaped or server.status is Status.LEFT:
         return _removal(server, view)
@@ -55,7 +55,7 @@ def next_step(
 
 
 def _own_address(server: Server, view: Moment) -> Step | None:
-    """The leader itself may have come back elsewhere; it knows best where it is."""
+    """Update the leader's own entry if it restarted at a new address."""
     for peer in view.peers:
         if peer.id == server.id and peer.address != server.address:
             return _make_way(server, peer, view) or _moved(server, peer)
@@ -90,13 +90,13 @@ def _addition(server: Server, view: Moment, former: Address | None) -> Step | Lo
             return None
         if by_uuid and peer.id == server.id and not _has_namesake(server, view):
             return _make_way(server, peer, view) or _moved(server, peer)
-        # The same server under another id, or another one with its id: two would count twice.
+        # Only one of ID and address matches. Keeping both entries would count the server twice.
         return _duplicate(peer)
     return Step("add", wanted, Log("info", f"adding server to Raft: {_shown(wanted)}"))
 
 
 def _is_taken(peer: RaftPeer, server: Server, view: Moment) -> bool:
-    """Whether somebody else is alive at a peer's address."""
+    """Return whether a different live server has this peer's address."""
     return any(
         other.name != server.name and other.status is Status.ALIVE
         for other in view.at(peer.address)
@@ -104,7 +104,7 @@ def _is_taken(peer: RaftPeer, server: Server, view: Moment) -> bool:
 
 
 def _has_namesake(server: Server, view: Moment) -> bool:
-    """Whether another member had this server's id: then its log may be an older copy."""
+    """Return whether another member has this server's ID, so its log may be a stale copy."""
     return any(other.name != server.name for other in view.called(server.id))
 
 
@@ -115,7 +115,7 @@ def _moved(server: Server, peer: RaftPeer) -> Step:
 
 
 def _make_way(server: Server, peer: RaftPeer, view: Moment) -> Step | None:
-    """Whose entry has the address that this server has now: that one is elsewhere, or gone."""
+    """Remove any other peer that is still listed at this server's new address."""
     for other in view.peers:
         if other.address == server.address and other.id != peer.id:
             return _duplicate(other)
@@ -133,9 +133,9 @@ def _removal(server: Server, view: Moment) -> Step | None:
             continue
         others = [other for other in view.standing_for(peer) if other.name != server.name]
         if any(other.status is Status.ALIVE for other in others):
-            continue  # somebody else took its place, and is alive
+            continue  # A live server has taken its place.
         if peer.address != server.address and any(other.id == server.id for other in others):
-            continue  # a copy of that server's disk was elsewhere, and is gone
+            continue  # The departed server was only a copy of this peer.
         how = "address" if peer.id == str(peer.address) else "ID"
         return Step("remove", peer, Log("info", f"removing server by {how}: {_shown(peer)}"))
     return None
@@ -146,10 +146,10 @@ def _shown(peer: RaftPeer) -> str:
 
 
 def costs_the_quorum(peer: RaftPeer, view: Moment) -> bool:
-    """Whether too few voters would answer if this one were no peer.
+    """Return whether removing this peer would leave too few responsive voters.
 
-    Gossip may take a server for dead that Raft depends on, because another one is: then the
-    configuration without it would never be committed, nor anything after it.
+    Gossip may mark a server as failed that Raft still needs because another voter is down. The new
+    configuration could then never be committed, and neither could any later entry.
     """
     own = view.servers.get(view.own_name)
     voters = [each for each in view.peers if each.is_voter]

@@ -1,12 +1,13 @@
-"""What a server does about the others of its region.
+"""Management of the other servers in a region.
 
-It finds out who they are, begins a region with them, and while it leads keeps Raft's peers in step
-with them. Which servers it has to know depends on its role:
+A server verifies their identities, bootstraps the region with them and, as leader, keeps Raft's
+peers in sync with them. Which servers it verifies depends on its role:
 
-    a leader                        everybody alive that is no peer yet
-    a server without configuration  everybody alive: to begin with them, and to follow no stranger
-    any other server                peers that came back elsewhere, since they may be needed to
-                                    elect a leader; and unknown servers that send requests to Raft
+- The leader verifies every live server that is not yet a peer.
+- A server without a Raft configuration verifies every live server, to bootstrap with them and to
+  avoid following a leader from another cluster.
+- Any other server verifies peers that have moved, which may be needed to elect a leader, and
+  unknown servers that send Raft requests.
 """
 
 from __future__ import annotations
@@ -45,19 +46,19 @@ from swimnomad.protocol.serf.events import MemberJoined, MemberReaped, MemberUpd
 
 
 class Introduced(NamedTuple):
-    """Servers besides its peers that Raft may listen to, those it must not, and moved peers."""
+    """The non-peer servers that Raft may accept, those it must reject, and moved peers."""
 
     known: frozenset[Address] = frozenset()
     strangers: frozenset[Address] = frozenset()
     moved: Mapping[Address, Address] = MappingProxyType({})
-    """Where peers are that are not where the configuration says, by that address."""
+    """The new address of each moved peer, keyed by its address in the Raft configuration."""
 
 
 class RegionServers:
-    """The servers of a region, as one of them deals with the others.
+    """One server's handling of the other servers in its region.
 
     Attributes:
-        bootstrapping: Its attempts to begin a region.
+        bootstrapping: The state of bootstrapping the region.
     """
 
     def __init__(self, expect: int, view: ServerView, next_number: Callable[[], int]) -> None:
@@ -74,25 +75,24 @@ class RegionServers:
 
     @property
     def dropped(self) -> int:
-        """Announcements of servers that found the queue full."""
+        """Number of member events dropped because the queue was full."""
         return self._changes.dropped
 
     def take_effects(self) -> list[DutyEffect]:
-        """What is asked for since the last time."""
+        """Return and clear the pending effects."""
         effects = self._effects + self._admission.effects
         self._effects, self._admission.effects = [], []
         return effects
 
     def renew(self) -> None:
-        """Gossip, Raft or the state may have changed since the last time."""
+        """Invalidate the cached view of gossip, Raft and the state store."""
         self._view.renew()
 
     def introduced(self) -> Introduced:
-        """What Raft may know of other servers than its peers.
+        """Return which non-peer servers Raft may accept messages from.
 
-        Before there is a configuration it listens to every server that brings one, unless gossip
-        knows a server there that has not said who it is: the leader may be one that gossip has not
-        reported yet, which can take until the next push/pull.
+        Without a configuration, Raft accepts any server except those that are in the member list
+        but unverified. The leader may not appear in the member list until the next push/pull.
         """
         self.renew()
         recognised, view = self._admission.recognised, self._view
@@ -106,14 +106,14 @@ class RegionServers:
             if server.address not in recognised or (peer := moved_peer(server, view)) is None:
                 continue
             if self._admission.has_original(server, peer):
-                # That may have voted already: a leader has to take the copy in.
+                # The original may already have voted, so a leader must add the copy explicitly.
                 known.discard(server.address)
             else:
                 moved[peer.address] = server.address
         return Introduced(frozenset(known), moved=moved)
 
     def heard(self) -> tuple[Server, ...]:
-        """Servers that are alive and known to exist."""
+        """Return the live servers that are verified or already peers."""
         peers, recognised = self._view.peers, self._admission.recognised
         return tuple(
             server
@@ -124,7 +124,7 @@ class RegionServers:
     # --- inputs -------------------------------------------------------------------------------
 
     def start(self, now: float) -> None:
-        """The server is up."""
+        """Run the startup checks and start bootstrapping if it is enabled."""
         self._effects += self._original.start()
         for server in self._view.servers.values():
             self._check_protocol(server)
@@ -134,7 +134,7 @@ class RegionServers:
             self._look_around(now)
 
     def on_member(self, incoming: MemberChanged, now: float) -> None:
-        """Gossip has news of a member."""
+        """Handle a member event from gossip."""
         event = incoming.event
         server = parse_server(event.member)
         if server is None or server.region != self._view.region:
@@ -167,7 +167,7 @@ class RegionServers:
             self._effects.append(Log("warn", text))
 
     def on_identity(self, report: IdentityReported, now: float) -> None:
-        """A server said who it is, or nobody answered."""
+        """Handle the result of an identity check."""
         self._effects += self._original.on_identity(report, now)
         for server in self._admission.on_report(report, now):
             if report.identity == NOMAD:
@@ -178,7 +178,7 @@ class RegionServers:
         self._look_again(now)
 
     def on_refused(self, sender: str, now: float) -> None:
-        """Raft refused a message from a server that it does not know."""
+        """Verify an unknown server whose message Raft rejected."""
         self._effects += self._original.on_refused()
         address = split_address(sender)
         if address is None or address in self._admission.recognised:
@@ -187,12 +187,12 @@ class RegionServers:
             self._admission.admits(server, now)
 
     def on_peers(self, report: PeersReported, now: float) -> None:
-        """Servers reported their peers."""
+        """Handle the responses to a peer query."""
         self._follow_guest(self._guest.on_peers(report))
         self._effects += self.bootstrapping.on_peers(report, now)
 
     def on_foreign_region(self) -> None:
-        """The region belongs to real Nomad servers."""
+        """Enter guest mode because the region belongs to real Nomad servers."""
         self._follow_guest(self._guest.stand_aside())
 
     def _follow_guest(self, effects: list[DutyEffect]) -> None:
@@ -201,17 +201,17 @@ class RegionServers:
             self.bootstrapping.expect = 0
 
     def _look_again(self, now: float) -> None:
-        """As a guest: whose is the region by now?"""
+        """Leave guest mode if possible, and resume bootstrapping."""
         effects = self._guest.look_again(self._admission.recognised)
         if effects:
             self._effects += effects
-            # A server that expects no others begins a region only where there is none.
+            # A single server only bootstraps if the region has no other live servers.
             if self._expected > 1 or not alive(self._view.servers):
                 self.bootstrapping.expect = self._expected
             self._look_around(now)
 
     def on_timer(self, timer: DutyTimer, now: float) -> None:
-        """Servers that did not answer, or did not pass, get another chance where it matters."""
+        """Retry bootstrapping or the identity checks that are due."""
         if timer is DutyTimer.ASK_AGAIN:
             self._effects += self.bootstrapping.attempt(now)
             return
@@ -226,50 +226,50 @@ class RegionServers:
     # --- leading ------------------------------------------------------------------------------
 
     def lead(self, now: float) -> None:
-        """This server leads from now on."""
+        """Start reconciling peers after becoming leader."""
         self._leads = True
         self.bootstrapping.expect = 0
         self.sweep(now)
 
     def end_lead(self) -> None:
-        """It leads no more."""
+        """Stop reconciling peers after losing leadership."""
         self._leads = False
         self._changes.clear()
 
     def sweep(self, now: float) -> None:
-        """Compare all of gossip with Raft's peers."""
+        """Reconcile Raft's peers with the whole member list."""
         self._admission.tidy()
         self._effects += self._changes.sweep(now)
 
     def tidy(
         self, stale: tuple[RaftPeer, ...], promotable: tuple[RaftPeer, ...], now: float
     ) -> None:
-        """Take out peers that gossip does not know, and give others their vote."""
+        """Remove stale peers and promote non-voters."""
         self._effects += self._changes.tidy(stale, promotable, now)
 
     def on_finished(self, number: int, error: str, now: float) -> bool:
-        """A step is done or has failed; whether it was one of these."""
+        """Handle a finished operation; return whether it was a peer change."""
         if not self._changes.is_changing(number):
             return False
         self._effects += self._changes.on_changed(error, now)
         return True
 
-    # --- who is who ---------------------------------------------------------------------------
+    # --- identity checks ----------------------------------------------------------------------
 
     def _is_known(self, server: Server) -> bool:
-        """Whether it takes part already, or may; a guest that comes back to the region does not."""
+        """Return whether a server is verified or a peer. A returning guest is neither."""
         return server.address in self._admission.recognised or any(
             stands_for(peer, server) for peer in self._view.peers
         )
 
     def _matters(self, server: Server) -> bool:
-        """Whether this server has to know who another one is."""
+        """Return whether this server needs to verify `server`."""
         if self._leads or not self._view.peers:
             return server.name != self._view.own_name
         return moved_peer(server, self._view) is not None
 
     def _look_around(self, now: float) -> None:
-        """Who else is there? Without a configuration: are they enough to begin?"""
+        """Try to bootstrap if necessary, and verify any unverified servers."""
         if self.bootstrapping.expect:
             self._effects += self.bootstrapping.start(now)
             if self.bootstrapping.expect:
@@ -279,6 +279,6 @@ class RegionServers:
                 self._admission.admits(server, now)
 
     def _judge(self, server: Server, now: float) -> None:
-        """Take a server in if it may be a peer; else it is asked, or named in the log."""
+        """Check a server's identity and, on the leader, queue it for reconciliation."""
         if self._admission.admits(server, now) and self._leads:
             self._effects += self._changes.announce(server, now)

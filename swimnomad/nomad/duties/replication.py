@@ -1,16 +1,17 @@
-"""How a region comes to the policies and global tokens of the authoritative one.
+"""Replication of ACL policies and global tokens from the authoritative region.
 
-Its leader makes two copies side by side, each in a cycle with one step under way at a time:
+The leader runs one loop for each record type, with one step in flight at a time:
 
-    list     what is there? That is answered once something has changed, or after some minutes
-    delete   what is here and not there
-    fetch    what is missing here or has another digest, in batches; each is written at once
+1. List the remote records with a blocking query.
+2. Delete local records that no longer exist remotely.
+3. Fetch and store missing or changed records, in batches.
 
-An error at any step restarts the cycle after a pause, which doubles with each. Nothing is
-remembered between two leads: the first listing is compared with all that is here.
+Any error restarts the loop with exponential backoff. A new leader starts from scratch and compares
+the first listing with all local records.
 
-Policies wait for the first list of tokens, which only a management token gets. Any other sees a
-part of the policies, and the rest would be deleted here.
+Policy replication waits for the first successful token listing, which proves that the replication
+token is a management token. Any other token sees only some of the policies, and the rest would be
+deleted locally.
 
 Source: nomad v1.0.4, nomad/leader.go, replicateACLPolicies, replicateACLTokens.
 """
@@ -41,23 +42,25 @@ from swimnomad.nomad.interfaces.failures import no_path_to_region
 from swimnomad.nomad.state.commands import COMMAND_BYTES_MAX, Command, encode_command
 
 CIRCLE_MIN = 0.1
-"""Seconds between two listings at least, however fast things change there."""
+"""Minimum interval in seconds between listings, however often the remote records change."""
 PAUSE_MIN = 1.0
 PAUSE_MAX = 30.0
-"""Seconds after the first error, and after many. Nomad always waits for the longer time, and so
-would a new token whenever the other region changes its leader."""
+"""Initial and maximum backoff in seconds.
+
+Nomad always waits the maximum, which delays new tokens whenever the other region changes leader.
+"""
 BATCH_MAX = 128
-"""Records asked for, or deleted, together: the longest ones still fit into one answer."""
+"""Records per fetch or delete. A batch of the largest records still fits in one reply."""
 
 
 class Replication:
-    """Both copies, as long as this server leads.
+    """The leader's replication loops for policies and global tokens.
 
     Args:
-        source: Where they come from.
-        view: What the duties look at.
-        rng: Draws the servers that are asked.
-        next_number: Numbers effects; none comes twice.
+        source: The region to replicate from.
+        view: Read access to gossip, Raft and the state store.
+        rng: Used to pick a remote server.
+        next_number: Returns a unique number for each effect.
     """
 
     def __init__(
@@ -72,20 +75,20 @@ class Replication:
         self._policies = _Copy(POLICIES, source, view, rng, next_number)
 
     def begin(self, now: float) -> list[DutyEffect]:
-        """This server leads."""
+        """Start replicating after becoming leader."""
         return self._tokens.begin(now) if self._is_wanted else []
 
     def end(self) -> list[DutyEffect]:
-        """It leads no more."""
+        """Stop replicating after losing leadership."""
         return [*self._tokens.end(), *self._policies.end()]
 
     def on_timer(self, timer: DutyTimer, now: float) -> list[DutyEffect]:
-        """It is time for the next circle of one of them."""
+        """Start the next cycle of the loop that owns this timer."""
         copy = self._tokens if timer is DutyTimer.COPY_TOKENS else self._policies
         return copy.begin(now)
 
     def on_answer(self, report: RegionAnswered, now: float) -> list[DutyEffect]:
-        """The other region answered, or did not."""
+        """Handle a reply or error from the authoritative region."""
         if self._policies.awaits(report.number):
             return self._policies.on_answer(report, now)
         if not self._tokens.awaits(report.number):
@@ -96,7 +99,7 @@ class Replication:
         return effects
 
     def on_finished(self, report: Finished, now: float) -> list[DutyEffect]:
-        """Something was written, or was not; maybe not for a copy."""
+        """Handle the result of a write, ignoring writes that replication did not propose."""
         for copy in (self._tokens, self._policies):
             if copy.awaits(report.number):
                 return copy.on_written(report.error, now)
@@ -104,7 +107,7 @@ class Replication:
 
 
 class _Copy:
-    """One kind of records, and how far its circle is."""
+    """The replication loop for one record type."""
 
     def __init__(
         self,
@@ -121,8 +124,8 @@ class _Copy:
     def _forget(self) -> None:
         self.has_begun = False
         self._begun_at = 0.0
-        self._errors = 0  # since the last whole circle
-        self._index = 0  # of the last listing that was copied
+        self._errors = 0  # since the last complete cycle
+        self._index = 0  # of the last fully replicated listing
         self._listed_index = 0
         self._is_listing = False
         self._awaited: int | None = None
@@ -131,18 +134,18 @@ class _Copy:
         self._commands: deque[Command] = deque()
 
     def awaits(self, number: int) -> bool:
-        """Whether that is the number of the step that is under way."""
+        """Return whether `number` identifies the step in progress."""
         return number == self._awaited
 
     def begin(self, now: float) -> list[DutyEffect]:
-        """Ask what is there."""
+        """Start a cycle by listing the remote records."""
         self.has_begun, self._begun_at, self._is_listing = True, now, True
         self._missing.clear()
         self._commands.clear()
         return self._ask(self._copied.listing(self._source, self._index), now)
 
     def end(self) -> list[DutyEffect]:
-        """Stop, and remember nothing."""
+        """Stop the loop and reset its state."""
         effects: list[DutyEffect] = [CancelTimer(self._copied.timer)] if self.has_begun else []
         if self._awaited is not None and self._is_asking:
             effects.append(StopAsking(self._awaited))
@@ -150,7 +153,7 @@ class _Copy:
         return effects
 
     def on_answer(self, report: RegionAnswered, now: float) -> list[DutyEffect]:
-        """The list came, or records that were asked for."""
+        """Handle the reply to a list or fetch request."""
         self._awaited = None
         if report.reply is None:
             return self._fail(report.error, now)
@@ -163,7 +166,7 @@ class _Copy:
         return [*logs, *self._go_on(now)]
 
     def on_written(self, error: str, now: float) -> list[DutyEffect]:
-        """A command was kept, or was not."""
+        """Continue after a successful write, or back off after a failed one."""
         self._awaited = None
         return self._fail(error, now) if error else self._go_on(now)
 
@@ -177,7 +180,7 @@ class _Copy:
         )
 
     def _take(self, records: Iterable[Record]) -> list[DutyEffect]:
-        """Have records written, as many at a time as a command may hold."""
+        """Queue upserts for these records, in batches that fit the command size limit."""
         logs: list[DutyEffect] = []
         fitting: list[Record] = []
         bytes_left = COMMAND_BYTES_MAX
@@ -198,13 +201,13 @@ class _Copy:
         return logs
 
     def _length(self, record: Record) -> int:
-        """Bytes of a command with this record alone; raises UsageError if it cannot be kept."""
+        """Return the encoded size of an upsert of this record; raise `UsageError` if invalid."""
         if flaw := self._copied.flaw(record):
             raise UsageError(flaw)
         return len(encode_command(self._copied.upsert((record,))))
 
     def _go_on(self, now: float) -> list[DutyEffect]:
-        """The next step of the circle."""
+        """Start the next step of the cycle."""
         if self._commands:
             self._awaited, self._is_asking = self._next_number(), False
             return [Propose(self._awaited, self._commands.popleft())]

@@ -1,4 +1,4 @@
-"""The settings of a leader's duties that a configuration file gives."""
+"""Settings for the leader's duties, read from the agent configuration."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
 
 
 def heartbeat_settings(config: AgentConfig) -> HeartbeatSettings:
-    """How heartbeats are asked for; keys of the `server` block, 0 means the default."""
+    """Return the heartbeat settings from the `server` block, where 0 selects the default."""
     given = {
         name: value
         for name, key in (
@@ -26,17 +26,17 @@ def heartbeat_settings(config: AgentConfig) -> HeartbeatSettings:
 
 
 def node_threshold(config: AgentConfig) -> float:
-    """Seconds that a client node has been down for before it is forgotten.
+    """Return the seconds that a client node must be down before it is garbage collected.
 
     Raises:
-        UsageError: The configuration gives no duration.
+        UsageError: The configured value is not a duration.
     """
     text = config.foreign.get("server.node_gc_threshold")
     return parse_duration(text) if isinstance(text, str) and text else NODE_THRESHOLD
 
 
 def autopilot_config(config: AgentConfig) -> AutopilotConfig:
-    """The autopilot settings that a region's first leader stores: the `autopilot` block."""
+    """Return the settings in the `autopilot` block, which a region's first leader stores."""
     default = AutopilotConfig()
     foreign = config.foreign
 
@@ -53,7 +53,7 @@ def autopilot_config(config: AgentConfig) -> AutopilotConfig:
 
     return AutopilotConfig(
         cleanup_dead_servers=flag("cleanup_dead_servers", default.cleanup_dead_servers),
-        # Below 0 it means, as with Nomad, that nobody is ever healthy.
+        # As in Nomad, a negative threshold makes every server unhealthy.
         last_contact_threshold=signed("last_contact_threshold", default.last_contact_threshold),
         max_trailing_logs=int(number("max_trailing_logs", default.max_trailing_logs)),
         min_quorum=int(number("min_quorum", default.min_quorum)),
@@ -67,7 +67,7 @@ def autopilot_config(config: AgentConfig) -> AutopilotConfig:
 
 
 def replication_source(config: AgentConfig) -> CopySource:
-    """Where policies and global tokens are copied from, if this region does not have its own."""
+    """Return the ACL replication source, or `NOWHERE` if this region does not replicate."""
     region = config.authoritative_region
     if not config.acl.enabled or region == config.region:
         return NOWHERE

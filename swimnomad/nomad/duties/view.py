@@ -1,6 +1,6 @@
-"""What the duties look at: the servers that gossip knows, Raft's peers, the replicated state.
+"""Read access to the gossip members, Raft peers and replicated state for the server duties.
 
-It is looked at, not kept: at the moment of a decision there is one truth about each.
+The duties keep no copies of these, so every decision is based on current data.
 """
 
 from __future__ import annotations
@@ -20,14 +20,13 @@ from swimnomad.protocol.raft.events import ConfigurationChanged
 from swimnomad.protocol.serf.events import Member, MemberReaped, Status
 
 UUID_PROTOCOL = 3
-"""First version of Raft's protocol in which servers are called by their UUIDs."""
+"""The first Raft protocol version that identifies servers by UUID."""
 INTRODUCING: Final = (ServerAdded, ServerRemoved, MemberReaped, ConfigurationChanged)
-"""Events after which gossip may know other servers, or Raft may count others: the node then gets
-the `introduced` servers again."""
+"""Events that can change the known servers, after which Raft needs a new `introduced` set."""
 
 
 class ServerView:
-    """The world of one server's duties; `kept_cluster_id` is what its log says of its cluster."""
+    """A live view of one server. `kept_cluster_id` is the cluster ID found in its log."""
 
     def __init__(
         self,
@@ -39,26 +38,26 @@ class ServerView:
         self._core = core
         self._kept_cluster_id = kept_cluster_id
         self._parsed: dict[str, tuple[Member, Server | None]] = {}
-        """What the tags of members say: records are replaced, never changed."""
+        """Cache of parsed member tags. Member records are immutable, so identity is a valid key."""
         self._consensus = consensus
         self.state = state
 
     @property
     def own_name(self) -> str:
-        """Name of this server's member."""
+        """This server's member name."""
         return self._core.serf.local_member.name
 
     @property
     def region(self) -> str:
-        """The region it serves."""
+        """This server's region."""
         return self._core.region
 
     @property
     def servers(self) -> Mapping[str, Server]:
-        """Servers of the region by member name, this one included, whatever their status."""
+        """All servers in the region by member name, including this one, in any status."""
         members, parsed, region = self._core.serf.members, self._parsed, self._core.region
         if len(parsed) > 2 * len(members):
-            parsed.clear()  # most of them are forgotten
+            parsed.clear()  # Most entries are for reaped members.
         found = {}
         for name, member in members.items():
             known = parsed.get(name)
@@ -70,36 +69,36 @@ class ServerView:
         return found
 
     def servers_of(self, region: str) -> tuple[Server, ...]:
-        """Servers of any region that are alive."""
+        """Return the live servers of a region."""
         return tuple(self._core.servers.peers.get(region, {}).values())
 
     @property
     def peers(self) -> tuple[RaftPeer, ...]:
-        """Raft's configuration."""
+        """The peers in the Raft configuration."""
         return self._consensus.configuration
 
     @property
     def raft(self) -> RaftStatus:
-        """How Raft stands here."""
+        """This server's Raft status."""
         return self._consensus.status
 
     @property
     def cluster_id(self) -> str:
-        """Which cluster this server belongs to; empty if it has not learnt that yet."""
+        """The cluster ID, or an empty string if it is not known yet."""
         return cluster_id_of(self.state) or self._kept_cluster_id
 
     @property
     def gossip_keys(self) -> tuple[bytes, ...]:
-        """The keys of this server, the primary first; none if gossip is not encrypted."""
+        """The gossip keys, primary first. Empty if gossip is not encrypted."""
         keyring = self._core.serf.keyring
         return () if keyring is None else keyring.keys
 
 
 class Moment:
-    """What a view shows at one moment, looked up once and found by address and id.
+    """A cached snapshot of a `ServerView`, indexed by address and ID.
 
-    Gossip may know thousands of servers that somebody made up; to go through all of them for each
-    would take a leader minutes.
+    Gossip may contain thousands of forged servers. Without the indexes, reconciling them would take
+    quadratic time and block the leader for minutes.
     """
 
     def __init__(self, view: ServerView) -> None:
@@ -107,7 +106,7 @@ class Moment:
         self.renew()
 
     def renew(self) -> None:
-        """Something may have changed: look again when somebody asks."""
+        """Invalidate the cache."""
         self._servers: Mapping[str, Server] | None = None
         self._peers: tuple[RaftPeer, ...] | None = None
         self._by_address: dict[Address, list[Server]] = {}
@@ -115,12 +114,12 @@ class Moment:
 
     @property
     def own_name(self) -> str:
-        """Name of this server's member."""
+        """This server's member name."""
         return self._view.own_name
 
     @property
     def region(self) -> str:
-        """The region it serves."""
+        """This server's region."""
         return self._view.region
 
     @property
@@ -132,28 +131,28 @@ class Moment:
 
     @property
     def peers(self) -> tuple[RaftPeer, ...]:
-        """Raft's configuration."""
+        """The peers in the Raft configuration."""
         if self._peers is None:
             self._peers = self._view.peers
         return self._peers
 
     @property
     def cluster_id(self) -> str:
-        """Which cluster this server belongs to; empty if it has not learnt that yet."""
+        """The cluster ID, or an empty string if it is not known yet."""
         return self._view.cluster_id
 
     @property
     def raft(self) -> RaftStatus:
-        """How Raft stands here."""
+        """This server's Raft status."""
         return self._view.raft
 
     def at(self, address: Address) -> list[Server]:
-        """The servers whose Raft is said to be at an address."""
+        """Return the servers that advertise this Raft address."""
         self._index()
         return self._by_address.get(address, [])
 
     def called(self, server_id: str) -> list[Server]:
-        """The servers that go by an id."""
+        """Return the servers that advertise this ID."""
         self._index()
         return self._by_id.get(server_id, [])
 
@@ -165,23 +164,23 @@ class Moment:
             self._by_id.setdefault(server.id, []).append(server)
 
     def standing_for(self, peer: RaftPeer) -> list[Server]:
-        """The servers that a peer is, by its address or its id."""
+        """Return the servers that match a peer's address or ID."""
         found = self.at(peer.address)
         return found + [server for server in self.called(peer.id) if server not in found]
 
 
 def uses_uuids(servers: Iterable[Server]) -> bool:
-    """Whether servers are called by their UUIDs in Raft: if every one of these can do that."""
+    """Return whether all of these servers support UUIDs as Raft IDs."""
     return all(server.raft_version >= UUID_PROTOCOL for server in servers)
 
 
 def alive(servers: Mapping[str, Server]) -> tuple[Server, ...]:
-    """Those that are alive."""
+    """Return the servers whose status is alive."""
     return tuple(server for server in servers.values() if server.status is Status.ALIVE)
 
 
 def peer_of(server: Server, *, by_uuid: bool, is_voter: bool = True) -> RaftPeer:
-    """A server as it stands in Raft's configuration."""
+    """Return the Raft configuration entry for a server."""
     name = server.id if by_uuid else str(server.address)
     return RaftPeer(name, server.address, is_voter)
 
@@ -189,17 +188,17 @@ def peer_of(server: Server, *, by_uuid: bool, is_voter: bool = True) -> RaftPeer
 def own_former_address(
     peers: Iterable[RaftPeer], server_id: str, address: Address
 ) -> Address | None:
-    """Where Raft has a server by its id that is at another address by now; None if it has not.
+    """Return the address that Raft lists for this ID if it differs from `address`, else None.
 
-    A server that is still there has the same disk: one is a copy, and a region of one voter
-    would have two leaders.
+    If a server is still running there, one of the two is a copy, and a region with a single voter
+    would get two leaders.
     """
     found = (peer.address for peer in peers if peer.id == server_id)
     return next((place for place in found if place != address), None)
 
 
 def moved_peer(server: Server, view: Moment) -> RaftPeer | None:
-    """The peer that has a server's id and another address; None if there is none."""
+    """Return the peer that has this server's ID but a different address, if any."""
     if server.name == view.own_name or server.status is not Status.ALIVE:
         return None
     found = (peer for peer in view.peers if peer.id == server.id)
@@ -207,5 +206,5 @@ def moved_peer(server: Server, view: Moment) -> RaftPeer | None:
 
 
 def stands_for(peer: RaftPeer, server: Server) -> bool:
-    """Whether a peer is this server, by its address or its id."""
+    """Return whether a peer matches a server by address or ID."""
     return peer.address == server.address or peer.id == server.id

@@ -1,4 +1,4 @@
-"""The protocol stack of one Nomad server: gossip, and the tables of servers it feeds.
+"""A Nomad server's gossip stack: Serf, plus the server tables that it maintains.
 
 Source: nomad v1.0.4, nomad/serf.go, serfEventHandler.
 """
@@ -21,12 +21,12 @@ from swimnomad.protocol.wire.keyring import Keyring
 
 
 class ServersOnly:
-    """A member filter that refuses a pool with even one member that is no Nomad server."""
+    """A member filter that rejects a pool if any member is not a Nomad server."""
 
     is_fixed = True
 
     def refuse(self, members: Iterable[Member]) -> str:
-        """Why these members are refused, in Nomad's words; empty to accept."""
+        """Return Nomad's error message if these members are rejected, or else ""."""
         for member in members:
             if parse_server(member) is None:
                 return f"member '{member.name}' is not a server"
@@ -34,7 +34,7 @@ class ServersOnly:
 
 
 class NomadCore:
-    """A `Core` around `SerfNode` that keeps the tables of servers.
+    """A `Core` that wraps `SerfNode` and maintains the server tables.
 
     Every effect of the gossip layers passes through unchanged. A `ServerAdded`, `ServerRemoved` or
     `NonServerSeen` follows the member event that caused it.
@@ -62,7 +62,7 @@ class NomadCore:
 
     @classmethod
     def around(cls, serf: SerfNode, region: str, *, allow_any_serf: bool) -> NomadCore:
-        """The stack around a fresh `serf`, whose member filter is as `allow_any_serf` says."""
+        """Wrap a new `SerfNode`, whose member filter must match `allow_any_serf`."""
         core = cls.__new__(cls)
         core.serf = serf
         core.region = region

@@ -1,6 +1,6 @@
-"""The gossip layer as our own endpoints show it: the node table, and events as they happen.
+"""JSON views of the gossip layer's node table and events.
 
-Nomad has neither; the paths under /v1/swimnomad/ say so.
+These are served under /v1/swimnomad/ because Nomad has no equivalent endpoints.
 """
 
 from __future__ import annotations
@@ -52,16 +52,16 @@ CHANGES: tuple[type[Event], ...] = (
     SuspicionOver,
     LeaderHeard,
 )
-"""What tells the history of a pool; others, such as queries, may come in any number."""
+"""The event types kept as a pool's history. High-volume events such as queries are excluded."""
 
 
 def membership_checksum(members: Iterable[Member]) -> str:
-    """Digest of who is in the pool with which status: equal on agents that agree."""
+    """Return a digest of member names and statuses, for comparing agents' member lists."""
     return checksum_of((member.name, member.status.text) for member in members)
 
 
 class Checksums:
-    """Membership checksums of one simulation, computed once for all nodes that agree."""
+    """A cache of membership checksums, shared by the nodes of one simulation."""
 
     KEPT_MAX = 64
 
@@ -69,7 +69,7 @@ class Checksums:
         self._known: dict[Hashable, str] = {}
 
     def of(self, table: SerfMemberTable) -> str:
-        """The `membership_checksum` of a table."""
+        """Return the `membership_checksum` of a table."""
         key = table.status_key()
         if key is None or key not in self._known:
             if len(self._known) >= self.KEPT_MAX:
@@ -79,9 +79,9 @@ class Checksums:
 
 
 def checksum_of(statuses: Iterable[tuple[str, str]]) -> str:
-    """The digest of members' names and statuses, whichever agent reported them.
+    """Return the membership checksum of these (name, status) pairs.
 
-    SHA-256, in hexadecimal, of one line `<name> <status>` a member, sorted.
+    It is the hex SHA-256 of the sorted `<name> <status>` lines, one per member.
     """
     lines = sorted(f"{name} {status}\n" for name, status in statuses)
     text = "".join(lines).encode("utf-8", "surrogateescape")
@@ -89,7 +89,7 @@ def checksum_of(statuses: Iterable[tuple[str, str]]) -> str:
 
 
 def describe_gossip(serf: SerfNode, now: float) -> Json:
-    """The gossip layer of this agent at a moment of its clock: every node with its state."""
+    """Return the agent's gossip state at time `now`, including every node's state."""
     swim = serf.swim
     coordinates = serf.coordinates or {}
     round_trips = estimates(coordinates, serf.name) if serf.name in coordinates else {}
@@ -123,12 +123,12 @@ def _describe_node(entry: NodeEntry, round_trip: float | None, now: float) -> Js
 
 
 def describe_event(event: Event, self_name: str, table: MemberTable | None = None) -> Json | None:
-    """An event as one object without its time; None for those that concern nobody outside.
+    """Return an event as a JSON object without a timestamp, or None for internal events.
 
     Args:
-        event: As the core announced it.
-        self_name: Name of the member that announced it.
-        table: Tells the present incarnation of members where the event does not.
+        event: The event from the core.
+        self_name: The name of the member that emitted it.
+        table: Supplies the current incarnation for events that do not include one.
     """
     match event:
         case MemberEvent():

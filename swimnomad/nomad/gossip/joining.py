@@ -1,7 +1,7 @@
-"""Join addresses as operators write them, and the report of what became of them.
+"""Parsing and resolution of join addresses, and reporting of the result.
 
-An address is `[name/]host[:port]`. The words of every failure are those of the reference, since
-scripts and people know them.
+An address is `[name/]host[:port]`. Error messages match memberlist's, because operators and scripts
+rely on them.
 
 Source: memberlist v0.2.2, memberlist.go, Join and resolveAddr.
 """
@@ -19,7 +19,7 @@ Resolve = Callable[[str, int], Awaitable[list[str]]]
 
 
 class BadAddress(Exception):
-    """An address that cannot be understood, in the reference's words."""
+    """An address is invalid or does not resolve. The message matches the Go original."""
 
 
 class WrittenAddress(Value, frozen=True):
@@ -31,17 +31,17 @@ class WrittenAddress(Value, frozen=True):
 
 
 class JoinReport(Value, frozen=True):
-    """How many contacts succeeded; `error` is empty if any did."""
+    """The number of nodes joined. `error` is empty if at least one join succeeded."""
 
     joined: int
     error: str
 
 
 def split_address(text: str, default_port: int) -> WrittenAddress:
-    """Take an address apart.
+    """Parse a join address.
 
     Raises:
-        BadAddress: With the reference's words.
+        BadAddress: The address is invalid.
     """
     name, slash, rest = text.partition("/")
     if not slash:
@@ -72,12 +72,12 @@ def _parse_port(digits: str) -> int:
 async def find_targets(
     addresses: Sequence[str], default_port: int, resolve: Resolve
 ) -> list[JoinTarget | str]:
-    """Targets of every address in order; a text in place of one says why it has none.
+    """Resolve join addresses in order, with an error message in place of each failure.
 
     Args:
-        addresses: As the caller wrote them.
-        default_port: For addresses without a port.
-        resolve: Finds the addresses of a host name; raises OSError with the resolver's words.
+        addresses: The addresses as given by the user.
+        default_port: The port for addresses that have none.
+        resolve: Resolves a host name, or raises `OSError`.
     """
     found: list[JoinTarget | str] = []
     for text in addresses:
@@ -92,10 +92,10 @@ async def find_targets(
 
 
 async def find_hosts(host: str, port: int, resolve: Resolve) -> list[str]:
-    """Addresses of a host: itself if it is an address, else what the resolver says, at least one.
+    """Resolve a host name to one or more IP addresses. An IP address resolves to itself.
 
     Raises:
-        BadAddress: With the reference's words.
+        BadAddress: The name does not resolve.
     """
     try:
         return [str(ipaddress.ip_address(host))]
@@ -112,7 +112,7 @@ async def find_hosts(host: str, port: int, resolve: Resolve) -> list[str]:
     return hosts
 
 
-# Texts of EAI_NONAME and EAI_NODATA as the C library has them.
+# The C library's messages for EAI_NONAME and EAI_NODATA.
 _NO_SUCH_HOST = ("Name or service not known", "No address associated with hostname")
 
 
@@ -124,11 +124,11 @@ def _resolver_words(error: OSError | UnicodeError) -> str:
 
 
 def report(found: Sequence[JoinTarget | str], outcome: JoinFinished | None) -> JoinReport:
-    """Put resolution and contacts together, failures in the order of the addresses.
+    """Combine resolution and join failures into one report, in the order of the addresses.
 
     Args:
-        found: As `find_targets` returned it.
-        outcome: Of the targets in it; None if there were none.
+        found: The result of `find_targets`.
+        outcome: The result of joining those targets, or None if there were none.
     """
     if outcome is not None and outcome.joined > 0:
         return JoinReport(outcome.joined, "")
@@ -144,6 +144,6 @@ def report(found: Sequence[JoinTarget | str], outcome: JoinFinished | None) -> J
 
 
 def errors_text(texts: Sequence[str]) -> str:
-    """Several failures as one text, laid out as the reference's multi-error."""
+    """Format several errors as one message in the style of go-multierror."""
     count = "1 error" if len(texts) == 1 else f"{len(texts)} errors"
     return f"{count} occurred:\n" + "".join(f"\t* {text}\n" for text in texts) + "\n"

@@ -1,8 +1,7 @@
-"""The tables of servers that a Nomad server keeps: all by region, and those of its own region.
+"""A Nomad server's tables of known servers: one for all regions and one for its own.
 
-Both are fed by the member events and hold servers that are alive, or were when last heard of:
-members that left or failed are taken out, reaped ones are gone by then. Regions without a server
-disappear.
+Member events keep both up to date. Servers are removed when they leave or fail, and a region is
+removed with its last server.
 
 Source: Nomad v1.0.4, nomad/serf.go: nodeJoin, nodeFailed.
 """
@@ -29,26 +28,26 @@ from swimnomad.protocol.swim.inputs import Roster
 
 
 class ServerAdded(Event, frozen=True, gc=False):
-    """A server entered the tables, or its record was replaced."""
+    """A server was added to the tables, or its record was replaced."""
 
     server: Server
 
 
 class ServerRemoved(Event, frozen=True):
-    """A server left the tables: it left the pool or failed."""
+    """A server was removed from the tables because it left or failed."""
 
     server: Server
 
 
 class NonServerSeen(Event, frozen=True):
-    """A member without a server's tags joined the pool; it is in no table."""
+    """A member without server tags joined the pool and was not added to the tables."""
 
     name: str
 
 
 @lru_cache(maxsize=4)
 def _servers_of(roster: Roster) -> Mapping[str, Mapping[str, Server]]:
-    """The servers among a roster's members by region and name; the records are shared."""
+    """Return a roster's servers by region and name. The result is cached and shared."""
     servers: dict[str, dict[str, Server]] = {}
     for member in members_of(roster).values():
         server = parse_server(member)
@@ -63,7 +62,7 @@ def _by_address(roster: Roster, region: str) -> Mapping[Address, Server]:
 
 
 class ServerTables:
-    """Servers by region and name, and those of the own region by Raft address."""
+    """All servers by region and name, and the local region's servers by Raft address."""
 
     __slots__ = ("_local", "_peers", "_region")
 
@@ -74,17 +73,17 @@ class ServerTables:
 
     @property
     def peers(self) -> Mapping[str, Mapping[str, Server]]:
-        """Region to the servers in it by member name; no region is empty."""
+        """Servers by region and member name. Every region has at least one server."""
         return MappingProxyType(self._peers)
 
     @property
     def local_peers(self) -> Mapping[Address, Server]:
-        """Servers of the own region by the address they speak Raft on."""
+        """The local region's servers by Raft address."""
         return MappingProxyType(self._local)
 
     @property
     def foreign(self) -> frozenset[Address]:
-        """Where servers of other regions speak Raft, and none of the own region does."""
+        """Raft addresses that are used only by servers in other regions."""
         return frozenset(
             server.address
             for region, servers in self._peers.items()
@@ -98,15 +97,15 @@ class ServerTables:
         return sorted(self._peers)
 
     def fill(self, roster: Roster) -> None:
-        """Hold the servers of a roster in place of those that are here."""
+        """Replace the contents of the tables with the servers in a roster."""
         self._peers = {region: Overlay(some) for region, some in _servers_of(roster).items()}
         self._local = Overlay(_by_address(roster, self._region))
 
     def apply(self, event: Event) -> Event | None:
-        """Bring the tables up to date with an event; return what changed, None for nothing.
+        """Apply a member event; return the resulting change, or None.
 
-        Updates count if a server of another region changes that, as former guests of real Nomad
-        servers do. No other tag changes while a server runs.
+        An update only matters if a server in another region changes its region, as a guest does
+        when it leaves guest mode. No other tag changes while a server is running.
         """
         if isinstance(event, MemberJoined):
             return self._add(event.member)
@@ -124,7 +123,7 @@ class ServerTables:
         server = parse_server(member)
         if server is None:
             return NonServerSeen(member.name)
-        # A server that came back elsewhere must not stay under its old address.
+        # Remove the old entry first: the server may have rejoined at a new address.
         self._forget(member.name)
         self._peers.setdefault(server.region, {})[server.name] = server
         if server.region == self._region:

@@ -1,4 +1,4 @@
-"""Waits for the outcome of a force-leave with prune.
+"""Waiting for a force-leave with prune to complete.
 
 A failed or left member is erased at once. One that still counted as alive becomes leaving, and is
 erased only after it has had time to refute. Serf's call blocks for that time, so its caller never
@@ -19,7 +19,7 @@ TIMER_MARGIN = 1.0
 
 
 async def wait_until_pruned(name: str, serf: SerfNode, services: Services) -> None:
-    """Return when the member is erased or has refuted, or when its time to refute is over."""
+    """Wait until the member is removed, refutes, or runs out of time to refute."""
     delay = serf.config.broadcast_timeout + serf.config.leave_propagate_delay
     deadline = services.now() + delay + TIMER_MARGIN
     while services.now() < deadline:

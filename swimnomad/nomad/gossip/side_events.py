@@ -1,7 +1,7 @@
-"""What event streams of an agent tell beyond the events of its gossip core.
+"""Events in an agent's event stream that do not come from the gossip core.
 
-The core announces neither what it only remarks nor what Raft does. Journals hold every event of the
-core, so these are none: the driver puts them between the others.
+The core emits no events for diagnostics or for Raft. The driver inserts these into the stream, so
+they do not appear in journals.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from swimnomad.protocol.swim.remarks import SuspicionEnded
 
 
 class SuspicionOver(Event, frozen=True):
-    """The gossip core remarked how a suspicion ended."""
+    """A suspicion ended, according to a diagnostic from the gossip core."""
 
     remark: SuspicionEnded
 
 
 class LeaderHeard(Event, frozen=True):
-    """The leader that this server now follows in `term`, by its RPC address; None if none."""
+    """This server's leader changed in `term`. `leader` is its RPC address, or None."""
 
     leader: str | None
     term: int

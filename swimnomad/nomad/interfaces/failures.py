@@ -1,4 +1,4 @@
-"""Why a request to an agent was not done, with the status that HTTP gives it.
+"""Request errors and their HTTP status codes.
 
 Source: nomad v1.0.4, nomad/structs/errors.go; command/agent/http.go, errCodeFromHandler.
 """
@@ -18,10 +18,10 @@ ACL_REFUSALS = (PERMISSION_DENIED, TOKEN_NOT_FOUND, TOKEN_EXPIRED)
 
 
 class RequestFailed(OperationError):
-    """A request that the agent did not carry out; the text is the body of the answer.
+    """A request failed. The message becomes the HTTP response body.
 
     Attributes:
-        status: HTTP status; 500 unless the failure has one of its own.
+        status: The HTTP status code, 500 by default.
     """
 
     def __init__(self, text: str, *, status: int = 500, may_have_happened: bool = False) -> None:
@@ -42,27 +42,27 @@ class UnsupportedFeature(RequestFailed):
 
 
 def role_missing() -> RequestFailed:
-    """This agent does not run the role that the request needs."""
+    """Return the error for a request that needs a role which this agent does not have."""
     return RequestFailed("Invalid method", status=501)
 
 
 def cannot_forward() -> RequestFailed:
-    """The answer lies with another agent, and this one was started without RPC."""
+    """Return the error for a request that must be forwarded by an agent without RPC."""
     return RequestFailed("rpc error: this agent cannot forward requests to other agents")
 
 
 def coded(code: int, text: str) -> RequestFailed:
-    """A failure with a number, in the form that keeps it across agents; HTTP unwraps it."""
+    """Return an error whose message embeds an HTTP status, so that it survives forwarding."""
     return RequestFailed(f"RPC Error:: {code},{text}")
 
 
 def uncoded(failure: RequestFailed) -> RequestFailed:
-    """The failure as methods say it whose errors have no numbers."""
+    """Return the error without its embedded HTTP status."""
     return RequestFailed(re.sub(r"^RPC Error:: [0-9]+,", "", str(failure)))
 
 
 def no_jobs() -> RequestFailed:
-    """The request needs a job that runs, or one that is faked where none are."""
+    """Return the error for a request that needs real jobs, or fake jobs that are disabled."""
     return coded(501, NO_JOBS)
 
 
@@ -73,12 +73,12 @@ NO_JOBS = (
 
 
 def permission_denied() -> RequestFailed:
-    """The caller may not do that."""
+    """Return the error for a caller that lacks a required permission."""
     return RequestFailed(PERMISSION_DENIED)
 
 
 def token_not_found() -> RequestFailed:
-    """The caller's token is nobody's."""
+    """Return the error for an unknown ACL token."""
     return RequestFailed(TOKEN_NOT_FOUND)
 
 
@@ -88,17 +88,17 @@ def token_expired() -> RequestFailed:
 
 
 def no_path_to_region() -> RequestFailed:
-    """Nobody of that region is known."""
+    """Return the error for a region with no known servers."""
     return RequestFailed("No path to region")
 
 
 def no_leader() -> RequestFailed:
-    """Nobody leads the region."""
+    """Return the error for a region without a leader."""
     return RequestFailed(NO_LEADER)
 
 
 def no_servers() -> RequestFailed:
-    """This client knows no server."""
+    """Return the error for a client that knows no servers."""
     return RequestFailed("no servers")
 
 
@@ -106,10 +106,7 @@ NO_LEADER = "No cluster leader"
 
 
 def node_failure(node_id: str) -> RequestFailed:
-    """Why nothing can be asked of a node: its id is none, or nobody registered it.
-
-    No node is registered anywhere yet, so that is the answer for every id.
-    """
+    """Return the error for a node ID that is malformed or not registered."""
     if flaw := uuid_flaw(node_id):
         return coded(500, f"node lookup failed: index error: {flaw}")
     return coded(404, f'Unknown node "{node_id}"')

@@ -1,6 +1,6 @@
-"""The host of an agent as Nomad reports it: masked, counted and described.
+"""Host information in Nomad's format, with secrets redacted.
 
-What the host says of itself is read by the driver (`HostFacts`); here it gets Nomad's shape.
+The driver collects the raw data as `HostFacts`.
 
 Source: nomad v1.0.4, command/agent/host/host.go, network.go.
 """
@@ -35,8 +35,7 @@ SKIPPED_FILE_SYSTEMS = frozenset(
         "vboxsf",
     ]
 )
-"""Types of file systems that are no disks. They must not be asked for their size: an automounter
-would begin to mount."""
+"""File system types that are not disks. Querying their size could trigger an automount."""
 
 _SECRET_NAMES = frozenset(
     [
@@ -53,7 +52,7 @@ _MIB = 1024 * 1024
 
 
 class FileSystem(Value, frozen=True):
-    """A mounted file system: its size, and what of it is available to unprivileged users."""
+    """A mounted file system, with its size and the space available to unprivileged users."""
 
     path: str
     total_bytes: int
@@ -61,10 +60,10 @@ class FileSystem(Value, frozen=True):
 
 
 class HostFacts(Value, frozen=True):
-    """A host as it describes itself.
+    """Raw information about a host.
 
-    `uname` is machine, node name, release, system and version. `interfaces` are addresses with the
-    lengths of their prefixes. The texts are those of the files, or why they cannot be read.
+    `uname` is machine, node name, release, system and version. `interfaces` holds addresses with
+    their prefix lengths. `resolv_conf` and `hosts` hold the file's contents or a read error.
     """
 
     uname: tuple[str, str, str, str, str]
@@ -76,7 +75,7 @@ class HostFacts(Value, frozen=True):
 
 
 def describe_host(facts: HostFacts) -> HostData:
-    """The host as it may be shown."""
+    """Convert host information to Nomad's format and redact secrets."""
     return HostData(
         os=" ".join(facts.uname),
         network=tuple(describe_interface(*interface) for interface in facts.interfaces),
@@ -100,7 +99,7 @@ def _masked(name: str, value: str) -> str:
 
 
 def describe_interface(address: str, prefix: int) -> dict[str, str]:
-    """One interface address and what can be computed from it, all as text."""
+    """Return an interface address and its derived attributes as strings."""
     interface = ipaddress.ip_interface(f"{address}/{prefix}")
     network, ip = interface.network, interface.ip
     bits, version = ip.max_prefixlen, ip.version

@@ -1,4 +1,4 @@
-"""Identifiers as Nomad's tables take them: UUIDs, compared without hyphens and case.
+"""UUID validation and comparison. As in Nomad, hyphens and case are ignored.
 
 Source: hashicorp/go-memdb, index.go, UUIDFieldIndex.
 """
@@ -12,14 +12,14 @@ UUID_LENGTH = 36
 
 
 def uuid_flaw(text: str) -> str:
-    """What is wrong with an identifier, in the words of Nomad's index; empty if nothing is."""
+    """Return Nomad's error message for an invalid UUID, or an empty string if it is valid."""
     if len(text.encode("utf-8", "surrogateescape")) != UUID_LENGTH:
         return "UUID must be 36 characters"
     return _flaw(text)
 
 
 def prefix_flaw(text: str) -> str:
-    """What is wrong with the beginning of an identifier; empty if nothing is."""
+    """Return Nomad's error message for an invalid UUID prefix, or "" if it is valid."""
     length = len(text.encode("utf-8", "surrogateescape"))
     if length > UUID_LENGTH:
         return f"Invalid UUID length. UUID have 36 characters; got {length}"
@@ -39,11 +39,11 @@ def _flaw(text: str) -> str:
 
 
 def key_of(text: str) -> str:
-    """The form in which identifiers, and beginnings of them, are compared and sorted."""
+    """Normalize a UUID or UUID prefix for comparison and sorting."""
     return text.replace("-", "").lower()
 
 
 def uuid_of(rng: random.Random) -> str:
-    """An identifier drawn from `rng`. Whether others can guess it depends on that alone."""
+    """Generate a UUID from `rng`. It is only unpredictable if `rng` is."""
     digits = f"{rng.getrandbits(128):032x}"
     return "-".join((digits[:8], digits[8:12], digits[12:16], digits[16:20], digits[20:]))

@@ -1,7 +1,7 @@
-"""Which client nodes are connected to this server, and over which connections.
+"""Tracking of the connections from client nodes to this server.
 
-A node registers over a connection that it opened; servers that want something of the node have to
-use that one. The first node that is seen on a connection stays the one it belongs to.
+A node registers over a connection that it opened, and servers must use the same connection to send
+it requests. A connection belongs to the first node seen on it.
 
 Source: nomad v1.0.4, nomad/client_rpc.go, addNodeConn, getNodeConn.
 """
@@ -20,50 +20,50 @@ Reply = TypeVar("Reply")
 
 
 class NodeLink(Protocol):
-    """A connection of a client; compared by identity."""
+    """A connection from a client, compared by identity."""
 
     @property
     def established(self) -> float:
-        """Since when it is there (seconds since the epoch)."""
+        """The Unix time at which the connection was established."""
         ...
 
     @property
     def is_open(self) -> bool:
-        """Whether it is there still."""
+        """Whether the connection is still open."""
         ...
 
     @property
     def is_callable(self) -> bool:
-        """Whether the node can be asked over it: it carries several streams."""
+        """Whether the connection is multiplexed, so that the server can send requests over it."""
         ...
 
     async def ask(self, request: Request[Reply]) -> Reply:
-        """Ask the node.
+        """Send a request to the node.
 
         Raises:
-            OperationError: It refused, or cannot be reached.
+            OperationError: The node rejected the request or is unreachable.
         """
         ...
 
     def stream(self, request: AgentMonitor) -> AbstractAsyncContextManager[Pieces]:
-        """The log of the node for the length of the block.
+        """Return a context manager that streams the node's log.
 
         Raises:
-            StreamFailed: From the block's entry or from the pieces.
+            RemoteStreamFailed: The stream could not be opened, or failed while being read.
         """
         ...
 
 
 class NodeLinks:
-    """The connections of every node."""
+    """The open connections of each client node."""
 
     def __init__(self) -> None:
         self._links: dict[str, list[NodeLink]] = {}
         self._owners: dict[NodeLink, str] = {}
 
     def note(self, node_id: str, link: NodeLink) -> None:
-        """A request of a known node came over this connection."""
-        # What is closed already is never forgotten: the answer has taken longer than that.
+        """Record that a registered node sent a request over this connection."""
+        # The connection may have closed while the request ran. It would then never be removed.
         if link not in self._owners and link.is_open:
             key = key_of(node_id)
             self._owners[link] = key
@@ -72,7 +72,7 @@ class NodeLinks:
             links.sort(key=lambda each: each.established)
 
     def forget(self, link: NodeLink) -> None:
-        """The connection is closed."""
+        """Remove a connection that has closed."""
         key = self._owners.pop(link, None)
         if key is not None:
             links = self._links[key]
@@ -81,6 +81,6 @@ class NodeLinks:
                 del self._links[key]
 
     def newest(self, node_id: str) -> NodeLink | None:
-        """The connection of a node that was established last."""
+        """Return the node's most recently established connection, if any."""
         links: list[Any] = self._links.get(key_of(node_id), [])
         return links[-1] if links else None

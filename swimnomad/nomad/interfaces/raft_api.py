@@ -1,4 +1,4 @@
-"""What is said of Raft at one server: peers, status, saved states, and errors in Nomad's words."""
+"""Raft types used by the Nomad layer: peers, status, snapshots and errors."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from swimnomad.protocol.raft.servers import (
 from swimnomad.protocol.raft.stats import NodeStats
 
 DEADLINE_GRACE: Final = 1.0
-"""A command without an outcome this long after its deadline waits for a disk that hangs."""
+"""Seconds past a command's deadline after which it is assumed to be stuck on a hung disk."""
 TIMED_OUT: Final = "timed out committing log"
 AGENT_STOPPED: Final = "the agent stopped before the outcome was known"
 
@@ -30,7 +30,7 @@ RaftRole = Literal["Follower", "Candidate", "Leader", "Shutdown"]
 
 
 class RaftPeer(Value, frozen=True):
-    """A server of the Raft configuration: its id, where it speaks Raft, whether its vote counts."""
+    """A server in the Raft configuration: its ID, Raft address and voting status."""
 
     id: str
     address: Address
@@ -38,12 +38,13 @@ class RaftPeer(Value, frozen=True):
 
 
 class RaftStatus(Value, frozen=True, kw_only=True):
-    """How Raft stands at one server, as the `raft` block of the statistics shows it.
+    """One server's Raft status, as shown in the `raft` block of the agent statistics.
 
-    `last_contact` is how many seconds ago the leader was heard: 0 at the leader, None if never.
-    `voter_contacts` are, at the leader, how many seconds ago each of the other voters answered.
-    `owns_id` is false for a server whose log is a copy of another one's. `settled_index` is behind
-    all that was committed before the server began; 0 as long as that is not known.
+    Attributes:
+        last_contact: Seconds since contact with the leader; 0 on the leader, None if never.
+        voter_contacts: On the leader, the seconds since each other voter last responded.
+        owns_id: False if this server's log is a copy of another server's.
+        settled_index: An index that covers all entries committed before startup; 0 until known.
     """
 
     role: RaftRole = "Follower"
@@ -63,11 +64,11 @@ class RaftStatus(Value, frozen=True, kw_only=True):
 
 
 class SavedSnapshot(Value, frozen=True):
-    """The replicated state as it was at one moment, to be kept and restored.
+    """A point-in-time snapshot of the replicated state, for backup and restore.
 
-    `index` is that of the last write in it, as clients see indexes, and `term` the leader's that
-    wrote it. `configuration` are the servers that took part then; a restore changes nothing of
-    them. `data` is what `Consensus.restore_snapshot` takes.
+    `index` is the client-visible index of the last write, and `term` is that write's Raft term.
+    `configuration` lists the peers at the time and is not restored. `data` is the input for
+    `Consensus.restore_snapshot`.
     """
 
     index: int
@@ -77,28 +78,28 @@ class SavedSnapshot(Value, frozen=True):
 
 
 class LeadershipReady(Value, frozen=True):
-    """This server leads and has applied all that was committed before its `term`."""
+    """This server is leader and has applied all entries committed before `term`."""
 
     term: int
 
 
 class WriteCommitted(Value, frozen=True):
-    """A quorum has kept something that was asked of this leader `seconds` ago."""
+    """A write was committed, `seconds` after it was submitted to this leader."""
 
     seconds: float
 
 
 class NotWritten(OperationError):
-    """A write came to no good end; `may_have_happened` says whether it may be in effect."""
+    """A write failed. If `may_have_happened` is set, it may still have been applied."""
 
 
 def address_of(server: ServerAddress) -> Address:
-    """The address of a server of a configuration, whatever stands there."""
+    """Parse a server address from a Raft configuration, using port 0 if it is malformed."""
     return split_address(server) or Address(server, 0)
 
 
 def peers_of(configuration: Configuration) -> tuple[RaftPeer, ...]:
-    """The servers of a configuration."""
+    """Convert a Raft configuration to a tuple of peers."""
     return tuple(
         RaftPeer(server.id, address_of(server.address), server.is_voter)
         for server in configuration.servers
@@ -106,13 +107,13 @@ def peers_of(configuration: Configuration) -> tuple[RaftPeer, ...]:
 
 
 def server_of(peer: RaftPeer) -> Server:
-    """A peer as it stands in a configuration."""
+    """Convert a peer to a Raft configuration entry."""
     suffrage = Suffrage.VOTER if peer.is_voter else Suffrage.NONVOTER
     return Server(peer.id, str(peer.address), suffrage)
 
 
 def status_of(stats: NodeStats, applied_index: int, protocol_version: int = 2) -> RaftStatus:
-    """How a node stands whose state machine is at `applied_index`."""
+    """Return the status of a Raft node whose state machine is at `applied_index`."""
     return RaftStatus(
         role=stats.state.text,  # type: ignore[arg-type]  # the texts are Nomad's
         term=stats.term,
@@ -132,24 +133,24 @@ def status_of(stats: NodeStats, applied_index: int, protocol_version: int = 2) -
 
 
 def failure_of(event: OperationFailed) -> OperationError:
-    """The caller's error for a command that was not carried out, or is not known to be."""
+    """Convert a failed or indeterminate Raft operation to an error for the caller."""
     if event.text == NOT_LEADER and not event.may_have_happened:
         return no_leader()
     return NotWritten(event.text, may_have_happened=event.may_have_happened)
 
 
 def voters_of(configuration: Iterable[RaftPeer]) -> tuple[Address, ...]:
-    """Raft addresses of the voters among some peers."""
+    """Return the Raft addresses of the voters among these peers."""
     return tuple(peer.address for peer in configuration if peer.is_voter)
 
 
 def raft_stats_of(status: RaftStatus) -> RaftStats:
-    """How far the log of a server is."""
+    """Return the `Status.RaftStats` reply for this status."""
     return RaftStats(contact_text(status), status.last_log_index, status.last_log_term)
 
 
 def contact_text(status: RaftStatus) -> str:
-    """How long ago the leader was heard: `0` at the leader itself, `never`, or a duration."""
+    """Format the last contact with the leader: a duration, `never`, or `0` on the leader."""
     if status.role == "Leader":
         return "0"
     return "never" if status.last_contact is None else duration_text(status.last_contact)

@@ -1,4 +1,4 @@
-"""Other agents as the facade sees them; `rpc` provides it, tests fake it."""
+"""The interface for calling other agents, implemented by `rpc` and faked in tests."""
 
 from __future__ import annotations
 
@@ -14,14 +14,14 @@ from swimnomad.nomad.api.operations import Request
 Reply = TypeVar("Reply")
 
 Pieces = AsyncIterator[bytes | None]
-"""Pieces of a stream; None stands for a sign of life without content."""
+"""The chunks of a stream. None is a keepalive."""
 
 
 class RemoteStreamFailed(OperationError):
-    """A stream came to no good end.
+    """A stream from another agent failed.
 
     Attributes:
-        code: What went wrong, as an HTTP status; None if nobody said.
+        code: The HTTP status of the failure, or None if the remote side sent none.
     """
 
     def __init__(self, text: str, *, code: int | None, may_have_happened: bool = False) -> None:
@@ -30,7 +30,7 @@ class RemoteStreamFailed(OperationError):
 
 
 class Remote(Protocol):
-    """A way to ask other agents. Errors have the words of the reference, prefix included."""
+    """An RPC client for other agents. Error messages match Nomad's, including the prefix."""
 
     async def ask(self, server: Address, region: str, request: Request[Reply]) -> Reply:
         """Ask one server and wait for its answer, for as long as the connection lives.

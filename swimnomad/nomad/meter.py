@@ -1,8 +1,8 @@
-"""What an agent measures of itself, under the names that Nomad has for it.
+"""Collection of an agent's metrics under Nomad's metric names.
 
-Much is counted anyway where it happens: in the gossip layer, in Raft, by the process. That is read
-once a second, and what was added meanwhile goes into the counter at once. So the sums and rates of
-such counters are exact, while their `Count` says in how many seconds something happened.
+The gossip layer, Raft and the process keep their own counters. These are polled once a second and
+the increase is added as a single value. The sums and rates of such counters are therefore exact,
+but their `Count` is the number of seconds in which they increased.
 
 Source: the calls of go-metrics in memberlist v0.5.1, serf v0.9.5 and Nomad v1.0.4.
 """
@@ -39,7 +39,7 @@ from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.protocol.wire.messages import NodeState
 
 MEASURED: Final = {"Node": "client", "ACL": "acl"}
-"""Requests whose time Nomad measures, by the first word of their names, and its word for them."""
+"""The request class prefixes whose latency Nomad measures, mapped to their metric names."""
 
 _EVENTS: Final[Mapping[type[Any], str]] = {
     MemberJoined: "serf.member.join",
@@ -59,20 +59,20 @@ _NO_JOBS: Final = (
     *(f"nomad.broker.total_{what}" for what in ("blocked", "ready", "unacked", "waiting")),
     "nomad.plan.queue_depth",
 )
-"""What dashboards made for Nomad draw of its servers' work: there is none here, and it shows."""
+"""Scheduler gauges that Nomad dashboards expect. They are always zero here."""
 
 
 FOLLOWER, CANDIDATE, LEADER = "follower", "candidate", "leader"
 
 
 class RaftTransitions:
-    """Raft's changes of state at one server, by the names that hashicorp/raft counts them under.
+    """A tracker that maps Raft state transitions to hashicorp/raft's counter names.
 
         follower ──heartbeat_timeout──▶ candidate ──▶ leader
            ▲───────────────────────────────┴────────────┘
 
-    A server begins as follower. A pre-vote belongs to the candidacy: who asks whether it would be
-    elected follows nobody any more.
+    A server starts as a follower. A pre-vote counts as candidacy, because a server that requests
+    one no longer follows a leader.
 
     Source: hashicorp/raft v1.1.3, raft.go, runFollower, runCandidate, runLeader.
     """
@@ -81,7 +81,7 @@ class RaftTransitions:
         self._state = FOLLOWER
 
     def names_of(self, event: object) -> list[str]:
-        """The counters to which an event adds one."""
+        """Return the names of the counters that an event increments."""
         before = self._state
         match event:
             case ElectionStarted(_, is_pre_vote):
@@ -98,7 +98,7 @@ class RaftTransitions:
 
 
 class Meter:
-    """Measures one agent."""
+    """The metrics collector of one agent."""
 
     def __init__(
         self,
@@ -134,7 +134,7 @@ class Meter:
             self._host = HostMeter(services, config.data_dir or "/")
 
     async def keep_reading(self) -> None:
-        """Read everything again and again; never returns."""
+        """Poll all metrics at the collection interval. Never returns."""
         while True:
             self.read()
             if self._host is not None:
@@ -142,15 +142,15 @@ class Meter:
             await self._services.sleep(max(self._interval, 0.1))
 
     def wall_time(self) -> float:
-        """Seconds since the epoch."""
+        """Return the Unix time in seconds."""
         return self._services.wall_time()
 
     def describe(self) -> Json:
-        """The metrics in Nomad's shape."""
+        """Return the metrics in Nomad's JSON format."""
         return self.metrics.describe(self.wall_time())
 
     def note(self, event: object) -> None:
-        """Count an event of the gossip layer or of Raft."""
+        """Count a gossip or Raft event."""
         if isinstance(event, WriteCommitted):
             self._note_sample("raft.commitTime", event.seconds * 1000)
         elif name := _EVENTS.get(type(event)):
@@ -160,23 +160,23 @@ class Meter:
                 self.metrics.count(self._services.wall_time(), name)
 
     def note_timer(self, timer: Timer, seconds: float) -> None:
-        """Take in how long this process was busy with a timer of the gossip layer."""
+        """Record how long it took to handle a gossip timer."""
         if type(timer) is GossipTick:
             self._note_sample("memberlist.gossip", seconds * 1000)
 
     def note_snapshot(self, what: str, seconds: float) -> None:
-        """Take in how long a write to the snapshot of the pool took: `appendLine` or `compact`."""
+        """Record the duration of a Serf snapshot write: `appendLine` or `compact`."""
         self._note_sample(f"serf.snapshot.{what}", seconds * 1000)
 
     def _note_sample(self, name: str, value: float) -> None:
         self.metrics.add_sample(self._services.wall_time(), name, value)
 
     def note_rpc(self) -> None:
-        """Count a request of another agent."""
+        """Count an RPC received from another agent."""
         self.metrics.count(self._services.wall_time(), "nomad.rpc.request")
 
     def timed(self, request: Request[Any]) -> Callable[[], None]:
-        """To be called when the request has been answered."""
+        """Start timing a request; return a function to call when it completes."""
         name, begin = name_of(type(request)), self._services.now()
 
         def note() -> None:
@@ -186,7 +186,7 @@ class Meter:
         return note if name else lambda: None
 
     def read(self) -> None:
-        """Note what is counted elsewhere, as it is now."""
+        """Poll the gauges and counters that other components maintain."""
         now, metrics = self._services.wall_time(), self.metrics
         readings = self._services.readings()
         gauges, counters = dict(readings.gauges), dict(readings.counters)
@@ -198,7 +198,8 @@ class Meter:
             gauges["raft.lastIndex"] = status.last_log_index
             gauges["state.snapshotIndex"] = self._replicated.state.last_index
             counters["raft.apply"] = status.commit_index
-            self._counted.setdefault("raft.apply", status.commit_index)  # not those of an old log
+            # Skip entries from before startup.
+            self._counted.setdefault("raft.apply", status.commit_index)
             for seconds in status.voter_contacts:
                 metrics.add_sample(now, "raft.leader.lastContact", seconds * 1000)
             counters["nomad.rpc.query"] = self._replicated.reads.count
@@ -211,7 +212,7 @@ class Meter:
                 metrics.count(now, name, grown)
         self._counted = counters
         if self._node is not None:
-            for name in _NO_ALLOCATIONS:  # this version runs none
+            for name in _NO_ALLOCATIONS:  # No allocations ever run here.
                 metrics.set_gauge(now, name, 0.0, **self._labels)
             for name, value in unallocated(self._node.node).items():
                 metrics.set_gauge(now, f"client.unallocated.{name}", value, **self._labels)
@@ -270,7 +271,7 @@ class Meter:
 
 
 def unallocated(node: Node) -> dict[str, float]:
-    """What jobs could get of a node, which runs none: megahertz, megabytes."""
+    """Return a node's unallocated CPU in MHz, and its disk and memory in MB."""
     there: Any = node.details.get("NodeResources") or {}
     reserved: Any = node.details.get("ReservedResources") or {}
     return {
@@ -285,13 +286,13 @@ def unallocated(node: Node) -> dict[str, float]:
 
 
 def bandwidth(node: Node) -> dict[str, float]:
-    """Megabits a second of each network device of a node."""
+    """Return the bandwidth of each of a node's network devices in Mbit/s."""
     there: Any = node.details.get("NodeResources") or {}
     return {network["Device"]: network["MBits"] for network in there.get("Networks") or ()}
 
 
 def name_of(kind: type[Request[Any]]) -> str:
-    """What Nomad calls the time that such a request takes; empty if it does not measure it."""
+    """Return Nomad's latency metric for a request type, or an empty string if it has none."""
     for word, name in MEASURED.items():
         if kind.__name__.startswith(word):
             method = re.sub(r"(?<!^)(?=[A-Z])", "_", kind.__name__.removeprefix(word)).lower()

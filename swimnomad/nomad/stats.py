@@ -1,6 +1,6 @@
-"""The `stats` object of `/v1/agent/self`: blocks of strings, read from what runs.
+"""The `stats` object of `/v1/agent/self`, whose values are all strings.
 
-Nomad's block `vault` describes a part this version does not have; it is absent, not invented.
+Nomad's `vault` block is omitted because swimnomad has no Vault integration.
 
 Source: Nomad v1.0.4, nomad/server.go, Stats; client/client.go, Stats.
 """
@@ -21,7 +21,7 @@ from swimnomad.nomad.server_core.view import ConsensusView
 
 Stats = dict[str, dict[str, str]]
 
-# What Go calls them, since scripts compare with that.
+# Scripts expect Go's architecture names.
 _GO_ARCH = {"x86_64": "amd64", "aarch64": "arm64", "i686": "386", "armv7l": "arm"}
 
 
@@ -31,13 +31,13 @@ def describe_stats(
     tasks: int,
     consensus: ConsensusView | None = None,
 ) -> Stats:
-    """Every block this agent has.
+    """Return the runtime statistics and, for a server, its Nomad, Raft and Serf statistics.
 
     Args:
-        config: Of the agent.
-        core: None for an agent that is no server.
-        tasks: Tasks alive in the process.
-        consensus: Raft; None with `core`.
+        config: The agent's configuration.
+        core: The gossip stack, or None for a client-only agent.
+        tasks: The number of running tasks in the process.
+        consensus: The Raft instance, or None if `core` is None.
     """
     stats = {"runtime": _runtime(tasks)}
     if core is not None and consensus is not None:
@@ -55,12 +55,12 @@ def describe_stats(
 
 
 def describe_client(node: ClientNode, servers: Sequence[Address], now: float) -> dict[str, str]:
-    """The block of the client role.
+    """Return the `client` block of the statistics.
 
     Args:
-        node: What the agent registers.
-        servers: Those it knows.
-        now: Seconds, on the clock that the node is given.
+        node: The client node.
+        servers: The servers that it knows.
+        now: The time in seconds on the node's clock.
     """
     return {
         "node_id": node.node.id,
@@ -72,7 +72,7 @@ def describe_client(node: ClientNode, servers: Sequence[Address], now: float) ->
 
 
 def _raft(consensus: ConsensusView, own: Address) -> dict[str, str]:
-    """Raft; `own` is where this server speaks it."""
+    """Return the `raft` block of the statistics. `own` is this server's Raft address."""
     status, peers = consensus.status, consensus.configuration
     voters = [peer.address for peer in peers if peer.is_voter]
     shown = " ".join(
@@ -103,12 +103,12 @@ def _raft(consensus: ConsensusView, own: Address) -> dict[str, str]:
 
 
 def go_arch(machine: str) -> str:
-    """Go's name of a processor that uname calls `machine`."""
+    """Convert a uname machine name to Go's architecture name."""
     return _GO_ARCH.get(machine, machine)
 
 
 def _runtime(tasks: int) -> dict[str, str]:
-    """The process. Tasks take the place of goroutines, the interpreter that of Go's version."""
+    """Return the `runtime` block, with tasks for goroutines and Python's version for Go's."""
     uname = os.uname()
     processors = str(os.cpu_count() or 1)
     return {

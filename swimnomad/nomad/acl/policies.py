@@ -17,8 +17,7 @@ from swimnomad.nomad.acl.rights import SECTIONS
 from swimnomad.nomad.config.hcl import HclEntry, Items, Leaf, Object, Tree, parse, plain
 
 LEVELS = ("deny", "read", "write", "scale")
-"""Valid policy levels. `scale` only applies to jobs; elsewhere it is accepted but grants nothing.
-"""
+"""Valid policy levels. `scale` is accepted everywhere but only grants permissions on jobs."""
 _CHECKED = {"agent": "Agent", "node": "Node", "operator": "Operator", "quota": "Quota"}
 _LABELLED = ("namespace", "host_volume", "node_pool")
 _KNOWN = (*_CHECKED, *_LABELLED, "plugin")

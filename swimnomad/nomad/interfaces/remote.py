@@ -33,27 +33,26 @@ class Remote(Protocol):
     """An RPC client for other agents. Error messages match Nomad's, including the prefix."""
 
     async def ask(self, server: Address, region: str, request: Request[Reply]) -> Reply:
-        """Ask one server and wait for its answer, for as long as the connection lives.
+        """Send a request to one server and wait for the reply while the connection is open.
 
         Args:
-            server: Its RPC address.
-            region: The region it serves; TLS checks the server's name against it.
-            request: Sent as it is.
+            server: The server's RPC address.
+            region: The server's region, which TLS verifies against its certificate.
+            request: The request, sent unchanged.
 
         Raises:
-            OperationError: If there was no answer, or the answer is a refusal.
+            OperationError: There was no reply, or the server returned an error.
         """
         ...
 
     def stream(
         self, server: Address, region: str, request: Streamed
     ) -> AbstractAsyncContextManager[Pieces]:
-        """A streaming request to one server for the length of the block.
+        """Return a context manager that streams a response from one server.
 
-        Arguments are those of `ask`.
+        The arguments are the same as for `ask`.
 
         Raises:
-            StreamFailed: From the block's entry or from the pieces, if the stream cannot be had or
-                ends with an error.
+            RemoteStreamFailed: The stream could not be opened, or ended with an error.
         """
         ...

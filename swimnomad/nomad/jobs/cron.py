@@ -1,4 +1,4 @@
-"""When a periodic job is due.
+"""Cron schedules of periodic jobs.
 
 Source: nomad v1.0.4, nomad/structs/structs.go, PeriodicConfig; hashicorp/cronexpr v1.1.1,
 cronexpr.go, Next, and cronexpr_parse.go.
@@ -55,7 +55,7 @@ class Periodic(Value, frozen=True, rename="pascal"):
 
 
 def periodic_of(job: NomadJob) -> Periodic | None:
-    """The block of a job, if it has one.
+    """Return a job's `Periodic` block, or None if it has none.
 
     Raises:
         msgspec.ValidationError: A field of the block has the wrong type.
@@ -64,7 +64,7 @@ def periodic_of(job: NomadJob) -> Periodic | None:
 
 
 def periodic_flaws(job: NomadJob) -> Iterator[str]:
-    """What is wrong with the block of a job, if it has one."""
+    """Yield the validation errors in a job's `Periodic` block."""
     periodic = periodic_of(job)
     if periodic is None or not periodic.enabled:
         return
@@ -79,7 +79,7 @@ def periodic_flaws(job: NomadJob) -> Iterator[str]:
     elif periodic.spec and periodic.specs:
         yield "Only cron or crons may be used"
     elif len(periodic.expressions) > SPECS_MAX:
-        yield f"A periodic job has at most {SPECS_MAX} cron expressions"
+        yield f"A periodic job can have at most {SPECS_MAX} cron expressions"
     elif periodic.spec_type != "cron":
         yield f'Unknown periodic specification type "{periodic.spec_type}"'
     else:
@@ -107,10 +107,10 @@ def next_launch(periodic: Periodic | None, after: int) -> int:
 def _next_time(spec: str, now: int, zone: datetime.tzinfo) -> int:
     """Return the first Unix time after `now` that matches an expression; 0 if there is none."""
     clock = datetime.datetime.fromtimestamp(now, zone)
-    # If the clock is about to be set back, readings that have passed will occur again.
+    # If the clock is about to be set back, earlier local times will occur again.
     setback = datetime.timedelta(seconds=clock.replace(fold=1).timestamp() - now)
     due: list[int] = []
-    # The search treats the readings as UTC, because cronsim has other rules for daylight saving.
+    # Search local times as if they were UTC: cronsim handles daylight saving differently.
     for reading in _times(spec, clock.replace(tzinfo=datetime.UTC) - setback):
         instants = _instants(reading, zone)
         due += [one for one in instants if one > now]
@@ -120,7 +120,7 @@ def _next_time(spec: str, now: int, zone: datetime.tzinfo) -> int:
 
 
 def _instants(reading: datetime.datetime, zone: datetime.tzinfo) -> list[int]:
-    """Return the Unix times at which the zone's clock shows this reading: none, one or two."""
+    """Return the zero, one or two Unix times that correspond to a local time in `zone`."""
     first, second = (int(reading.replace(tzinfo=zone, fold=fold).timestamp()) for fold in (0, 1))
     # In a gap the two are reversed (PEP 495).
     return sorted({first, second}) if first <= second else []
@@ -144,7 +144,7 @@ def _times(spec: str, start: datetime.datetime) -> CronSim:
         raise ValueError(f"expected 5 to 7 fields, got {len(fields)}")
     # In Nomad the sixth field is the year, and only a seventh adds seconds in front.
     if len(fields) > 5 and fields.pop() != "*":
-        raise ValueError("the year of a fake job must be *")
+        raise ValueError("fake jobs only support * in the year field")
     second, minute, hour, day, month, weekday = ["0", *fields][-6:]
     day = _day_field(day, lambda term: term.replace("*", "1-31"))
     weekday = _day_field(weekday, _weekday_term)

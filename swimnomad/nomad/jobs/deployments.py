@@ -1,4 +1,4 @@
-"""The course of a deployment: from a new version of a service job until all of it is healthy.
+"""The lifecycle of a deployment, from a new service job version until it is healthy.
 
 Source: nomad v1.0.4, nomad/deploymentwatcher/deployment_watcher.go.
 """
@@ -23,7 +23,7 @@ _TIME_MAX = 2**63 - 1
 
 
 def current_deployment(draft: JobDraft) -> Deployment | None:
-    """That of the job's latest version, begun now if it is due; an older one is cancelled."""
+    """Return the latest job version's deployment, creating it if needed. Cancel older ones."""
     job, last = draft.job, draft.deployment
     if job and last and last.job_spec_modify_index == job.job_modify_index:
         return last
@@ -56,7 +56,7 @@ def current_deployment(draft: JobDraft) -> Deployment | None:
 
 
 def count_allocations(draft: JobDraft) -> None:
-    """Bring the counts of an active deployment up to date; progress moves its deadline."""
+    """Update an active deployment's counts, and extend its deadline if it made progress."""
     deployment = draft.deployment
     if deployment is None or not deployment.is_active:
         return
@@ -80,13 +80,13 @@ def count_allocations(draft: JobDraft) -> None:
 
 
 def set_health(draft: JobDraft, alloc: Allocation, *, is_healthy: bool) -> None:
-    """Decide the health of an allocation; call `count_allocations` afterwards."""
+    """Mark an allocation as healthy or unhealthy. Call `count_allocations` afterwards."""
     health = AllocHealth(healthy=is_healthy, timestamp=draft.now, modify_index=alloc.modify_index)
     draft.put(alloc, deployment_status=health)
 
 
 def conclude(draft: JobDraft) -> None:
-    """End a running deployment whose allocations are all healthy, or whose time is up."""
+    """Finish a running deployment if it is fully healthy or past its progress deadline."""
     deployment = draft.deployment
     if deployment is None or deployment.status != RUNNING:
         return
@@ -104,7 +104,7 @@ def conclude(draft: JobDraft) -> None:
 
 
 def fail(draft: JobDraft, reason: str) -> int | None:
-    """Fail the latest deployment; returns the version that the job was reverted to, if any."""
+    """Fail the latest deployment and return the version that the job reverted to, if any."""
     deployment, job, reverted = draft.deployment, draft.job, None
     assert deployment is not None
     is_current = job and job.job_modify_index == deployment.job_spec_modify_index
@@ -112,7 +112,7 @@ def fail(draft: JobDraft, reason: str) -> int | None:
         stable = draft.stable_version
         if stable is None:
             reason += " - no stable job version to auto revert to"
-        elif not is_same_spec(stable, job):  # else it would fail and be reverted without end
+        elif not is_same_spec(stable, job):  # Otherwise it would revert forever.
             reason += f" - rolling back to job version {stable.version}"
             reverted = stable.version
             draft.add_version(stable)
@@ -121,6 +121,6 @@ def fail(draft: JobDraft, reason: str) -> int | None:
 
 
 def evaluate_deployment(draft: JobDraft) -> Evaluation:
-    """Add an evaluation for what has happened to the latest deployment."""
+    """Create an evaluation for a change to the latest deployment."""
     assert draft.deployment is not None
     return draft.evaluate("deployment-watcher", deployment_id=draft.deployment.id)

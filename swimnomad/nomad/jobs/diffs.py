@@ -1,7 +1,7 @@
-"""The differences between two versions of a job, in the shape that Nomad shows them.
+"""Diffs between two versions of a job, in Nomad's format.
 
-Nomad has a rule for each kind of block. Here one rule serves all: plain values and the entries of
-`Meta` and `Env` are fields, and each nested block is an object. Unchanged ones are left out.
+Nomad has separate logic for each block type. This module uses one rule: scalars and the entries of
+`Meta` and `Env` are fields, and each nested block is an object. Unchanged items are omitted.
 
 Source: nomad v1.0.4, nomad/structs/diff.go.
 """
@@ -26,7 +26,7 @@ _LEFT_OUT: Final = frozenset(
         *("CreateIndex", "ModifyIndex", "JobModifyIndex", "Update", "TaskGroups"),
     ]
 )
-"""Of the job itself: what servers set, and what its groups show."""
+"""Top-level job fields omitted from diffs: those set by servers or shown per task group."""
 _MAPS: Final = ("Meta", "Env")
 _SINGULAR: Final = {
     "Constraints": "Constraint",
@@ -40,7 +40,7 @@ _SINGULAR: Final = {
 
 
 def job_diff(old: NomadJob | None, new: NomadJob) -> Json:
-    """What changes from one version to another; `old` is None for a new job."""
+    """Return the diff between two versions of a job. `old` is None for a new job."""
     before, after = {} if old is None else to_json(old), to_json(new)
     groups = [
         _group_diff(name, *pair)
@@ -60,7 +60,7 @@ def _group_diff(name: str, old: Json, new: Json) -> Json:
 
 
 def _with_parts(own: list[Json], key: str, parts: list[Json]) -> Json:
-    """A block is edited if only its parts are."""
+    """Attach child diffs to a block, and mark it as edited if any of them changed."""
     is_edited = all(own) and any(part["Type"] != NONE for part in parts)
     return {key: parts or None} | ({"Type": EDITED} if is_edited else {})
 
@@ -75,7 +75,7 @@ def _without(block: Json, *keys: str) -> Json:
 
 
 def _diff(old: Json, new: Json) -> Json:
-    """Type, fields and objects of one block; an empty one stands for none."""
+    """Return the diff type, fields and objects of one block. An empty block counts as absent."""
     before, after = dict(_fields(old)), dict(_fields(new))
     fields = [
         _field_diff(name, before.get(name, ""), after.get(name, ""))
@@ -102,14 +102,14 @@ def _object_diffs(key: str, old: object, new: object) -> Iterator[Json]:
         return
     before, after = _items(old), _items(new)
     if not all(isinstance(one, dict) for one in (*before, *after)):
-        # A list of plain values, such as datacenters: one field for each that comes or goes.
+        # A list of scalars, such as datacenters: emit one field per added or removed value.
         texts_before, texts_after = set(map(_text, before)), set(map(_text, after))
         fields = [_field_diff(key, "", one) for one in sorted(texts_after - texts_before)]
         fields += [_field_diff(key, one, "") for one in sorted(texts_before - texts_after)]
         kind = _type_of(before, after)
         yield {"Name": key, "Type": kind, "Fields": fields or None, "Objects": None}
         return
-    # Blocks in a list have no names: those that went are paired with those that came, in order.
+    # Blocks in a list have no names, so pair removed blocks with added ones in order.
     gone, come = _only_in(before, after), _only_in(after, before)
     for pair in zip_longest(gone, come, fillvalue=Json()):
         if (found := _diff(*pair))["Type"] != NONE:

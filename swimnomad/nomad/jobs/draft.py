@@ -1,4 +1,4 @@
-"""One change of one job and its records, as the leader prepares and writes it."""
+"""Drafts, in which the leader prepares a change to one job's records before committing it."""
 
 from __future__ import annotations
 
@@ -30,15 +30,15 @@ T = TypeVar("T")
 
 VERSIONS_KEPT: Final = 6
 FINISHED_KEPT: Final = 200
-"""Finished evaluations, allocations and deployments of a job, each."""
+"""Number of finished evaluations, allocations and deployments (each) to keep per job."""
 
 
 class JobDraft:
-    """The records of a job with changes that are not written yet.
+    """A job's records with uncommitted changes.
 
     Attributes:
-        state: The rest of the state, only to be read.
-        now: Nanoseconds since the epoch.
+        state: The state store, for reading only.
+        now: The Unix time in nanoseconds.
     """
 
     def __init__(self, replicated: Replicated, job_id: str, now: int) -> None:
@@ -57,16 +57,16 @@ class JobDraft:
 
     @property
     def job(self) -> NomadJob | None:
-        """The latest version; None if the job was purged or never registered."""
+        """The job's latest version, or None if it was purged or never registered."""
         return next(reversed(self.all(NomadJob)), None)
 
     def version(self, number: int) -> NomadJob | None:
-        """A version of the job, if it is still kept."""
+        """Return a version of the job, or None if it is no longer stored."""
         return next((one for one in self.all(NomadJob) if one.version == number), None)
 
     @property
     def stable_version(self) -> NomadJob | None:
-        """The latest stable version; it is kept however old it is."""
+        """The latest stable version, which is kept regardless of its age."""
         return next((one for one in reversed(self.all(NomadJob)) if one.stable), None)
 
     @property
@@ -75,7 +75,7 @@ class JobDraft:
         return next(reversed(self.all(Deployment)), None)
 
     def put(self, record: W, **changes: Any) -> W:  # noqa: ANN401 - fields of any type
-        """Write a record, with some fields changed."""
+        """Store a record in the draft with `changes` applied, and return it."""
         changes |= {"create_index": record.create_index or THIS_ENTRY, "modify_index": THIS_ENTRY}
         if isinstance(record, Evaluation | Allocation):
             changes |= {"create_time": record.create_time or self.now, "modify_time": self.now}
@@ -113,7 +113,7 @@ class JobDraft:
         return self.put(evaluation, **fields)
 
     def evaluate_job(self, reason: str, priority: int = 0) -> str:
-        """Add an evaluation and return its ID, unless the job is periodic: that has none.
+        """Create an evaluation and return its ID, or an empty string for a periodic job.
 
         A `priority` other than 0 overrides that of the job.
 
@@ -132,7 +132,7 @@ class JobDraft:
             self.remove(version)
 
     def collect_garbage(self) -> None:
-        """Delete what has finished, and the job if it will not run again."""
+        """Delete finished records, and the job itself if it will not run again."""
         job = self.job
         if job and job.status == DEAD and (job.stop or job.type == "batch"):
             self.purge()
@@ -152,7 +152,7 @@ class JobDraft:
                 self.remove(record)
 
     def command(self, event_type: str) -> ChangeWork | None:
-        """The changes as a command; None if there are none."""
+        """Return the draft's changes as a command, or None if nothing changed."""
         before, records = self._before, self._records
         if records == before:
             return None
@@ -177,30 +177,30 @@ class JobDraft:
 
 
 class JobWriter:
-    """Changes jobs at the leader."""
+    """Commits changes to jobs on the leader."""
 
     def __init__(self, replicated: Replicated, services: Services) -> None:
         self._replicated = replicated
         self._services = services
 
     def draft(self, job_id: str) -> JobDraft:
-        """The records of a job as they are now."""
+        """Return a new draft of a job's current records."""
         return JobDraft(self._replicated, job_id, self.now())
 
     def now(self) -> int:
-        """Nanoseconds since the epoch."""
+        """Return the Unix time in nanoseconds."""
         return int(self._services.wall_time() * NANOSECONDS)
 
     async def change(
         self, job_id: str, event_type: str, edit: Callable[[JobDraft], T]
     ) -> tuple[T, int]:
-        """Write what `edit` does to a draft; again if another change of the job came first.
+        """Apply `edit` to a draft and commit it, retrying if the job changed concurrently.
 
         Returns:
-            What `edit` returned, and the index of the write: 0 if it changed nothing.
+            The result of `edit`, and the index of the write (0 if nothing changed).
 
         Raises:
-            OperationError: From `edit`, or the change could not be written.
+            OperationError: `edit` raised it, or the change could not be committed.
         """
 
         def prepare() -> tuple[T, ChangeWork | None]:

@@ -1,4 +1,4 @@
-"""Evaluations: when changes of nodes call for one, and how one is carried out."""
+"""Creation of evaluations after node changes, and processing of pending evaluations."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ from swimnomad.nomad.jobs.placement import place, ready_nodes, reason_to_move, u
 
 
 def notice_nodes(draft: JobDraft) -> None:
-    """Add an evaluation if nodes have come, gone, or are drained."""
+    """Create an evaluation if nodes have joined, gone down or started draining."""
     job, state = draft.job, draft.state
     active = [one for one in draft.all(Evaluation) if one.is_active]
     if job is None or job.stop or any(one.status == PENDING for one in active):
@@ -30,13 +30,13 @@ def notice_nodes(draft: JobDraft) -> None:
 
 
 def process_oldest(draft: JobDraft) -> None:
-    """Carry out the oldest pending evaluation, if there is one."""
+    """Process the oldest pending evaluation, if there is one."""
     if pending := [one for one in draft.all(Evaluation) if one.status == PENDING]:
         carry_out(draft, pending[0])
 
 
 def carry_out(draft: JobDraft, evaluation: Evaluation) -> Evaluation:
-    """Complete an evaluation; what finds no node waits in a blocked one."""
+    """Process an evaluation, creating a blocked one for allocations that cannot be placed."""
     evaluations = draft.all(Evaluation)
     deployment = deployments.current_deployment(draft)
     queued = place(draft, evaluation, deployment)

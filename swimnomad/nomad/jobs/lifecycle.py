@@ -1,4 +1,4 @@
-"""What client nodes would report of their allocations: started, healthy, ended."""
+"""Simulation of the allocation updates that clients would send: started, healthy, finished."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ BATCH_RUN_TIME: Final = 1 * NANOSECONDS
 
 
 def advance_allocations(draft: JobDraft) -> None:
-    """Take each allocation one step further, if that is due."""
+    """Advance each allocation to its next state when it is due."""
     job, deployment = draft.job, draft.deployment
     groups = {} if job is None else {group.name: group for group in job.task_groups}
     has_progress = False

@@ -1,7 +1,7 @@
-"""Launches the children of periodic jobs. The parent itself never gets an evaluation.
+"""Launching of the child jobs of a periodic job. The parent itself is never evaluated.
 
-A launch is two writes: the child, then the time in the parent. The child's ID follows from the time
-at which it was due, so a new leader that repeats the first write makes no second child.
+A launch takes two writes: the child, then the launch time in the parent. The child's ID is derived
+from its scheduled time, so a new leader that repeats the first write does not create a duplicate.
 
 Source: nomad v1.0.4, nomad/periodic.go.
 """
@@ -23,11 +23,11 @@ from swimnomad.nomad.jobs.specs import child_id
 from swimnomad.nomad.state.work import WorkView
 
 CHILDREN_KEPT: Final = 20
-"""Finished children of a job: frequent launches would soon reach the limit of jobs."""
+"""Number of finished child jobs to keep, so that frequent launches do not hit the job limit."""
 
 
 def children_of(work: WorkView, parent_id: str) -> list[NomadJob]:
-    """The jobs that a periodic one has launched, the oldest first."""
+    """Return the child jobs of a periodic job, oldest first."""
     prefix = child_id(parent_id, "")
     found = (work.job(one) for one in work.job_ids() if one.startswith(prefix))
     return [job for job in found if job and job.parent_id == parent_id]
@@ -42,10 +42,10 @@ def due_time(job: NomadJob | None, now: int) -> int:
 
 
 async def launch_if_due(writer: JobWriter, work: WorkView, job_id: str) -> None:
-    """Launch a job if it is periodic and its time has come; missed launches count as one.
+    """Launch a periodic job if it is due. Several missed launches result in a single one.
 
     Raises:
-        OperationError: The launch could not be written.
+        OperationError: The launch could not be committed.
     """
     job = work.job(job_id)
     periodic = None if job is None else periodic_of(job)
@@ -62,7 +62,7 @@ async def launch_if_due(writer: JobWriter, work: WorkView, job_id: str) -> None:
         if not (periodic.prohibit_overlap and is_running):
             await launch(writer, work, job, due, is_forced=False)
     except OperationError:
-        await writer.change(job.id, "", note)  # A child that is refused is not tried again.
+        await writer.change(job.id, "", note)  # Do not retry a rejected child.
         raise
     await writer.change(job.id, "", note)
 
@@ -70,10 +70,10 @@ async def launch_if_due(writer: JobWriter, work: WorkView, job_id: str) -> None:
 async def launch(
     writer: JobWriter, work: WorkView, parent: NomadJob, time: int, *, is_forced: bool
 ) -> tuple[str, int]:
-    """Register the child for a time in nanoseconds; returns its evaluation and the write's index.
+    """Register the child job for `time` (ns); return its evaluation ID and the write index.
 
     Raises:
-        OperationError: The child is refused, or could not be written.
+        OperationError: The child job was rejected or could not be committed.
     """
     finished = [one for one in children_of(work, parent.id) if one.status == DEAD]
     for old in finished[:-CHILDREN_KEPT]:

@@ -1,11 +1,11 @@
-"""Compares a job with its allocations, and stops, updates and places some.
+"""Reconciliation of a job with its allocations: stopping, updating and placing them.
 
-Each task group has slots: `count` numbered ones, or for a system job one on each node. A slot
-without an allocation gets one, on the ready node of the job's datacenters that has the fewest of
-this job. Resources and constraints are not looked at, since nothing runs.
+Each task group has `count` numbered slots, or one slot per node for a system job. An empty slot
+gets an allocation on the ready node in the job's datacenters with the fewest allocations of this
+job. Resources and constraints are ignored, since nothing actually runs.
 
-A new version that leaves a group's tasks as they are updates its allocations in place. Otherwise
-they are replaced, in a deployment at most `max_parallel` at a time.
+If a new version does not change a group's tasks, its allocations are updated in place. Otherwise
+they are replaced, at most `max_parallel` at a time during a deployment.
 
 Source: nomad v1.0.4, scheduler/reconcile.go, computeGroup.
 """
@@ -43,7 +43,7 @@ NODE_DOWN: Final = "alloc is lost since its node is down"
 
 
 def ready_nodes(state: StateStore, job: NomadJob) -> list[Node]:
-    """The nodes that may get new allocations of a job."""
+    """Return the nodes that can accept new allocations of a job."""
     is_allowed = cache(partial(allows_datacenter, job))
     return [
         node
@@ -53,7 +53,7 @@ def ready_nodes(state: StateStore, job: NomadJob) -> list[Node]:
 
 
 def reason_to_move(state: StateStore, alloc: Allocation) -> str:
-    """Why an allocation cannot stay on its node; empty if it can."""
+    """Return why an allocation must leave its node, or an empty string if it can stay."""
     if not alloc.is_active:
         return ""
     node = state.node(alloc.node_id)
@@ -63,7 +63,7 @@ def reason_to_move(state: StateStore, alloc: Allocation) -> str:
 
 
 def is_drained(alloc: Allocation, node: Node) -> bool:
-    """Whether a drain of its node concerns an allocation."""
+    """Return whether a drain of its node applies to this allocation."""
     return node.drain and not (
         alloc.job_type == "system" and DrainStrategy.of(node).ignore_system_jobs
     )
@@ -81,12 +81,12 @@ def uncovered_nodes(
 
 
 def place(draft: JobDraft, evaluation: Evaluation, deployment: Deployment | None) -> dict[str, int]:
-    """Carry out an evaluation; returns for each group how many allocations found no node."""
+    """Reconcile a job's allocations; return the number left unplaced in each task group."""
     job = draft.job
     groups = () if job is None or job.stop else job.task_groups
     names = {group.name for group in groups if group.count}
     for alloc in draft.all(Allocation):
-        # Older than the job: of an earlier job with the same identifier.
+        # An allocation older than the job belongs to an earlier job with the same ID.
         is_needed = job and alloc.task_group in names and alloc.create_index > job.create_index
         if alloc.is_wanted and not is_needed:
             _stop(draft, alloc, NOT_NEEDED)
@@ -113,9 +113,9 @@ class _Survey:
     """The nodes and allocations of an evaluation, collected once for all task groups.
 
     Attributes:
-        ready: The nodes that may get new allocations.
-        wanted: The allocations of each group before its plan is carried out.
-        load: The current number of wanted allocations on each node.
+        ready: The nodes that can accept new allocations.
+        wanted: Each group's allocations before its plan is applied.
+        load: The current number of desired allocations on each node.
     """
 
     def __init__(self, draft: JobDraft, job: NomadJob) -> None:
@@ -133,7 +133,7 @@ class _Survey:
         return heapq.nsmallest(2 * TASKS_MAX + 1, self.ready, key=attrgetter("name"))
 
     def least_loaded(self) -> Iterator[Node]:
-        """Yield the node for each further allocation: the one with the fewest, then by name."""
+        """Yield a node for each new allocation, ordered by allocation count and then by name."""
         heap = [(self.load.get(node.id, 0), rank) for rank, node in enumerate(self._first_by_name)]
         heapq.heapify(heap)
         while heap:
@@ -143,7 +143,7 @@ class _Survey:
 
 
 class _GroupPlan:
-    """What one evaluation does to one task group."""
+    """The changes that one evaluation makes to one task group."""
 
     def __init__(
         self,
@@ -170,7 +170,7 @@ class _GroupPlan:
         self._names = [f"{job.id}.{group.name}[{number}]" for number in range(group.count)]
 
     def carry_out(self) -> int:
-        """Returns how many allocations found no node."""
+        """Apply the plan and return the number of allocations that could not be placed."""
         draft = self._draft
         stopped = self._stop_and_update()
         if self._job.type == "system":
@@ -188,7 +188,7 @@ class _GroupPlan:
         return 0
 
     def _stop_and_update(self) -> list[Allocation]:
-        """Returns the allocations that were stopped to be replaced."""
+        """Stop or update existing allocations; return those that need a replacement."""
         draft, stopped, room = self._draft, [], self._room_for_updates()
         for alloc in list(self._wanted.values()):
             if alloc.name not in self._names:
@@ -247,7 +247,7 @@ class _GroupPlan:
             self._draft.put(previous, next_allocation=alloc.id)
 
     def _put(self, alloc: Allocation) -> None:
-        """Write an allocation as one of the present version."""
+        """Store an allocation as belonging to the current job version."""
         deployment = self._deployment
         self._draft.put(
             alloc,
@@ -260,5 +260,5 @@ class _GroupPlan:
 
 
 def _what_runs(job: NomadJob, group: TaskGroup) -> tuple[object, ...]:
-    """What cannot change without new allocations."""
+    """Return the parts of a task group that cannot be updated in place."""
     return job.meta, group.name, group.meta, group.tasks, group.networks, group.ephemeral_disk

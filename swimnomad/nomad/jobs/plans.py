@@ -1,4 +1,4 @@
-"""What registering a job would do: the scheduler's first step, on a draft that is never written.
+"""Job plans: a dry run of the scheduler's first step on a draft that is never committed.
 
 Source: nomad v1.0.4, nomad/job_endpoint.go, Plan; scheduler/annotate.go.
 """
@@ -34,7 +34,7 @@ _UPDATES: Final = {
     "Canary": "canary",
     "Preemptions": "preemptions",
 }
-"""What can happen to an allocation, with its name in a diff."""
+"""The types of allocation update, mapped to their names in a diff."""
 _REPLACED: Final = {UPDATING: "DestructiveUpdate", MIGRATING: "Migrate"}
 _OF_TASKS: Final = {
     ADDED: "forces create",
@@ -89,7 +89,7 @@ def _dry_run(
 def _count_updates(
     job: NomadJob, before: list[Allocation], draft: JobDraft, evaluation: Evaluation
 ) -> dict[str, Counter[str]]:
-    """By task group, what has happened to its allocations."""
+    """Count the allocation updates of each type, by task group."""
     queued = evaluation.queued_allocations or {}
     counts = {group.name: Counter(Place=queued.get(group.name, 0)) for group in job.task_groups}
     after = {one.id: one for one in draft.all(Allocation)}
@@ -99,7 +99,7 @@ def _count_updates(
             found["Ignore" if new.job_version == old.job_version else "InPlaceUpdate"] += 1
         elif kind := _REPLACED.get(new.desired_description):
             found[kind] += 1
-            # Its successor, placed or waiting for a node, is part of the same update.
+            # Do not count its replacement, placed or queued, as a separate placement.
             found["Place"] -= bool(new.next_allocation) or job.type != "system"
         else:
             found["Stop"] += 1
@@ -110,7 +110,7 @@ def _count_updates(
 
 
 def _annotated(diff: Json, counts: Mapping[str, Counter[str]]) -> Json:
-    """Add to a diff what each change leads to."""
+    """Annotate a diff with the effect of each change on the allocations."""
     for group in diff["TaskGroups"] or ():
         found = counts.get(group["Name"], Counter())
         group["Updates"] = {_UPDATES[kind]: count for kind, count in found.items() if count} or None

@@ -1,6 +1,6 @@
-"""What a server answers about jobs, evaluations, allocations and deployments.
+"""Handlers for reading jobs, evaluations, allocations and deployments.
 
-All are in the default namespace. Every read may block until its table changes.
+All records are in the default namespace. Every read supports blocking queries.
 """
 
 from __future__ import annotations
@@ -87,7 +87,7 @@ Stub = TypeVar("Stub", bound=ApiRecord)
 
 
 class JobReads:
-    """The reads of one server."""
+    """A server's handlers for job-related reads."""
 
     def __init__(
         self, services: Services, forwarding: Forwarding, replicated: Replicated, access: Access
@@ -98,7 +98,7 @@ class JobReads:
         self._access = access
 
     async def jobs(self, request: JobList) -> JobsFound:
-        """Jobs by prefix."""
+        """List jobs by ID prefix."""
 
         def look(work: WorkView) -> Incremental[tuple[JobStub, ...]]:
             found = (work.job(one) for one in work.job_ids() if one.startswith(request.prefix))
@@ -107,21 +107,21 @@ class JobReads:
         return await self._read(request, None, look)
 
     async def job(self, request: JobGetJob) -> JobFound:
-        """One job."""
+        """Return the latest version of a job."""
         return await self._read(request, NomadJob, lambda work: work.job(request.job_id))
 
     async def summary(self, request: JobSummary) -> SummaryFound:
-        """The summary of a job."""
+        """Return a job's allocation counts by task group."""
         return await self._read(
             request, None, lambda work: _summary(work, work.job(request.job_id))
         )
 
     async def scale(self, request: JobScaleStatus) -> ScaleFound:
-        """The scale of a job."""
+        """Return a job's scaling status."""
         return await self._read(request, None, partial(scale_status, request.job_id))
 
     async def policies(self, request: ScalingListPolicies) -> ScalingPoliciesFound:
-        """Scaling policies by prefix, job and type."""
+        """List scaling policies by ID prefix, job and type."""
 
         def stub(one: ScalingPolicy) -> ScalingPolicyStub | None:
             matches = (
@@ -137,7 +137,7 @@ class JobReads:
         return _from_index_1(await self._read(request, NomadJob, look))
 
     async def policy(self, request: ScalingGetPolicy) -> ScalingPolicyFound:
-        """One scaling policy."""
+        """Return a scaling policy by ID."""
 
         def look(work: WorkView) -> Incremental[ScalingPolicy | None]:
             policies = yield from all_policies(work)
@@ -146,7 +146,7 @@ class JobReads:
         return _from_index_1(await self._read(request, NomadJob, look))
 
     async def versions(self, request: JobGetJobVersions) -> VersionsFound:
-        """The versions of a job, and their differences if asked for."""
+        """List a job's versions, with diffs if requested."""
         found = await self._read(
             request, NomadJob, lambda work: work.find(NomadJob, request.job_id)[::-1]
         )
@@ -170,7 +170,7 @@ class JobReads:
         return await self._read(request, Evaluation, look)
 
     async def evaluation(self, request: EvalGetEval) -> EvalFound:
-        """One evaluation."""
+        """Return an evaluation by ID."""
 
         def look(work: WorkView) -> Evaluation | None:
             found = self._look_up(work, Evaluation, request.eval_id)
@@ -179,13 +179,13 @@ class JobReads:
         return await self._read(request, Evaluation, look)
 
     async def job_evaluations(self, request: JobEvaluations) -> EvalsFound:
-        """The evaluations of a job."""
+        """List a job's evaluations."""
         return await self._read(
             request, Evaluation, lambda work: work.find(Evaluation, request.job_id)
         )
 
     async def allocations(self, request: AllocList) -> AllocsFound:
-        """Allocations by prefix."""
+        """List allocations by ID prefix."""
 
         def look(work: WorkView) -> Incremental[tuple[AllocStub, ...]]:
             allocs = yield from _by_prefix(work, Allocation, request.prefix)
@@ -194,7 +194,7 @@ class JobReads:
         return await self._read(request, Allocation, look)
 
     async def allocation(self, request: AllocGetAlloc) -> AllocFound:
-        """One allocation."""
+        """Return an allocation by ID."""
 
         def look(work: WorkView) -> Allocation | None:
             found = self._look_up(work, Allocation, request.alloc_id)
@@ -203,17 +203,17 @@ class JobReads:
         return await self._read(request, Allocation, look)
 
     async def job_allocations(self, request: JobAllocations) -> AllocsFound:
-        """The allocations of a job."""
+        """List a job's allocations."""
         return await self._read(
             request, Allocation, lambda work: _stubs(work.find(Allocation, request.job_id))
         )
 
     async def evaluation_allocations(self, request: EvalAllocations) -> AllocsFound:
-        """The allocations of an evaluation."""
+        """List the allocations created or updated by an evaluation."""
         return await self._allocations(request, lambda one: one.eval_id == request.eval_id)
 
     async def deployment_allocations(self, request: DeploymentAllocations) -> AllocsFound:
-        """The allocations of a deployment."""
+        """List a deployment's allocations."""
         return await self._allocations(
             request, lambda one: one.deployment_id == request.deployment_id
         )
@@ -227,7 +227,7 @@ class JobReads:
         return await self._read(request, Allocation, look)
 
     async def node_allocations(self, request: NodeGetAllocs) -> NodeAllocsFound:
-        """The allocations of a node; none for a caller who may not read jobs."""
+        """List a node's allocations. The list is empty if the caller may not read jobs."""
 
         def look(work: WorkView) -> Incremental[tuple[Allocation, ...]]:
             key = key_of(request.node_id)
@@ -242,25 +242,25 @@ class JobReads:
         return await self._forwarding.at_leader(request, answer)
 
     async def deployments(self, request: DeploymentList) -> DeploymentsFound:
-        """Deployments by prefix."""
+        """List deployments by ID prefix."""
         return await self._read(
             request, Deployment, lambda work: _by_prefix(work, Deployment, request.prefix)
         )
 
     async def deployment(self, request: DeploymentGetDeployment) -> DeploymentFound:
-        """One deployment."""
+        """Return a deployment by ID."""
         return await self._read(
             request, Deployment, lambda work: self._look_up(work, Deployment, request.deployment_id)
         )
 
     async def job_deployments(self, request: JobDeployments) -> DeploymentsFound:
-        """The deployments of a job."""
+        """List a job's deployments."""
         return await self._read(
             request, Deployment, lambda work: work.find(Deployment, request.job_id)
         )
 
     async def latest_deployment(self, request: JobLatestDeployment) -> DeploymentFound:
-        """The latest deployment of a job."""
+        """Return a job's most recent deployment."""
 
         def look(work: WorkView) -> Deployment | None:
             found = work.find(Deployment, request.job_id)
@@ -269,14 +269,14 @@ class JobReads:
         return await self._read(request, Deployment, look)
 
     def _look_up(self, work: WorkView, kind: type[W], uuid: str) -> W | None:
-        """Look up a record in the current tables, which have an index by ID, if `work` shows it."""
+        """Look up a record by ID in the current tables; return it if it is also in `work`."""
         found = look_up(self._replicated.state.work, kind, uuid)
         return found if found and found.id in work.of_job(found.job_id) else None
 
     async def _read(
         self, request: Read[Found], kind: type[Work] | None, look: Callable[[WorkView], object]
     ) -> Found:
-        """Answer with what `look` finds in a snapshot; it may be incremental.
+        """Run the query `look`, which may be incremental, against a snapshot of the tables.
 
         `kind` selects the table that a blocking query watches; None selects all.
         """
@@ -309,10 +309,10 @@ class JobReads:
 
 
 def look_up(work: WorkTables, kind: type[W], uuid: str) -> W | None:
-    """An evaluation, an allocation or a deployment.
+    """Look up an evaluation, allocation or deployment by ID.
 
     Raises:
-        RequestFailed: The identifier is no UUID.
+        RequestFailed: The ID is not a valid UUID.
     """
     if flaw := uuid_flaw(uuid):
         what = TABLE_OF[kind].removesuffix("s")
@@ -321,7 +321,7 @@ def look_up(work: WorkTables, kind: type[W], uuid: str) -> W | None:
 
 
 def _from_index_1(found: Found) -> Found:
-    """A client that got index 0 could not block on it."""
+    """Raise a reply's index to at least 1, because clients cannot block on index 0."""
     return msgspec.structs.replace(found, index=found.index or 1)
 
 
@@ -361,7 +361,7 @@ def _with_related(work: WorkView, evaluation: Evaluation) -> Evaluation:
 
 
 def _with_job(work: WorkView, alloc: Allocation) -> Allocation:
-    """With the version of its job; clients expect one even if that is no longer kept."""
+    """Attach an allocation's job version, or a placeholder if that version was deleted."""
     versions = work.find(NomadJob, alloc.job_id)
     job = next((one for one in versions if one.version == alloc.job_version), None) or NomadJob(
         id=alloc.job_id, name=alloc.job_id, type=alloc.job_type, version=alloc.job_version

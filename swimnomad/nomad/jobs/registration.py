@@ -1,4 +1,4 @@
-"""Registers a job in a draft. The errors are Nomad's.
+"""Registration of a job in a draft. Error messages match Nomad's.
 
 Source: nomad v1.0.4, nomad/job_endpoint.go, Register, validateJobUpdate.
 """
@@ -21,10 +21,10 @@ from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_flaws
 
 
 def register(request: JobRegister, draft: JobDraft, reason: str = "job-register") -> str:
-    """Add the job as a new version, unless it is unchanged; returns its evaluation, if any.
+    """Add the job as a new version if it changed; return the evaluation ID, if any.
 
     Raises:
-        RequestFailed: The job is refused.
+        RequestFailed: The job is invalid or conflicts with the existing one.
     """
     job, known = request.job, draft.job
     if job is None:
@@ -35,7 +35,7 @@ def register(request: JobRegister, draft: JobDraft, reason: str = "job-register"
         check_index(request.job_modify_index, known)
     if known is None and len(draft.state.work.job_ids()) >= JOBS_MAX:
         raise RequestFailed(
-            f"no more than {JOBS_MAX} jobs are allowed; `system gc` forgets old ones"
+            f"no more than {JOBS_MAX} jobs are allowed; run `system gc` to remove old ones"
         )
     if known and known.type != job.type:
         raise RequestFailed(f'cannot update job from type "{known.type}" to "{job.type}"')
@@ -50,7 +50,7 @@ def register(request: JobRegister, draft: JobDraft, reason: str = "job-register"
         job,
         namespace=DEFAULT_NAMESPACE,
         datacenters=job.datacenters or ("*",),
-        # One spelling for each default, so that a job which is read and sent back is unchanged.
+        # Normalize defaults, so that reading a job and resubmitting it is not a change.
         node_pool="" if job.node_pool == DEFAULT_POOL else job.node_pool,
         consul_namespace=job.consul_namespace or None,
         consul_token="",
@@ -78,7 +78,7 @@ def _kind(job: NomadJob) -> str:
 
 
 def check_index(wanted: int, known: NomadJob | None) -> None:
-    """Reject a write unless the job's modify index is `wanted`; 0 requires that there is no job."""
+    """Raise unless the job's modify index is `wanted`. 0 means the job must not exist."""
     if wanted == (known.job_modify_index if known else 0):
         return
     if known is None:

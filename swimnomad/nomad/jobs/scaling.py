@@ -1,4 +1,4 @@
-"""Changes the count of a task group, and keeps the events that autoscalers read.
+"""Scaling of task groups, and the scaling events that autoscalers read.
 
 Source: nomad v1.0.4, nomad/job_endpoint.go, Scale, ScaleStatus.
 """
@@ -20,15 +20,15 @@ from swimnomad.nomad.jobs.specs import job_flaws
 from swimnomad.nomad.state.work import WorkView
 
 EVENTS_KEPT: Final = 20
-"""Of a job. They are stored with its latest version."""
+"""Number of scaling events to keep per job. They are stored with its latest version."""
 EVENT_BYTES_MAX: Final = 2_048
 
 
 def scale(request: JobScale, draft: JobDraft) -> str:
-    """Note the event and set the count, if there is one; returns the evaluation, if any.
+    """Record a scaling event and apply its count, if any; return the evaluation ID or "".
 
     Raises:
-        RequestFailed: The request is refused.
+        RequestFailed: The request is invalid or violates the scaling policy.
     """
     job, name, count = draft.job, (request.target or {}).get("Group"), request.count
     if not name:
@@ -79,7 +79,7 @@ def _set_count(draft: JobDraft, job: NomadJob, group: TaskGroup, count: int) -> 
 
 
 def scale_status(job_id: str, work: WorkView) -> ScaleStatus | None:
-    """Wanted and actual counts of a job's groups; None if there is no such job."""
+    """Return the desired and actual counts of a job's groups, or None for an unknown job."""
     job = work.job(job_id)
     if job is None:
         return None

@@ -33,7 +33,7 @@ class _Block(Value, frozen=True, rename="pascal"):
 
 
 def policy_of(job: NomadJob, group: TaskGroup) -> ScalingPolicy | None:
-    """The policy of a group, with Nomad's defaults; it has the same ID in every version.
+    """Return a group's scaling policy with Nomad's defaults. Its ID is stable across versions.
 
     Raises:
         msgspec.ValidationError: A field of the block has the wrong type.
@@ -54,7 +54,7 @@ def policy_of(job: NomadJob, group: TaskGroup) -> ScalingPolicy | None:
 
 
 def with_whole_policies(job: NomadJob) -> NomadJob:
-    """The job with all that `policy_of` adds in its `Scaling` blocks.
+    """Return the job with defaults and IDs filled into its `Scaling` blocks.
 
     Raises:
         msgspec.ValidationError: A field of a block has the wrong type.
@@ -67,7 +67,7 @@ def with_whole_policies(job: NomadJob) -> NomadJob:
 
 
 def policy_flaws(job: NomadJob, group: TaskGroup) -> Iterator[str]:
-    """What is wrong with the policy of a group, if it has one."""
+    """Yield the validation errors in a task group's scaling policy."""
     policy = policy_of(job, group)
     if policy is None:
         return

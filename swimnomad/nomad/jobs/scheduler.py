@@ -1,8 +1,8 @@
-"""The leader's loop that takes fake jobs and drains forward.
+"""The leader's scheduling loop for fake jobs and node drains.
 
-It keeps nothing: each round reads the state and writes the next step of each job, so a new leader
-goes on where the last one stopped. The steps are log entries of their own, as in Nomad, so watchers
-see an evaluation before its allocations, and those pending before they run.
+The loop is stateless: each round reads the state and commits the next step of each job, so a new
+leader continues where the previous one stopped. As in Nomad, each step is a separate log entry, so
+watchers see an evaluation before its allocations, and see allocations as pending before they run.
 """
 
 from __future__ import annotations
@@ -34,7 +34,7 @@ _WATCHED: Final = (Table.NODES, *WORK_TABLES)
 
 
 class JobScheduler:
-    """Runs at every server, and acts while that leads."""
+    """The scheduler for fake jobs. It runs on every server but only acts on the leader."""
 
     def __init__(self, replicated: Replicated, services: Services) -> None:
         self._replicated = replicated
@@ -42,10 +42,10 @@ class JobScheduler:
         self._services = services
         self._writer = JobWriter(replicated, services)
         self._settled: Mapping[str, object] = {}
-        """Jobs with nothing to do, each with the state for which that was found."""
+        """Idle jobs, mapped to the state revision at which they were found to be idle."""
 
     async def run(self) -> None:
-        """Work until cancelled."""
+        """Run the scheduling loop until cancelled."""
         state = self._state
         while True:
             index, wait = state.index_of(*_WATCHED), LEADER_CHECK_INTERVAL
@@ -57,7 +57,7 @@ class JobScheduler:
             await self._replicated.watch.changed(_WATCHED, index, wait)
 
     async def run_round(self) -> bool:
-        """Do what is due; returns whether nothing is left until the state changes."""
+        """Run one scheduling round; return whether all jobs are idle until the state changes."""
         work, settled = self._state.work, {}
         due = collect(work.job_ids(), self._if_due)
         for job_id in await self._services.run_sliced(due):
@@ -77,7 +77,7 @@ class JobScheduler:
         return job_id if due_time(self._state.work.job(job_id), self._writer.now()) else None
 
     async def _advance(self, job_id: str) -> bool:
-        """Take one job forward; returns whether it had nothing to do and waits for no time."""
+        """Advance one job; return whether it is idle and not waiting for a deadline."""
         has_changed = False
         try:
             for event_type, step in _STEPS:
@@ -116,13 +116,13 @@ class JobScheduler:
             await self._back_off(f"the drain of node {node.id}", error)
 
     async def _back_off(self, what: str, error: OperationError) -> None:
-        if self._replicated.consensus.leads:  # else the next leader goes on
+        if self._replicated.consensus.leads:  # Otherwise the next leader retries.
             self._replicated.warn(f"failed to update {what}: {error}")
             await self._services.sleep(LEADER_CHECK_INTERVAL)
 
 
 def _waits(record: Work) -> bool:
-    """Whether time alone can change a record."""
+    """Return whether a record can change just because time passes."""
     if isinstance(record, Allocation):
         return record.is_active and record.job_type == "batch"
     return isinstance(record, Deployment) and record.is_active
@@ -134,4 +134,4 @@ _STEPS: Final = (
     ("EvaluationUpdated", notice_nodes),
     ("PlanResult", process_oldest),
 )
-"""With the types of their events. What one of them causes follows in the next round."""
+"""The scheduler's steps and their event types. Follow-up work happens in the next round."""

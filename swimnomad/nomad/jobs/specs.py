@@ -1,4 +1,4 @@
-"""What a job must be like to be faked, and what is read from its tasks.
+"""Validation of job specifications, and accessors for their tasks and resources.
 
 Source: nomad v1.0.4, nomad/structs/structs.go, Job.Validate, Job.SpecChanged.
 """
@@ -18,11 +18,11 @@ from swimnomad.nomad.jobs.scaling_policies import policy_flaws
 
 JOBS_MAX: Final = 1_000
 TASKS_MAX: Final = 200
-"""Tasks in all allocations of a job: replacing them all must fit into one log entry."""
+"""Maximum tasks across a job's allocations. Replacing them all must fit in one log entry."""
 JOB_BYTES_MAX: Final = 65_536
 NAME_BYTES_MAX: Final = 64
 LIMIT_PREFIX: Final = "Fake jobs cannot have"
-"""Start of the validation errors that Nomad would not report."""
+"""Prefix of the validation errors that are specific to swimnomad."""
 
 
 class _Resources(Value, frozen=True, rename={"cpu": "CPU", "memory_mb": "MemoryMB"}):
@@ -31,7 +31,7 @@ class _Resources(Value, frozen=True, rename={"cpu": "CPU", "memory_mb": "MemoryM
 
 
 class TaskSpec(Value, frozen=True, rename="pascal"):
-    """The fields of a task that matter here."""
+    """The task fields that swimnomad uses."""
 
     name: str = ""
     driver: str = ""
@@ -43,12 +43,12 @@ class _Disk(Value, frozen=True, rename={"size_mb": "SizeMB"}):
 
 
 def tasks_of(group: TaskGroup) -> list[TaskSpec]:
-    """The tasks of a group without flaws."""
+    """Return the tasks of a task group that has passed validation."""
     return msgspec.convert(group.tasks, list[TaskSpec])
 
 
 def resources_of(group: TaskGroup) -> dict[str, Any]:
-    """The fields of an allocation that show what its group asks for."""
+    """Return the resource fields for an allocation of this task group."""
     asked = {task.name: task.resources for task in tasks_of(group)}
     disk = {"DiskMB": msgspec.convert(group.ephemeral_disk or {}, _Disk).size_mb}
     total = _Resources(
@@ -67,7 +67,7 @@ def resources_of(group: TaskGroup) -> dict[str, Any]:
 
 
 def child_id(parent_id: str, seconds: str) -> str:
-    """The ID of the job that a periodic one launches at so many seconds since the epoch."""
+    """Return the ID of the child job that a periodic job launches at this Unix time."""
     return f"{parent_id}/periodic-{seconds}"
 
 
@@ -92,14 +92,14 @@ def _matches(pattern: str, text: str) -> bool:
 
 
 def is_same_spec(one: NomadJob, other: NomadJob) -> bool:
-    """Whether two jobs differ only in what servers set."""
+    """Return whether two jobs are equal apart from the fields that servers set."""
     names = "status status_description stable version submit_time scaling_events last_launch"
     names += " create_index modify_index job_modify_index"
     return msgspec.structs.replace(one, **{n: getattr(other, n) for n in names.split()}) == other
 
 
 def job_flaws(job: NomadJob) -> Iterator[str]:
-    """All that is wrong with a job; in Nomad's words where Nomad refuses it too."""
+    """Yield a job's validation errors, in Nomad's wording where Nomad also rejects it."""
     for what, value in (("ID", job.id), ("name", job.name), ("task groups", job.task_groups)):
         if not value:
             yield f"Missing job {what}"
@@ -123,7 +123,7 @@ def job_flaws(job: NomadJob) -> Iterator[str]:
             for flaw in _group_flaws(job, group):
                 yield f"Task group {group.name} validation failed: {flaw}"
     except (msgspec.ValidationError, UnicodeError) as error:
-        yield f"Job cannot be read: {error}"
+        yield f"Failed to decode job: {error}"
 
 
 def _limit_passed(job: NomadJob) -> str:
@@ -135,7 +135,7 @@ def _limit_passed(job: NomadJob) -> str:
     names = [job.id, *(group.name for group in groups)]
     names += [task.name for group in groups for task in tasks_of(group)]
     if job.id.startswith("/") or any(len(name.encode()) > NAME_BYTES_MAX for name in names):
-        return f"an ID that begins with a slash, or names of more than {NAME_BYTES_MAX} bytes"
+        return f"an ID that starts with a slash, or names of more than {NAME_BYTES_MAX} bytes"
     room = NAME_BYTES_MAX - len(child_id("", "1234567890"))
     if job.periodic is not None and len(job.id.encode()) > room:
         return f"an ID of more than {room} bytes if they are periodic"

@@ -1,4 +1,4 @@
-"""What a server is asked to do to jobs, allocations and deployments. The errors are Nomad's.
+"""Handlers for writes to jobs, allocations and deployments. Error messages match Nomad's.
 
 Source: nomad v1.0.4, nomad/job_endpoint.go, alloc_endpoint.go, deployment_endpoint.go.
 """
@@ -62,7 +62,7 @@ Reply = TypeVar("Reply")
 
 
 class JobWrites:
-    """The writes of one server; it refuses them unless it `fakes_jobs`."""
+    """A server's handlers for job-related writes, which are rejected unless `fakes_jobs` is set."""
 
     def __init__(
         self,
@@ -93,7 +93,7 @@ class JobWrites:
     # --- jobs ---------------------------------------------------------------------------------
 
     async def validate(self, request: JobValidate) -> JobValidated:
-        """Check a job. A server that fakes no jobs does this too, and adds a warning."""
+        """Validate a job. If fake jobs are disabled, also return a warning."""
 
         async def answer() -> JobValidated:
             flaws = tuple(job_flaws(request.job or NomadJob()))
@@ -110,7 +110,7 @@ class JobWrites:
         return await self._forwarding.at_leader(request, answer)
 
     async def plan(self, request: JobPlan) -> JobPlanned:
-        """Say what registering a job would do."""
+        """Return the result of a dry run of registering a job."""
 
         async def answer() -> JobPlanned:
             return await plan(request, self._writer, self._services)
@@ -138,7 +138,7 @@ class JobWrites:
         return await self._change_job(request, request.job_id, "JobDeregistered", edit)
 
     async def evaluate(self, request: JobEvaluate) -> JobWritten:
-        """Evaluate a job."""
+        """Force a new evaluation of a job."""
 
         def edit(draft: JobDraft) -> str:
             if draft.job is None:
@@ -170,7 +170,7 @@ class JobWrites:
         return await self._at_leader(request, answer)
 
     async def revert(self, request: JobRevert) -> JobWritten:
-        """Go back to an earlier version."""
+        """Revert a job to an earlier version."""
 
         def edit(draft: JobDraft) -> str:
             job, prior = draft.job, request.enforce_prior_version
@@ -195,7 +195,7 @@ class JobWrites:
         )
 
     async def set_stable(self, request: JobStable) -> JobWritten:
-        """Mark a version."""
+        """Mark a job version as stable or unstable."""
 
         def edit(draft: JobDraft) -> str:
             draft.put(_version(draft, request.job_version), stable=request.stable)
@@ -210,7 +210,7 @@ class JobWrites:
         event_type: str,
         edit: Callable[[JobDraft], str],
     ) -> JobWritten:
-        """`edit` returns the identifier of the evaluation that it has added, if any."""
+        """Commit `edit` on the leader. It returns the ID of any evaluation that it creates."""
 
         async def answer() -> JobWritten:
             eval_id, index = await self._writer.change(job_id, event_type, edit)
@@ -225,7 +225,7 @@ class JobWrites:
         return await self._at_leader(request, answer)
 
     async def reconcile_summaries(self, request: SystemReconcileJobSummaries) -> Done:
-        """Nothing is left to do: summaries are counted whenever they are read."""
+        """Do nothing: job summaries are computed on every read, so they are never stale."""
 
         async def answer() -> Done:
             return Done()
@@ -235,7 +235,7 @@ class JobWrites:
     # --- allocations and deployments ----------------------------------------------------------
 
     async def stop_allocation(self, request: AllocStop) -> AllocStopped:
-        """Replace an allocation."""
+        """Stop an allocation and schedule a replacement."""
 
         def find() -> Allocation:
             alloc = look_up(self._state.work, Allocation, request.alloc_id)
@@ -270,7 +270,7 @@ class JobWrites:
         return await self._change_deployment(request, "pause" if request.pause else "resume", edit)
 
     async def set_health(self, request: DeploymentSetAllocHealth) -> DeploymentWritten:
-        """Decide the health of allocations; an unhealthy one fails the deployment."""
+        """Set the health of allocations. Any unhealthy allocation fails the deployment."""
         verb = "set health of allocations for a"
         return await self._change_deployment(
             request, verb, partial(_set_health, request), "DeploymentAllocHealth"
@@ -283,7 +283,7 @@ class JobWrites:
         edit: Callable[[JobDraft, Deployment], int | None],
         event_type: str = "DeploymentStatusUpdate",
     ) -> DeploymentWritten:
-        """`edit` returns the version that it has reverted the job to, if any."""
+        """Apply `edit` to an active deployment. It returns the reverted job version, if any."""
 
         def find() -> Deployment:
             deployment = look_up(self._state.work, Deployment, request.deployment_id)
@@ -311,7 +311,7 @@ class JobWrites:
     # --- for other requests, at the leader ----------------------------------------------------
 
     async def evaluate_node(self, node: Node) -> tuple[tuple[str, ...] | None, int]:
-        """Evaluate system jobs and those on a node; returns the evaluations and the last index."""
+        """Evaluate system jobs and a node's jobs; return the evaluation IDs and last index."""
         work = self._state.work.snapshot()
 
         def if_affected(job_id: str) -> str | None:
@@ -330,7 +330,7 @@ class JobWrites:
         return (tuple(eval_id for eval_id, _ in made), made[-1][1]) if made else (None, 0)
 
     async def collect_garbage(self) -> None:
-        """Forget what has finished, with the jobs that will not run again."""
+        """Delete finished records and the jobs that will not run again."""
         for job_id in self._state.work.job_ids():
             await self._writer.change(job_id, "", JobDraft.collect_garbage)
 

@@ -1,7 +1,7 @@
-"""How busy the host of a client node is: two readings of what the system counts, compared.
+"""Resource usage of a client's host, computed from two readings of the system counters.
 
-Nomad's clients read once a second, whether anybody asks or not. Here the host is read when somebody
-does, and what was read then serves the next one who asks soon after.
+Nomad clients sample once a second. Here the host is only sampled on request, and the result is
+reused for requests that follow shortly after.
 
 Source: nomad v1.0.4, client/stats/host.go.
 """
@@ -12,17 +12,17 @@ from swimnomad.nomad.api.agents import CpuStats, HostStats
 from swimnomad.nomad.process.services import CpuTimes, HostReading, Services
 
 SPAN_MIN = 0.5
-"""Seconds between two readings that are compared; systems count processor time in hundredths."""
+"""Minimum seconds between the two readings. The OS counts CPU time in hundredths of a second."""
 SPAN_MAX = 5.0
-"""An older reading says nothing of how busy the host is now."""
+"""Maximum age in seconds of a reading that can still be used as the baseline."""
 
 
 class HostMeter:
-    """The readings of one agent.
+    """A sampler for the resource usage of an agent's host.
 
     Args:
-        services: The clock, and who reads.
-        folder: Where the node keeps its data.
+        services: Provides the clock and the host readings.
+        directory: The node's data directory.
     """
 
     def __init__(self, services: Services, folder: str) -> None:
@@ -32,7 +32,7 @@ class HostMeter:
         self._answer: HostStats | None = None
 
     async def measure(self) -> HostStats:
-        """How busy the host is; takes `SPAN_MIN` seconds if nobody asked lately."""
+        """Return the host's resource usage. Takes `SPAN_MIN` seconds without a recent reading."""
         services = self._services
         if self._latest is None or services.now() - self._latest[0] > SPAN_MAX:
             earlier = await services.host_reading(self._folder)
@@ -48,8 +48,8 @@ class HostMeter:
 
 
 def compare(earlier: HostReading, reading: HostReading) -> HostStats:
-    """The host as it is in a reading, and what its processors did since an earlier one."""
-    # Processors may have been switched on or off between the two.
+    """Return the host statistics in `reading`, with CPU usage measured since `earlier`."""
+    # CPUs may have gone online or offline between the readings.
     pairs = zip(earlier.cpus, reading.cpus, strict=False)
     cpus = tuple(_cpu(f"cpu{number}", *pair) for number, pair in enumerate(pairs))
     return HostStats(
@@ -65,7 +65,7 @@ def compare(earlier: HostReading, reading: HostReading) -> HostStats:
 
 def _cpu(name: str, earlier: CpuTimes, times: CpuTimes) -> CpuStats:
     span = times.total - earlier.total
-    if span <= 0:  # Nothing was counted: then nothing was done.
+    if span <= 0:  # No ticks elapsed, so report the CPU as idle.
         return CpuStats(name, 0.0, 0.0, 100.0, 0.0)
 
     def percent(before: float, after: float) -> float:

@@ -1,8 +1,7 @@
-"""Finding out who answers at a server's address, whichever program and version that is.
+"""Identification of the program and version that runs at a server's address.
 
-Servers of the first released version do not know the question, and neither does a real Nomad
-server. What tells them apart is what a Nomad server is for: it has the service `Job`, which that
-version does not have.
+Neither real Nomad servers nor the first swimnomad release implement the identity RPC. They are
+distinguished by the `Job` service, which only Nomad has.
 """
 
 from __future__ import annotations
@@ -21,22 +20,22 @@ _OF_NOMAD: Final = "Job"
 
 
 class Neighbours(Protocol):
-    """Other servers; `rpc.remote.PoolRemote` provides it."""
+    """An RPC client for other servers, implemented by `PoolRemote`."""
 
     async def ask(self, server: Address, region: str, request: Request[Reply]) -> Reply:
-        """As `nomad.remote.Remote.ask`."""
+        """Send a request to one server; see `Remote.ask`."""
         ...
 
     async def offers(self, server: Address, region: str, service: str) -> bool:
-        """Whether a server has any methods of a service. Raises OperationError."""
+        """Return whether a server implements an RPC service. May raise `OperationError`."""
         ...
 
 
 async def identify(neighbours: Neighbours, server: Address, region: str) -> ServerIdentity:
-    """Who answers at an address.
+    """Return the identity of the server at an address.
 
     Raises:
-        OperationError: Nobody does.
+        OperationError: The server did not respond.
     """
     try:
         return await neighbours.ask(server, region, SwimnomadIdentity())

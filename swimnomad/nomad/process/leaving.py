@@ -1,16 +1,12 @@
-"""How a server leaves on purpose: its vote goes with it, so that the others keep their quorum.
+"""Graceful leave of a server, which gives up its vote so that the others keep their quorum.
 
-    any agent                records that it leaves, for its next start
-    leads, with others       hands the lead over; if nobody takes it, takes itself out of Raft
-    then, in any case        leaves gossip, which tells the leader to take the server out of Raft
-    did not lead, or handed  waits until Raft counts it no more, or the time is up
+1. Record the leave, so that a server killed during it does not rejoin unless configured to.
+2. If leader, transfer leadership. If that fails, remove this server from Raft.
+3. Leave the gossip pool, which makes the leader remove this server from Raft.
+4. Wait for that removal, up to a timeout.
 
-To stop before the last step is over would count as a failure of a voter that still has a voice.
-Nomad's leader always takes itself out, after which the others first have to notice that nobody
-leads; here the next one leads already.
-
-The record comes first: a server that is killed while it leaves must not rejoin if it was configured
-to stay away.
+Stopping before the last step would look like the failure of a voter. Nomad's leader always removes
+itself, so its peers must first detect that they have no leader; the transfer avoids that gap.
 
 Source: nomad v1.0.4, nomad/server.go, Leave; serf v0.9.5, serf/serf.go, Leave.
 """
@@ -32,20 +28,22 @@ from swimnomad.protocol.swim.events import LeaveFinished
 from swimnomad.protocol.swim.inputs import Leave
 
 logger = logging.getLogger("swimnomad.nomad")
-logger.addHandler(logging.NullHandler())  # a simulation has no log, and prints none of this
+logger.addHandler(logging.NullHandler())  # Keeps simulations from printing these messages.
 
 HANDOVER_TIME = 2.5
-"""Seconds for a leader to hand over, or else to take itself out. Without a quorum neither works,
-and an agent must have time left to tell the gossip pool."""
+"""Timeout in seconds for a leader to transfer leadership or remove itself.
+
+Both fail without a quorum, and the agent still needs time to notify the gossip pool.
+"""
 CHANGE_TIME = 5.0
-"""Seconds that a change of Raft's list may take later on."""
+"""Timeout in seconds for removing itself if the server becomes leader during the leave."""
 REMOVAL_TIME = 5.0
-"""Seconds that the leader may take to remove it (Nomad's raftRemoveGracePeriod)."""
+"""Seconds to wait for the leader to remove this server (Nomad's raftRemoveGracePeriod)."""
 LOOK_INTERVAL = 0.05
 
 
 class LeaveStep(enum.Enum):
-    """What a server that leaves is busy with."""
+    """The steps of a graceful leave."""
 
     RECORD = "recording that this server leaves"
     LEADERSHIP = "handing over the leadership"
@@ -54,38 +52,38 @@ class LeaveStep(enum.Enum):
 
 
 class LeaveServices(Protocol):
-    """What a server that leaves needs of the world; see `nomad.services`."""
+    """The subset of `Services` that a graceful leave needs."""
 
     def now(self) -> float:
-        """Seconds on a monotonic clock."""
+        """Return the monotonic time in seconds."""
         ...
 
     async def sleep(self, seconds: float) -> None:
-        """Let time pass."""
+        """Sleep for `seconds`."""
         ...
 
     async def execute(self, make: Callable[[Operation], SerfInput], /) -> Event:
-        """Give the gossip core a command; its outcome."""
+        """Send a command to the gossip core and return its result."""
         ...
 
     async def begin_leave_step(self, step: LeaveStep, /) -> None:
-        """Told of each step before it begins; `LeaveStep.RECORD` is done when this returns."""
+        """Report that a step is starting. For `LeaveStep.RECORD`, also perform the step."""
         ...
 
 
 async def leave(own: Address, services: LeaveServices, consensus: Consensus) -> bool:
-    """Leave Raft and gossip; the agent runs on.
+    """Leave Raft and the gossip pool without stopping the agent.
 
     Args:
-        own: Where this server speaks Raft.
-        services: The world.
-        consensus: Raft.
+        own: This server's Raft address.
+        services: Provides the clock and the gossip core.
+        consensus: This server's Raft instance.
 
     Returns:
-        Whether gossip's broadcast was out in time, so that the others heard it.
+        Whether the leave message was broadcast before the timeout.
 
     Raises:
-        OperationError: Gossip stopped before the outcome was known.
+        OperationError: The gossip core stopped before the leave finished.
     """
     logger.info("server starting leave")
     await services.begin_leave_step(LeaveStep.RECORD)
@@ -104,12 +102,12 @@ async def leave(own: Address, services: LeaveServices, consensus: Consensus) -> 
 
 
 def _entry(own: Address, consensus: Consensus) -> RaftPeer | None:
-    """This server as Raft counts it; None if it does not."""
+    """Return this server's entry in the Raft configuration, if any."""
     return next((peer for peer in consensus.configuration if peer.address == own), None)
 
 
 def _others_vote(own: Address, consensus: Consensus) -> bool:
-    """Whether there is somebody who can go on without this server."""
+    """Return whether the Raft configuration has any other voter."""
     return any(peer.is_voter and peer.address != own for peer in consensus.configuration)
 
 
@@ -118,7 +116,7 @@ async def _step_down(own: Address, services: LeaveServices, consensus: Consensus
     try:
         await consensus.transfer_leadership(None, deadline)
     except OperationError as error:
-        logger.warning("nobody takes over the lead, leaving Raft all the same: %s", error)
+        logger.warning("failed to transfer leadership, leaving Raft anyway: %s", error)
     if consensus.leads:
         await _remove_itself(own, consensus, deadline)
 
@@ -139,6 +137,6 @@ async def _wait_for_removal(own: Address, services: LeaveServices, consensus: Co
         if services.now() >= deadline:
             logger.warning("failed to leave raft configuration gracefully, timeout")
             return
-        if consensus.leads:  # Another one left as well, and handed over to us.
+        if consensus.leads:  # Another leaving server transferred leadership to us.
             await _remove_itself(own, consensus, services.now() + CHANGE_TIME)
         await services.sleep(LOOK_INTERVAL)

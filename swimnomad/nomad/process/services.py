@@ -1,4 +1,4 @@
-"""What the Agent facade needs from its driver; `live` provides it, tests fake it."""
+"""The interfaces that the `Agent` facade needs, implemented by `live` and faked in tests."""
 
 from __future__ import annotations
 
@@ -23,29 +23,29 @@ T = TypeVar("T")
 
 
 class EventsLost(Event, frozen=True):
-    """Stands in `Services.events` where `count` events were lost: the reader was too slow."""
+    """A marker in `Services.events` for `count` events dropped because the reader was slow."""
 
     count: int
 
 
 class FaultPort(Protocol):
-    """Access to the fault shim of an agent that was started with fault injection allowed."""
+    """The fault injection interface of an agent that has it enabled."""
 
     def list_faults(self) -> dict[str, LinkFault]:
-        """Faults in force by name, oldest first."""
+        """Return the active faults by name, oldest first."""
         ...
 
     def set_fault(self, name: str, fault: LinkFault) -> None:
-        """Add a fault or replace the one of that name."""
+        """Add a fault, replacing any existing fault with that name."""
         ...
 
     def clear_faults(self, name: str | None = None) -> int:
-        """Remove one fault, or all; return how many there were."""
+        """Remove the named fault, or all faults; return the number removed."""
         ...
 
 
 class CpuTimes(Value, frozen=True):
-    """Seconds that one processor has spent since the host was started; `total` on anything."""
+    """One CPU's cumulative times since boot, in seconds. `total` covers all states."""
 
     user: float
     system: float
@@ -54,10 +54,10 @@ class CpuTimes(Value, frozen=True):
 
 
 class HostReading(Value, frozen=True):
-    """What a system counts, at one moment.
+    """A sample of the host's system counters.
 
-    `time_ns` is nanoseconds since the epoch, `uptime` seconds, `cpu_mhz` the speed of one
-    processor. `folder` is the file system that the node's data are on.
+    `time_ns` is the Unix time in nanoseconds, `uptime` is in seconds, and `cpu_mhz` is per CPU.
+    `folder` describes the file system that holds the node's data directory.
     """
 
     time_ns: int
@@ -70,87 +70,86 @@ class HostReading(Value, frozen=True):
 
 
 class LogLines(Protocol):
-    """The log of this agent from now on, for one reader; at most `monitor.LINES_MAX` lines wait."""
+    """One reader's subscription to the agent's log, buffering up to `monitor.LINES_MAX` lines."""
 
     async def next_text(self, wanted: int, deadline: float) -> bytes:
-        """Whole lines, as soon as so many bytes of them wait; at `deadline` whatever there is.
+        """Return whole lines once `wanted` bytes are buffered, or whatever is there at `deadline`.
 
         Args:
-            wanted: Bytes; at least 1. Lines behind those that make them up wait on.
-            deadline: On the agent's clock.
+            wanted: The number of bytes, at least 1. Lines beyond that stay in the buffer.
+            deadline: A time on the agent's clock.
         """
         ...
 
     def report_lost(self) -> None:
-        """Put a line that says so among those waiting, if lines were lost since the last time."""
+        """Queue a warning line if any lines were dropped since the last call."""
         ...
 
 
 class Profiler(Protocol):
-    """Takes profiles of the process; of each kind only one at a time, a second is refused."""
+    """A profiler for the agent's process. Only one profile of each type can run at a time."""
 
     async def cpu(self, seconds: float) -> Samples:
-        """Where the processor spends its time, from now on for so long.
+        """Record a CPU profile for `seconds`.
 
         Raises:
-            RequestFailed: Such a profile is being taken, or cannot be in this process.
+            RequestFailed: A CPU profile is already running, or this process cannot take one.
         """
         ...
 
     async def trace(self, seconds: float, *, for_go: bool = False) -> bytes:
-        """What tasks do, from now on for so long: trace events in JSON, or Go's format.
+        """Record an execution trace for `seconds`, as JSON trace events or in Go's format.
 
         Raises:
-            RequestFailed: A trace is being taken.
+            RequestFailed: A trace is already running.
         """
         ...
 
     async def heap(self, seconds: float, *, collect: bool) -> Samples:
-        """Where memory in use was allocated; after a garbage collection if `collect`.
+        """Return a heap profile, after a garbage collection if `collect` is set.
 
-        Unless the process keeps track of that anyway, only what it allocates from now on for so
-        long counts.
+        Unless the process already traces allocations, only those made in the next `seconds` count.
         """
         ...
 
     def tasks(self) -> Sequence[Activity]:
-        """Every task of the event loop."""
+        """Return the state and stack of every task in the event loop."""
         ...
 
     def threads(self) -> Sequence[Activity]:
-        """Every thread that runs Python."""
+        """Return the state and stack of every Python thread."""
         ...
 
 
 class Services(Protocol):
-    """The world as the facade sees it. Everything that waits is async; nothing else blocks."""
+    """The agent facade's access to its environment. Only the async methods may wait."""
 
     async def execute(self, make_command: Callable[[Operation], SerfInput]) -> Event:
-        """Give the core a command under a fresh operation number; wait for its outcome event.
+        """Send a command to the core with a new operation number and wait for its result.
 
         Raises:
-            OperationError: If the core stopped before the outcome was known.
+            OperationError: The core stopped before the command finished.
         """
         ...
 
     async def resolve(self, host: str, port: int) -> list[str]:
-        """Addresses (text) of a host name; an IP address is returned as it is.
+        """Resolve a host name to IP addresses. An IP address is returned unchanged.
 
         Raises:
-            OSError: With the resolver's words, if there is none.
+            OSError: The name does not resolve.
         """
         ...
 
     async def sleep(self, seconds: float) -> None:
-        """Wait."""
+        """Sleep for `seconds`."""
         ...
 
     async def all_of(self, calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
-        """Make calls side by side; their results in the order of the calls."""
+        """Run calls concurrently and return their results in order."""
         ...
 
     async def compute(self, work: Callable[[], T]) -> T:
-        """Do work that takes long and touches nothing of the agent, while the agent goes on."""
+        """Run a slow function without blocking the agent. It must not access agent state."""
         ...
 
     async def run_sliced(self, work: Incremental[T]) -> T:
@@ -162,77 +161,76 @@ class Services(Protocol):
         ...
 
     def now(self) -> float:
-        """The clock that the core is given (seconds, monotonic)."""
+        """Return the core's monotonic time in seconds."""
         ...
 
     def wall_time(self) -> float:
-        """Seconds since the epoch."""
+        """Return the Unix time in seconds."""
         ...
 
     def task_count(self) -> int:
-        """Tasks alive in this process' event loop."""
+        """Return the number of running tasks in the event loop."""
         ...
 
     def events(self, *, recent: bool = False) -> AsyncIterator[tuple[float, Event]]:
-        """Every event from now on with its wall time; with `recent` the latest come first.
+        """Yield new events with their Unix times. With `recent`, replay recent events first.
 
-        A slow reader loses events and never stalls the agent; an `EventsLost` stands where they
-        are missing.
+        A slow reader never blocks the agent. It loses events instead and receives `EventsLost`.
         """
         ...
 
     def log_lines(
         self, level: str, *, as_json: bool, recent: bool = False
     ) -> AbstractContextManager[LogLines]:
-        """The agent's log from now on, at that level (`monitor.LEVELS`) whatever the agent's is.
+        """Subscribe to the agent's log at `level`, regardless of the configured log level.
 
-        With `recent` the last lines that the agent itself has logged come first. A slow reader
-        loses lines and never stalls the agent.
+        With `recent`, the most recently logged lines come first. A slow reader loses lines rather
+        than blocking the agent.
         """
         ...
 
     async def host_facts(self) -> HostFacts:
-        """What the host says of itself now."""
+        """Return current information about the host."""
         ...
 
     async def host_reading(self, folder: str) -> HostReading:
-        """What the host counts now; `folder` is where a node keeps its data."""
+        """Sample the host's system counters, including disk usage for the data directory."""
         ...
 
     def readings(self) -> Readings:
-        """What the process and the driver count."""
+        """Return the gauges and counters of the process and the driver."""
         ...
 
     def command_line(self) -> Sequence[str]:
-        """The program's arguments, its name first."""
+        """Return the command line, starting with the program name."""
         ...
 
     @property
     def profiler(self) -> Profiler:
-        """What looks at the process that the agent runs in."""
+        """The profiler for the agent's process."""
         ...
 
     def request_stop(self, leave: bool) -> None:
-        """Stop the agent soon, after a graceful leave if `leave`."""
+        """Ask the agent to stop, after a graceful leave if `leave` is set."""
         ...
 
     async def begin_leave_step(self, step: LeaveStep) -> None:
-        """Told of each step of a leave before it begins; see `nomad.leaving`."""
+        """Report that a step of a graceful leave is starting; see `leaving`."""
         ...
 
     @property
     def rng(self) -> random.Random:
-        """Draws what must not be the same everywhere: pauses, choices among servers."""
+        """The random number generator for jitter and server selection."""
         ...
 
     @property
     def remote(self) -> Remote | None:
-        """The way to other agents; None if this one was started without RPC."""
+        """The RPC client for other agents, or None if this agent runs without RPC."""
         ...
 
     @property
     def faults(self) -> FaultPort | None:
-        """The fault shim; None unless the agent was started with fault injection allowed."""
+        """The fault injection interface, or None if it is not enabled."""
         ...
 
 
@@ -240,7 +238,7 @@ class Services(Protocol):
 async def open_events(
     services: Services, *, recent: bool = False
 ) -> AsyncIterator[AsyncIterator[tuple[float, Event]]]:
-    """`Services.events` for the length of the block: nothing is kept for its reader behind it."""
+    """Open `Services.events` as a context manager that unsubscribes on exit."""
     events = services.events(recent=recent)
     try:
         yield events

@@ -1,8 +1,8 @@
-"""ACL policies and tokens at a server: how they are written, and who may see which.
+"""Handlers for ACL policies and tokens.
 
-A management token writes and sees everything. Any other sees the policies that it has, and itself.
-Policies and global tokens are written in the authoritative region, wherever the request came in;
-the other regions copy them (`duties.replication`). The words of the checks are Nomad's.
+A management token can read and write everything. Any other token can read only itself and its own
+policies. Writes to policies and global tokens are forwarded to the authoritative region, and the
+other regions replicate them (`duties.replication`). Error messages match Nomad's.
 
 Source: nomad v1.0.4, nomad/acl_endpoint.go.
 """
@@ -76,7 +76,7 @@ Change = TypeVar("Change", bound=Write[Any])
 
 
 class ACLRequests:
-    """What one server answers about policies and tokens."""
+    """A server's handlers for ACL policies and tokens."""
 
     def __init__(
         self,
@@ -97,7 +97,7 @@ class ACLRequests:
     # --- writes -------------------------------------------------------------------------------
 
     async def bootstrap(self, request: ACLBootstrap) -> TokensWritten:
-        """Make the first token."""
+        """Create the initial management token."""
         return await self._at_authority(request, lambda: self._bootstrap(request.secret_id))
 
     async def _bootstrap(self, secret_id: str) -> TokensWritten:
@@ -119,7 +119,7 @@ class ACLRequests:
         return await self._write_tokens(BootstrapAcl(token, reset))
 
     async def upsert_policies(self, request: ACLUpsertPolicies) -> WrittenAt:
-        """Write policies."""
+        """Create or update policies."""
         return await self._at_authority(request, lambda: self._upsert_policies(request))
 
     async def _upsert_policies(self, request: ACLUpsertPolicies) -> WrittenAt:
@@ -139,7 +139,7 @@ class ACLRequests:
         return await self._write(DeletePolicies(request.names))
 
     async def upsert_tokens(self, request: ACLUpsertTokens) -> TokensWritten:
-        """Write tokens."""
+        """Create or update tokens."""
         self._check_enabled()
         tokens = request.tokens or ()
         if not tokens:
@@ -154,7 +154,7 @@ class ACLRequests:
         return await self._write_tokens(upsert_tokens(written))
 
     def _checked(self, number: int, token: Token) -> Token:
-        """The token as it is to be written."""
+        """Validate a token and fill in the fields that the server controls."""
         _check_token(number, token_flaws(token))
         if not token.accessor_id:
             token = with_expiry(self._drawn(token))
@@ -208,7 +208,7 @@ class ACLRequests:
         if len(are_global) > 1:
             raise coded(400, "Cannot delete mixed global and non-global tokens")
         command = DeleteTokens(accessors)
-        if are_global == {True}:  # what is deleted here alone would be copied again
+        if are_global == {True}:  # A local delete would be undone by replication.
             return await self._at_leader(self._meant_for_all(request), lambda: self._write(command))
         return await self._write(command)
 
@@ -224,7 +224,7 @@ class ACLRequests:
     # --- reads --------------------------------------------------------------------------------
 
     async def get_policy(self, request: ACLGetPolicy) -> PolicyFound:
-        """One policy that the caller has; anybody may see what anybody may do."""
+        """Return one of the caller's policies, or the anonymous policy, which is public."""
 
         def look() -> PolicyFound:
             policy = self._state.policy(request.name)
@@ -241,7 +241,7 @@ class ACLRequests:
         return await self._at_leader(request, answer)
 
     async def get_policies(self, request: ACLGetPolicies) -> PoliciesFound:
-        """Some policies by name: what clients ask that must know what a token allows."""
+        """Return several policies by name. Clients use this to resolve a token's permissions."""
         names = request.names or ()
 
         def look() -> PoliciesFound:
@@ -259,7 +259,7 @@ class ACLRequests:
         return await self._at_leader(request, answer)
 
     async def list_policies(self, request: ACLListPolicies) -> PoliciesListed:
-        """The policies that the caller has, without their rules."""
+        """List the caller's policies, without their rules."""
 
         async def answer() -> PoliciesListed:
             own = await self._own_policies(request.token)
@@ -279,14 +279,14 @@ class ACLRequests:
         return await self._at_leader(request, answer)
 
     async def _own_policies(self, secret: str) -> tuple[str, ...] | None:
-        """Names of the policies of a token; None for a management token, which needs none."""
+        """Return a token's policy names, or None for a management token."""
         if (await self._access.rights_of(secret)).is_management:
             return None
         token = self._state.token_of_secret(secret) if secret else ANONYMOUS
         return () if token is None else token.policies or ()
 
     async def get_token(self, request: ACLGetToken) -> TokenFound:
-        """One token by its accessor: any for a management token, else the caller's own."""
+        """Return a token by accessor ID. Only management tokens can read other tokens."""
 
         async def answer() -> TokenFound:
             rights = await self._access.rights_of(request.token)
@@ -305,7 +305,7 @@ class ACLRequests:
         return await self._at_leader(request, answer)
 
     async def get_tokens(self, request: ACLGetTokens) -> TokensFound:
-        """Some tokens by their accessors, with their secrets: what copies are made of."""
+        """Return several tokens by accessor ID, including secrets. Used for replication."""
 
         def look() -> TokensFound:
             asked = (self._look_up(each, self._state.token) for each in request.accessor_ids or ())
@@ -337,7 +337,7 @@ class ACLRequests:
         return TokenFound(token=token, **self._replicated.about(token.modify_index))
 
     async def list_tokens(self, request: ACLListTokens) -> TokensListed:
-        """All tokens, without their secrets."""
+        """List tokens, without their secrets."""
 
         def listed(token: Token) -> ListedToken | None:
             if request.global_only and not token.is_global:
@@ -354,7 +354,7 @@ class ACLRequests:
         return await self._read(request, Table.TOKENS, look)
 
     def _about(self, table: Table) -> dict[str, Any]:
-        # Index 0 would not let anybody wait; Nomad says 1.
+        # Like Nomad, return at least 1, because clients cannot block on index 0.
         return self._replicated.about(max(1, self._state.index_of(table)))
 
     async def _read(self, request: Read[Found], table: Table, look: Look[Found]) -> Found:
@@ -366,10 +366,10 @@ class ACLRequests:
     async def _at_authority(
         self, request: Write[Reply], answer: Callable[[], Awaitable[Reply]]
     ) -> Reply:
-        """Have something written that holds in every region."""
+        """Handle a write on the leader of the authoritative region."""
         if request.forwarded and request.region != self._authority:
-            # Two regions that each take the other for it would pass this on for ever.
-            text = f"region {request.region} does not decide for others: it goes by that of"
+            # Two regions that consider each other authoritative would forward this forever.
+            text = f"region {request.region} is not authoritative: its authoritative region is"
             raise coded(400, f"{text} {self._authority}")
         return await self._at_leader(self._meant_for_all(request), answer)
 
@@ -395,7 +395,7 @@ def _check_token(number: int, flaws: Sequence[str]) -> None:
 
 
 def errors_text(flaws: Sequence[str]) -> str:
-    """Several errors as Go's multierror prints them."""
+    """Format several errors as one message in the style of go-multierror."""
     count = "1 error" if len(flaws) == 1 else f"{len(flaws)} errors"
     lines = "".join(f"\t* {flaw}\n" for flaw in flaws)
     return f"{count} occurred:\n{lines}\n"

@@ -1,4 +1,4 @@
-"""Search, the default namespace, and the lists that are always empty here.
+"""Handlers for search, the default namespace, and the CSI lists, which are always empty.
 
 Source: nomad v1.0.4, nomad/search_endpoint.go, search_endpoint_oss.go, namespace_endpoint.go.
 """
@@ -53,13 +53,13 @@ CONTEXTS: Final = {
     "scaling_policy": Right.LIST_SCALING,
     "namespaces": Right.NAMESPACE,
 }
-"""What can be searched for, with the right to see it."""
+"""The search contexts, mapped to the permission that each one requires."""
 _UNSUPPORTED_CONTEXTS: Final = {"vars": "variables", "host_volumes": "dynamic host volumes"}
 MATCHES_MAX: Final = 20
 
 
 class CatalogRequests:
-    """What one server answers to them."""
+    """A server's handlers for search, namespaces and CSI lists."""
 
     def __init__(
         self, services: Services, forwarding: Forwarding, replicated: Replicated, access: Access
@@ -71,7 +71,7 @@ class CatalogRequests:
         self._access = access
 
     async def search(self, request: SearchPrefixSearch) -> MatchesFound:
-        """Identifiers by prefix, in the contexts that the caller may see."""
+        """Search for IDs by prefix in the contexts that the caller may read."""
 
         async def answer() -> MatchesFound:
             if feature := _UNSUPPORTED_CONTEXTS.get(request.context):
@@ -122,7 +122,7 @@ class CatalogRequests:
         )
 
     async def namespaces(self, request: NamespaceListNamespaces) -> NamespacesFound:
-        """The default namespace, if the caller may do anything in it."""
+        """List the default namespace if the caller has any capability in it."""
 
         async def answer() -> NamespacesFound:
             rights = await self._access.rights_of(request.token)
@@ -134,7 +134,7 @@ class CatalogRequests:
         return await self._forwarding.at_leader(request, answer)
 
     async def namespace(self, request: NamespaceGetNamespace) -> NamespaceFound:
-        """One namespace."""
+        """Return a namespace by name. Only the default namespace exists."""
 
         async def answer() -> NamespaceFound:
             await self._access.require(request.token, Right.NAMESPACE, request.name)
@@ -145,11 +145,11 @@ class CatalogRequests:
         return await self._forwarding.at_leader(request, answer)
 
     async def plugins(self, request: CSIPluginList) -> PluginsFound:
-        """None."""
+        """Return an empty list of CSI plugins."""
         return await self._nothing(request, PluginsFound, 1)
 
     async def volumes(self, request: CSIVolumeList) -> VolumesFound:
-        """None."""
+        """Return an empty list of CSI volumes."""
         return await self._nothing(request, VolumesFound, 0)
 
     async def _nothing(self, request: Read[Found], reply: type[Found], index: int) -> Found:
@@ -158,7 +158,7 @@ class CatalogRequests:
         )
 
     async def _read(self, request: Read[Found], look: Look[Found]) -> Found:
-        """A read of what never changes: a blocking one waits until its time is up."""
+        """Read constant data. A blocking query waits until it times out."""
         return await self._replicated.read(request, (), look, self._services)
 
 

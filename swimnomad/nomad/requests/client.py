@@ -1,4 +1,4 @@
-"""Requests that a client node answers itself, from this agent's users and from servers.
+"""Handlers for the requests that a client node serves itself, locally or for a server.
 
 Source: nomad v1.0.4, client/agent_endpoint.go.
 """
@@ -37,7 +37,7 @@ Reply = TypeVar("Reply")
 
 
 class ClientRequests:
-    """The requests that one client node takes; its id stands for it in the answers."""
+    """A client node's request handlers. Replies identify the agent by its node ID."""
 
     def __init__(
         self,
@@ -54,10 +54,10 @@ class ClientRequests:
         self._meter = HostMeter(services, config.data_dir or "/")
 
     async def ask(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
-        """Answer; `link` makes no difference.
+        """Handle a request. `link` is ignored.
 
         Raises:
-            RequestFailed: It is refused.
+            RequestFailed: The request was rejected.
         """
         reply: object
         match request:
@@ -73,15 +73,16 @@ class ClientRequests:
                 self._access.check_debug()
                 reply = await take_profile(request, self._node_id, self._services)
             case _:
-                raise RequestFailed(f"no client answers {type(request).__name__}")
+                raise RequestFailed(f"clients do not handle {type(request).__name__} requests")
         return cast(Reply, reply)
 
     @asynccontextmanager
     async def monitor(self, request: Streamed) -> AsyncIterator[Pieces]:
-        """The log of this agent for the length of the block.
+        """Stream this agent's log.
 
         Raises:
-            StreamFailed: The caller may not read it, there is no such level, or too many are open.
+            RemoteStreamFailed: Permission is denied, the log level is unknown, or too many monitors
+                are open.
         """
         if isinstance(request, EventStream):
             raise RemoteStreamFailed("only servers have an event stream", code=500)
@@ -95,7 +96,7 @@ class ClientRequests:
 
 
 class OwnLink:
-    """The way from a server to the node of the same agent (`node_links.NodeLink`)."""
+    """An in-process `NodeLink` from a server to the client node in the same agent."""
 
     is_open = True
     is_callable = True
@@ -105,11 +106,11 @@ class OwnLink:
         self._client = client
 
     async def ask(self, request: Request[Reply]) -> Reply:
-        """Ask the node."""
+        """Send a request to the local client node."""
         return await self._client.ask(request)
 
     @asynccontextmanager
     async def stream(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
-        """The log of the agent."""
+        """Stream the local agent's log."""
         async with self._client.monitor(request) as pieces:
             yield pieces

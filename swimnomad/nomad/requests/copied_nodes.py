@@ -1,9 +1,9 @@
-"""Two client nodes with one id: what the leader can tell of them.
+"""Detection of client nodes that share a node ID.
 
-The id of a node stands in its data directory. A copied disk takes it along, and then each of the
-two nodes overwrites what the other one said of itself. The leader sees a registration under the id
-of a node that is up, but with another name or address, or with a secret that is not that node's.
-The same is seen once when a node is restarted with a new name before it was taken for down.
+A node's ID is stored in its data directory, so a copied disk duplicates it, and the two nodes then
+overwrite each other's registrations. The leader notices when the ID of a live node is registered
+with a different name, address or secret. The same happens once if a node restarts with a new name
+before it is marked down.
 """
 
 from __future__ import annotations
@@ -16,20 +16,20 @@ from swimnomad.nomad.interfaces.identifiers import key_of
 from swimnomad.nomad.state.records import DOWN
 
 REPEAT_INTERVAL = 600.0
-"""Seconds after which the log names the same two nodes again."""
+"""Minimum seconds between warnings about the same pair of nodes."""
 PAIRS_MAX = 1_000
-"""Pairs that are remembered as named; after that many, all are forgotten."""
+"""Maximum number of reported pairs to track. The table is cleared when it is full."""
 
 
 class CopiedNodes:
-    """Warns of client nodes that share an id."""
+    """A detector that warns about client nodes with the same ID."""
 
     def __init__(self, warn: Callable[[str], None]) -> None:
         self._warn = warn
         self._named_at: dict[tuple[str, str, str], float] = {}
 
     def check(self, known: Node | None, newcomer: Node, now: float) -> None:
-        """A node registers whose id stands for `known` so far."""
+        """Warn if a registering node conflicts with `known`, the stored node with its ID."""
         if known is None or known.status == DOWN:
             return
         is_same_place = (known.name, known.http_addr) == (newcomer.name, newcomer.http_addr)
@@ -43,8 +43,8 @@ class CopiedNodes:
         self._named_at[pair] = now
         self._warn(
             f"two client nodes have the same ID: node_id={known.id} first={_place(known)} "
-            f"second={_place(newcomer)}; if both run, remove the folder client in the data "
-            "directory of the copy and restart it"
+            f"second={_place(newcomer)}; if both are running, delete `client` from the copy's "
+            "data directory and restart it"
         )
 
 

@@ -39,17 +39,17 @@ _TOPICS: Final[Mapping[type[ApiRecord], tuple[str, str, Right]]] = {
     Token: ("ACLToken", "accessor_id", Right.MANAGEMENT),
     Policy: ("ACLPolicy", "name", Right.MANAGEMENT),
 }
-"""Kind of record to its topic, the attribute that is its key, and the right to see it."""
+"""For each record type: its topic, its key attribute, and the permission needed to read it."""
 _RIGHTS: Final = {topic: right for topic, _, right in _TOPICS.values()}
 
 
 async def state_events(
     request: EventStream, replicated: Replicated, access: Access, services: Services
 ) -> AsyncGenerator[bytes, None]:
-    """The events that a request asks for; `{}` at the start and as a heartbeat.
+    """Yield the requested events as JSON, with `{}` at the start and as a heartbeat.
 
     Raises:
-        RemoteStreamFailed: The token does not allow them (any more), or the reader fell behind.
+        RemoteStreamFailed: The token lacks or has lost permission, or the reader fell behind.
     """
     state, tables, now = replicated.state, tuple(Table), services.now
     sent, heartbeat_at = max(request.index - 1, state.changes.dropped_until), now()

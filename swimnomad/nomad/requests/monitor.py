@@ -1,10 +1,10 @@
-"""The log of an agent as a stream: lines cut into frames, with signs of life between them.
+"""Streaming of an agent's log as frames, with heartbeats in between.
 
-In JSON every piece is one frame, `{"Data":"…","FileEvent":"log"}` with the text in base64, or `{}`
-as a sign of life. Plain, a piece is the text itself, and a sign of life has no content.
+In JSON mode each chunk is one frame: `{"Data":"…","FileEvent":"log"}` with base64 text, or `{}` for
+a heartbeat. In plain mode a chunk is the raw text, and a heartbeat has no content.
 
-Text is gathered for a moment so that many short lines need not travel alone. `Offset` counts from
-the beginning of such a batch, not of the stream: a quirk of the reference that readers may know.
+Text is batched briefly so that short lines share a frame. As in Nomad, `Offset` is relative to the
+start of the batch rather than the stream.
 
 Source: nomad v1.0.4, client/lib/streamframer/framer.go.
 """
@@ -22,62 +22,64 @@ from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
 from swimnomad.nomad.process.services import LogLines, Services
 
 HEARTBEAT = 1.0
-"""Seconds between two signs of life."""
+"""Seconds between stream heartbeats."""
 BATCH_TIME = 0.2
-"""Seconds that text waits for more at most."""
+"""Maximum seconds that text is held for batching."""
 FRAME_BYTES_MAX = 1024
-"""Longest text in one frame."""
+"""Maximum bytes of text in one frame."""
 BURST_BYTES = 16 * 1024
-"""Text that is sent before its time is up. Nomad sends every full frame at once; here hundreds of
-readers of a busy log would then be all that an agent does."""
+"""Number of buffered bytes that triggers an early flush.
+
+Nomad sends every full frame immediately. Here that would saturate an agent with a busy log and
+hundreds of readers.
+"""
 REPORT_INTERVAL = 3.0
-"""Seconds between two looks for lines that were lost."""
+"""Seconds between checks for dropped log lines."""
 LINES_MAX = 512
-"""Lines that wait for one slow reader; further ones are lost and counted."""
+"""Maximum lines buffered per reader. Further lines are dropped and counted."""
 
 LEVELS = ("trace", "debug", "info", "warn", "error")
 
 
 def known_level(text: str) -> str | None:
-    """The level that a request means; None if there is none of that name. Empty means info."""
+    """Normalize a log level name, defaulting to info; return None if it is unknown."""
     level = text.strip().lower() or "info"
     return level if level in LEVELS else None
 
 
 class OpenMonitors:
-    """The monitors that one agent serves at a time, and a bound on them.
+    """A counter that limits how many monitors an agent serves at once.
 
-    Each one counts, whether it was requested over HTTP or RPC, and whether its log is our own or
-    forwarded from another agent. So do readers of events, which cost as much. Nomad has no such
-    limit; there each costs a few goroutines, here a share of the one thread that also gossips.
+    All monitors count, whether opened over HTTP or RPC, local or forwarded, and so do event
+    streams. Nomad has no such limit because a monitor only costs it a few goroutines. Here each one
+    takes time from the single thread that also runs gossip.
     """
 
     def __init__(self, agent: str, monitors_max: int) -> None:
-        """None is open.
+        """Create the counter.
 
         Args:
-            agent: Name of the agent, for those that are turned away by way of another one.
-            monitors_max: How many may be open at one time; 0 for no limit.
+            agent: The agent's name, so that a forwarded error shows where the limit was hit.
+            monitors_max: The maximum number of open monitors, or 0 for no limit.
         """
         self._agent = agent
         self._monitors_max = monitors_max
         self._open = 0
 
     def __len__(self) -> int:
-        """How many are open."""
         return self._open
 
     @contextmanager
     def one_more(self) -> Iterator[None]:
-        """Count a monitor for the length of the block.
+        """Count one monitor as open for the duration of the `with` block.
 
         Raises:
-            StreamFailed: With code 429, if as many are open as may be.
+            RemoteStreamFailed: The limit has been reached (code 429).
         """
         if self._monitors_max and self._open >= self._monitors_max:
             text = (
-                f"{self._agent} serves {self._open} monitors already, as many as "
-                "limits.monitors_max allows: try again when one of them has ended"
+                f"{self._agent} already has {self._open} open monitors, the maximum set by "
+                "limits.monitors_max; close one and try again"
             )
             raise RemoteStreamFailed(text, code=429)
         self._open += 1
@@ -88,12 +90,12 @@ class OpenMonitors:
 
 
 def lost_line(count: int) -> bytes:
-    """What stands in the log in place of `count` lost lines."""
+    """Return the warning that replaces `count` dropped log lines."""
     return b"[WARN] Monitor dropped %d logs during monitor request\n" % count
 
 
 class Framer:
-    """Cuts text into pieces. It reads no clock: callers pass the time (seconds, monotonic)."""
+    """A batcher that splits log text into frames. Callers pass the monotonic time in seconds."""
 
     def __init__(self, now: float, *, plain: bool) -> None:
         self._plain = plain
@@ -105,29 +107,29 @@ class Framer:
 
     @property
     def next_deadline(self) -> float:
-        """When `on_time` has something to do."""
+        """The time at which `on_time` must be called next."""
         flush_at = self._flush_at
         return self._heartbeat_at if flush_at is None else min(self._heartbeat_at, flush_at)
 
     @property
     def wanted(self) -> int:
-        """Bytes worth waking up for before `next_deadline`; the first of a batch sets that."""
+        """The number of buffered bytes at which to call `add` before `next_deadline`."""
         return 1 if self._flush_at is None else BURST_BYTES
 
     def add(self, text: bytes, now: float) -> list[bytes | None]:
-        """Take text; return the frames that are full."""
+        """Buffer text and return any full frames."""
         self._text += text
         pieces: list[bytes | None] = []
         while len(self._text) >= FRAME_BYTES_MAX:
             pieces.append(self._frame())
         if self._flush_at is None:
-            # The beats were set when the stream began, wherever the text falls.
+            # Flush on a fixed schedule from the start of the stream, as Nomad's ticker does.
             beats = int((now - self._started) / BATCH_TIME) + 1
             self._flush_at = self._started + beats * BATCH_TIME
         return pieces
 
     def on_time(self, now: float) -> list[bytes | None]:
-        """What is due by now."""
+        """Return the frames and heartbeats that are due."""
         pieces: list[bytes | None] = []
         if self._flush_at is not None and now >= self._flush_at:
             if self._text:
@@ -135,7 +137,7 @@ class Framer:
             self._offset, self._flush_at = 0, None
         if now >= self._heartbeat_at:
             pieces.append(None if self._plain else b"{}")
-            # A reader that was away gets one sign of life and not all that it missed.
+            # After a delay, send one heartbeat instead of all the missed ones.
             missed = int((now - self._heartbeat_at) / HEARTBEAT)
             self._heartbeat_at += (missed + 1) * HEARTBEAT
         return pieces
@@ -155,7 +157,7 @@ class Framer:
 async def log_pieces(
     lines: LogLines, clock: Callable[[], float], *, plain: bool
 ) -> AsyncGenerator[bytes | None, None]:
-    """The pieces of an endless stream of log lines."""
+    """Yield frames and heartbeats for a log subscription, indefinitely."""
     now = clock()
     framer, report_at = Framer(now, plain=plain), now + REPORT_INTERVAL
     while True:
@@ -172,10 +174,10 @@ async def log_pieces(
 
 @asynccontextmanager
 async def own_log(services: Services, request: AgentMonitor) -> AsyncIterator[Pieces]:
-    """The log of this agent, as the request wants it, for the length of the block.
+    """Stream this agent's log at the requested level and in the requested format.
 
     Raises:
-        StreamFailed: There is no such level.
+        RemoteStreamFailed: The log level is unknown.
     """
     level = known_level(request.level)
     if level is None:

@@ -1,6 +1,6 @@
-"""Client nodes at a server: registrations, heartbeats, and what is asked about them.
+"""Handlers for client node registration, heartbeats and queries.
 
-The order of the checks and their words are Nomad's.
+Validation order and error messages match Nomad's.
 
 Source: nomad v1.0.4, nomad/node_endpoint.go.
 """
@@ -70,14 +70,14 @@ if TYPE_CHECKING:
     from swimnomad.nomad.routing.replicated import Replicated
 
 ALLOCS_INDEX = 1
-"""Index of allocations where there are none: 0 would not let anybody wait."""
+"""The index reported when there are no allocations. Clients cannot block on index 0."""
 
 DRAIN_META_BYTES_MAX = 2_048
-"""Size of a drain's metadata, which is stored in a node event."""
+"""Maximum size of a drain's metadata, which is stored in a node event."""
 
 
 class NodeRequests:
-    """What one server answers about client nodes."""
+    """A server's handlers for client nodes."""
 
     def __init__(
         self,
@@ -98,7 +98,7 @@ class NodeRequests:
     # --- writes -------------------------------------------------------------------------------
 
     async def register(self, request: NodeRegister, link: NodeLink | None = None) -> NodeUpdate:
-        """Take a node in; `link` is the connection that it asks over."""
+        """Register a node. `link` is the connection that the request arrived on."""
         reply = await self._forwarding.at_leader(request, lambda: self._register(request))
         if request.node is not None:
             self._note(request.node.id, link, forwarded=request.forwarded)
@@ -117,10 +117,10 @@ class NodeRequests:
         return self._update(written, ttl)
 
     def _checked(self, node: Node | None) -> Node:
-        """The node with a status.
+        """Validate a registering node and default its status to initializing.
 
         Raises:
-            RequestFailed: It cannot be registered.
+            RequestFailed: The node is invalid, or its secret does not match.
         """
         if node is None:
             raise RequestFailed("missing node for client registration")
@@ -146,7 +146,7 @@ class NodeRequests:
     async def update_status(
         self, request: NodeUpdateStatus, link: NodeLink | None = None
     ) -> NodeUpdate:
-        """A heartbeat; `link` is the connection that it came over."""
+        """Handle a heartbeat. `link` is the connection that it arrived on."""
         reply = await self._forwarding.at_leader(request, lambda: self._update_status(request))
         self._note(request.node_id, link, forwarded=request.forwarded)
         return reply
@@ -174,7 +174,7 @@ class NodeRequests:
         return self._update(written, ttl)
 
     async def deregister(self, request: NodeDeregister) -> NodeUpdate:
-        """Forget a node."""
+        """Deregister a node and evaluate the affected jobs."""
         return await self._forwarding.at_leader(request, lambda: self._deregister(request))
 
     async def _deregister(self, request: NodeDeregister) -> NodeUpdate:
@@ -188,7 +188,7 @@ class NodeRequests:
         )
 
     async def update_drain(self, request: NodeUpdateDrain) -> NodeWritten:
-        """Begin, change or end a drain. `jobs.scheduler` ends it when the node is empty."""
+        """Start, update or stop a drain. The scheduler completes it once the node is empty."""
         return await self._forwarding.at_leader(request, lambda: self._update_drain(request))
 
     async def _update_drain(self, request: NodeUpdateDrain) -> NodeWritten:
@@ -196,7 +196,7 @@ class NodeRequests:
         now = int(self._services.wall_time() * NANOSECONDS)
         message = "Node drain disabled" if node.drain else ""
         if strategy is not None:
-            # The spelling is Nomad's.
+            # The typo "stategy" is Nomad's.
             message = "Node drain stategy updated" if node.drain else "Node drain strategy set"
             strategy = msgspec.structs.replace(
                 strategy,
@@ -211,7 +211,7 @@ class NodeRequests:
         return msgspec.structs.replace(written, node_modify_index=written.index)
 
     async def update_eligibility(self, request: NodeUpdateEligibility) -> NodeWritten:
-        """Let a node get new allocations, or not."""
+        """Set whether a node is eligible for new allocations."""
         return await self._forwarding.at_leader(request, lambda: self._update_eligibility(request))
 
     async def _update_eligibility(self, request: NodeUpdateEligibility) -> NodeWritten:
@@ -225,7 +225,7 @@ class NodeRequests:
         )
 
     async def _decide(self, before: Node, command: Command) -> NodeWritten:
-        """Write an operator's decision; a node that becomes eligible by it is evaluated."""
+        """Commit a drain or eligibility change, and evaluate the node if it became eligible."""
         written = await self._write(command)
         index = written.index if isinstance(written, Written) else 0
         node = self._state.node(before.id)
@@ -235,7 +235,7 @@ class NodeRequests:
         return NodeWritten(index=index, eval_ids=eval_ids, eval_create_index=at)
 
     async def evaluate(self, request: NodeEvaluate) -> NodeUpdate:
-        """Evaluate the jobs that concern a node."""
+        """Create evaluations for the jobs that a node affects."""
         return await self._forwarding.at_leader(request, lambda: self._evaluate(request))
 
     async def _evaluate(self, request: NodeEvaluate) -> NodeUpdate:
@@ -257,7 +257,7 @@ class NodeRequests:
 
     async def _collect_garbage(self) -> Done:
         for command in forgetting(self._state):
-            # Others may be forgetting the same nodes, which refuses the whole command.
+            # Skip nodes that were removed concurrently: one unknown node fails the whole command.
             left = tuple(filter(self._state.node, command.node_ids))
             if left:
                 await self._write(DeregisterNodes(left))
@@ -270,7 +270,7 @@ class NodeRequests:
         return await self._replicated.write(command, self._services.now())
 
     def _update(self, outcome: Written | Unchanged, ttl: float) -> NodeUpdate:
-        """What a client node learns about the servers."""
+        """Build the reply to a node, including its TTL and the current servers."""
         index = outcome.index if isinstance(outcome, Written) else 0
         leader = self._replicated.consensus.leader
         servers = self._core.servers.local_peers.values()
@@ -294,7 +294,7 @@ class NodeRequests:
     # --- reads --------------------------------------------------------------------------------
 
     async def get(self, request: NodeGetNode) -> NodeFound:
-        """One node."""
+        """Return a node by ID, without its secret."""
         return await self._forwarding.at_leader(
             request,
             lambda: self._replicated.read(
@@ -310,7 +310,7 @@ class NodeRequests:
         return NodeFound(node=shown, **self._replicated.about(node.modify_index))
 
     async def list(self, request: NodeList) -> NodesFound:
-        """Nodes whose identifiers begin so."""
+        """List nodes by ID prefix."""
         return await self._forwarding.at_leader(
             request,
             lambda: self._replicated.read(
@@ -331,7 +331,7 @@ class NodeRequests:
     async def client_allocs(
         self, request: NodeGetClientAllocs, link: NodeLink | None = None
     ) -> ClientAllocs:
-        """What a node must run: nothing. The first query is answered at once, later ones block."""
+        """Return a node's allocations, always empty. All queries after the first one block."""
         return await self._forwarding.at_leader(
             request,
             lambda: self._replicated.read(
@@ -363,7 +363,7 @@ class NodeRequests:
 
 
 def stub_of(node: Node, *, resources: bool = False, os: bool = False) -> NodeStub:
-    """A node as listings show it."""
+    """Return the summary of a node that appears in node lists."""
     details: Mapping[str, object] = node.details
     return NodeStub(
         address=node.http_addr.rpartition(":")[0].strip("[]"),

@@ -1,4 +1,4 @@
-"""What operators ask of a server about Raft and autopilot, and tell it.
+"""Handlers for the operator endpoints: Raft, autopilot and scheduler configuration.
 
 Source: nomad v1.0.4, nomad/operator_endpoint.go.
 """
@@ -44,7 +44,7 @@ OLD_RAFT = "all servers must have raft_protocol set to 3 or higher to use this e
 
 
 class OperatorRequests:
-    """What one server answers to operators."""
+    """A server's handlers for the operator endpoints."""
 
     def __init__(
         self,
@@ -60,7 +60,7 @@ class OperatorRequests:
         self._consensus = replicated.consensus
 
     async def raft_configuration(self, request: OperatorRaftGetConfiguration) -> RaftConfiguration:
-        """Who takes part in Raft."""
+        """Return the Raft configuration."""
         return await self._forwarding.to_leader(request, self._raft_configuration)
 
     def _raft_configuration(self) -> RaftConfiguration:
@@ -82,7 +82,7 @@ class OperatorRequests:
         return RaftConfiguration(servers=tuple(servers) or None)
 
     def _known_servers(self) -> Mapping[str, Server]:
-        """Servers of the region by Raft address, whatever their status."""
+        """Return the region's servers by Raft address, in any status."""
         servers = map(parse_server, self._core.serf.members.values())
         return {
             str(server.address): server
@@ -91,12 +91,12 @@ class OperatorRequests:
         }
 
     async def remove_by_address(self, request: OperatorRaftRemovePeerByAddress) -> Done:
-        """Take a server out of Raft by its address."""
+        """Remove a Raft peer by address."""
         remove = partial(self._remove, "address", request.address)
         return await self._forwarding.at_leader(request, remove)
 
     async def remove_by_id(self, request: OperatorRaftRemovePeerByID) -> Done:
-        """Take a server out of Raft by its id."""
+        """Remove a Raft peer by ID."""
         return await self._forwarding.at_leader(request, partial(self._remove, "id", request.id))
 
     async def _remove(self, what: str, text: str) -> Done:
@@ -105,14 +105,14 @@ class OperatorRequests:
         return Done()
 
     def _id_of(self, what: str, text: str) -> str:
-        """The id of the peer whose `id` or `address` is written like this."""
+        """Return the ID of the peer whose `id` or `address` field equals `text`."""
         for peer in self._consensus.configuration:
             if str(getattr(peer, what)) == text:
                 return peer.id
         raise RequestFailed(f'{what} "{text}" was not found in the Raft configuration')
 
     async def transfer_leadership(self, request: OperatorTransferLeadershipToPeer) -> Done:
-        """Let another server lead."""
+        """Transfer leadership to another server."""
         return await self._forwarding.at_leader(request, lambda: self._transfer(request))
 
     async def _transfer(self, request: OperatorTransferLeadershipToPeer) -> Done:
@@ -125,7 +125,7 @@ class OperatorRequests:
         return Done()
 
     async def autopilot(self, request: OperatorAutopilotGetConfiguration) -> AutopilotConfig:
-        """The autopilot configuration."""
+        """Return the autopilot configuration."""
 
         async def look() -> AutopilotConfig:
             if not request.stale:
@@ -138,7 +138,7 @@ class OperatorRequests:
         return await self._forwarding.at_leader(request, look)
 
     async def set_autopilot(self, request: OperatorAutopilotSetConfiguration) -> bool:
-        """Change the autopilot configuration; False if somebody else changed it meanwhile."""
+        """Update the autopilot configuration; return False if the check-and-set failed."""
 
         async def write() -> bool:
             command = SetAutopilot(request.config, cas=request.cas)
@@ -148,7 +148,7 @@ class OperatorRequests:
         return await self._forwarding.at_leader(request, write)
 
     async def scheduler(self, request: OperatorSchedulerGetConfiguration) -> SchedulerConfigFound:
-        """The settings of the scheduler."""
+        """Return the scheduler configuration."""
         replicated = self._replicated
 
         def look() -> SchedulerConfigFound:
@@ -163,7 +163,7 @@ class OperatorRequests:
     async def set_scheduler(
         self, request: OperatorSchedulerSetConfiguration
     ) -> SchedulerConfigWritten:
-        """Change the settings of the scheduler."""
+        """Update the scheduler configuration."""
 
         async def write() -> SchedulerConfigWritten:
             command = SetSchedulerConfig(request.config, cas=request.cas)
@@ -175,7 +175,7 @@ class OperatorRequests:
         return await self._forwarding.at_leader(request, write)
 
     async def health(self, request: OperatorServerHealth) -> RegionHealth:
-        """How the leader sees the servers."""
+        """Return the leader's view of server health."""
         return await self._forwarding.to_leader(request, self._health)
 
     def _health(self) -> RegionHealth:

@@ -1,4 +1,4 @@
-"""Profiles of the process that an agent runs in, by Nomad's names.
+"""Handlers for Nomad's pprof endpoints, which profile the agent's process.
 
 Where Go's runtime reports on goroutines, these profiles report on tasks. `Profiler` collects the
 data from the running process, and this module converts them to the requested format.
@@ -23,9 +23,9 @@ from swimnomad.nomad.telemetry.pprof import (
 )
 
 LOOKUPS: Final = ("allocs", "block", "goroutine", "heap", "mutex", "threadcreate")
-"""Profiles that Go's runtime keeps by name."""
+"""The named profiles of Go's runtime."""
 GO_TRACE: Final = "go-trace"
-"""As `profile` of a request for a trace: Go's format. Nomad ignores that field for traces."""
+"""The `profile` value that selects Go's trace format. Nomad ignores that field for traces."""
 
 _TEXT: Final = {
     "Content-Type": "text/plain; charset=utf-8",
@@ -35,14 +35,14 @@ _CONTENTION: Final = {
     "block": "--- contention:\ncycles/second=1000000000\n",
     "mutex": "--- mutex:\ncycles/second=1000000000\nsampling period=0\n",
 }
-"""Nothing is ever sampled here, as in a Nomad agent, which leaves both of these profiles off."""
+"""Headers of the block and mutex profiles, which are always empty, as they are in Nomad."""
 
 
 async def take_profile(request: AgentProfile, agent_id: str, services: Services) -> Profile:
-    """The profile of this process that a request asks for.
+    """Take the requested profile of this process.
 
     Raises:
-        RequestFailed: There is no such profile, or somebody is taking it already.
+        RequestFailed: The profile type is unknown, or that profile is already running.
     """
     seconds = max(request.seconds, 1)
     match request.kind:

@@ -1,4 +1,4 @@
-"""Whether a server counts toward the quorum: the condition for replacing the next one."""
+"""The voter readiness check, which shows when it is safe to replace the next server."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""How a server answers requests, whichever way they came: each by its own rules, then by itself.
+"""Dispatch of HTTP and RPC requests to a server's handlers.
 
 Source: nomad v1.0.4, nomad/server.go, setupRpcServer.
 """
@@ -89,7 +89,7 @@ def _handler_names(answerer: type) -> Sequence[tuple[str, type, bool]]:
 
 
 class ServerRequests:
-    """The requests that a server accepts; the one that answers checks the caller's rights."""
+    """A server's request dispatcher. The server that handles a request checks its ACL token."""
 
     def __init__(
         self,
@@ -126,18 +126,18 @@ class ServerRequests:
         )
 
     def forget_link(self, link: NodeLink) -> None:
-        """A connection that requests came over is closed."""
+        """Unregister a client connection that has closed."""
         self._links.forget(link)
 
     async def answer(self, request: Request[Reply], link: NodeLink | None = None) -> Reply:
-        """Answer a request here or have it answered where it belongs.
+        """Dispatch a request to its handler, which may forward it to another agent.
 
         Args:
-            request: What is asked.
-            link: The connection that it came over, if the one who asks can be called back on it.
+            request: The request.
+            link: The connection it arrived on, if that supports requests in the other direction.
 
         Raises:
-            OperationError: It was refused, here or there, or could not be passed on.
+            OperationError: The request was rejected or could not be forwarded.
         """
         handler = self._handlers.get(type(request))
         if handler is None:
@@ -146,9 +146,9 @@ class ServerRequests:
         return cast(Reply, await answer)
 
     async def host(self, request: AgentHost) -> HostFound:
-        """The host of an agent."""
+        """Return host information for the target agent."""
         await self._access.check(request)
-        self._access.check_debug()  # here as well as where it ends: so Nomad
+        self._access.check_debug()  # Like Nomad, check both here and on the target.
         if self._is_for_node(request):
             return await self._ask_node(request)
         target = self._forwarding.to_target(request)
@@ -157,7 +157,7 @@ class ServerRequests:
         return HostFound(self._name, describe_host(await self._services.host_facts()))
 
     async def client_stats(self, request: ClientStatsStats) -> ClientStats:
-        """How busy the host of a client node is."""
+        """Return the resource usage of a client node's host."""
 
         async def ask() -> ClientStats:
             if not request.node_id:
@@ -167,11 +167,11 @@ class ServerRequests:
             except RequestFailed as error:
                 raise uncoded(error) from None
 
-        # Any server of the region knows where a node is, so it need not be the leader.
+        # Any server in the region can find the node, so there is no need to go to the leader.
         return await self._forwarding.in_region(request, ask)
 
     async def profile(self, request: AgentProfile) -> Profile:
-        """A profile of an agent."""
+        """Take a profile of the target agent."""
         await self._access.check(request)
         if self._is_for_node(request):
             return await self._ask_node(request)
@@ -183,10 +183,10 @@ class ServerRequests:
 
     @asynccontextmanager
     async def monitor(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
-        """The log of this server or of the one the request names, piece by piece.
+        """Stream the log of the target agent, which defaults to this server.
 
         Raises:
-            StreamFailed: From the entry, before anything was sent, or from the pieces.
+            RemoteStreamFailed: The stream could not be opened, or failed while being read.
         """
         await self._check_reader(request)
         if known_level(request.level) is None:
@@ -197,7 +197,7 @@ class ServerRequests:
 
     @asynccontextmanager
     async def events(self, request: EventStream) -> AsyncIterator[Pieces]:
-        """The changes of this server's state, or those of another region; raises as `monitor`."""
+        """Stream state changes from this or another region. Raises the same errors as `monitor`."""
         source: AbstractAsyncContextManager[Pieces]
         try:
             if (server := self._forwarding.other_region(request)) is not None:
@@ -213,13 +213,13 @@ class ServerRequests:
                 yield pieces
 
     async def _log_of_target(self, request: AgentMonitor) -> AbstractAsyncContextManager[Pieces]:
-        """The log that a request means.
+        """Return a context manager that streams the target agent's log.
 
         Raises:
-            StreamFailed: There is no way to it.
+            RemoteStreamFailed: The target is unknown or unreachable.
         """
         if request.node_id:
-            # The region is not looked at, and the coded text travels as it is.
+            # The region is ignored here, and errors keep their embedded status code.
             try:
                 server = await self._who_knows_node(request.node_id)
             except RequestFailed as error:
@@ -246,7 +246,7 @@ class ServerRequests:
         return remote.stream(target.address, target.region, passed_on)
 
     async def _check_reader(self, request: AgentMonitor) -> None:
-        """Refuse who may not read logs; a token that nobody knows is refused without a number."""
+        """Check permission to read logs. An unknown token is rejected without a status code."""
         try:
             await self._access.check(request)
         except OperationError as error:
@@ -254,18 +254,18 @@ class ServerRequests:
             raise RemoteStreamFailed(str(error), code=code) from None
 
     async def _ask_node(self, request: Targeted[Reply]) -> Reply:
-        """Ask the client node that a request names."""
+        """Send a request to the client node that it targets."""
         server = await self._who_knows_node(request.node_id)
         if server is not None:
             return await self._forwarding.pass_on(server, request)
         return await self._reach.ask(request)
 
     async def _who_knows_node(self, node_id: str) -> Server | None:
-        """The server that can say whether there is such a node; None if that is this one."""
+        """Return the server to ask about a node, or None if the local state is sufficient."""
         if uuid_flaw(node_id) or self._state.node(node_id) is not None:
             return None
         return await self._catch_up.who_knows()
 
     def _is_for_node(self, request: Targeted[Any]) -> bool:
-        """Whether a request is for a client node of this region."""
+        """Return whether a request targets a client node in this region."""
         return bool(request.node_id) and request.region == self._config.region

@@ -1,4 +1,4 @@
-"""Backups of the replicated state: made by the leader, or by any server if they may be stale.
+"""Handlers for saving and restoring snapshots. Any server can save a stale snapshot.
 
 Source: nomad v1.0.4, nomad/operator_endpoint.go, snapshotSave, snapshotRestore.
 """
@@ -24,11 +24,11 @@ if TYPE_CHECKING:
     from swimnomad.nomad.routing.replicated import Replicated
 
 RESTORE_TIME = 300.0
-"""Seconds after which a restore is given up that no quorum has confirmed."""
+"""Timeout in seconds for committing a restore."""
 
 
 class SnapshotRequests:
-    """What one server answers about backups."""
+    """A server's handlers for snapshot save and restore."""
 
     def __init__(self, services: Services, forwarding: Forwarding, replicated: Replicated) -> None:
         self._services = services
@@ -36,7 +36,7 @@ class SnapshotRequests:
         self._replicated = replicated
 
     async def save(self, request: OperatorSnapshotSave) -> SnapshotSaved:
-        """Make a backup."""
+        """Save the replicated state as a snapshot archive."""
         return await self._forwarding.at_leader(request, lambda: self._save(request))
 
     async def _save(self, request: OperatorSnapshotSave) -> SnapshotSaved:
@@ -51,7 +51,7 @@ class SnapshotRequests:
         return SnapshotSaved(archive=archive, digest=digest, **about)
 
     async def restore(self, request: OperatorSnapshotRestore) -> SnapshotRestored:
-        """Let a backup replace the state."""
+        """Replace the replicated state with the contents of a snapshot archive."""
         return await self._forwarding.at_leader(request, lambda: self._restore(request))
 
     async def _restore(self, request: OperatorSnapshotRestore) -> SnapshotRestored:

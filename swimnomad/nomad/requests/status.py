@@ -1,4 +1,4 @@
-"""What one server answers about itself and its region.
+"""Handlers for the status endpoints of a server and its region.
 
 Source: Nomad v1.0.4, nomad/status_endpoint.go, nomad/regions_endpoint.go.
 """
@@ -48,7 +48,7 @@ VERSION = Version(NOMAD_VERSION, {"protocol": 1, "api.major": 1, "api.minor": 1}
 
 
 class StatusRequests:
-    """What a server answers about itself and its region, read at the moment of asking."""
+    """A server's handlers for the status endpoints."""
 
     def __init__(
         self,
@@ -67,48 +67,48 @@ class StatusRequests:
         self._instance = ""
 
     async def ping(self, request: StatusPing) -> Done:
-        """Say that this server is there."""
+        """Respond to a ping."""
         return Done()
 
     async def version(self, request: StatusVersion) -> Version:
-        """Which version the region speaks."""
+        """Return the Nomad and protocol versions."""
         return await self._forwarding.to_leader(request, lambda: VERSION)
 
     async def leader(self, request: StatusLeader) -> str:
-        """Raft address of the leader; empty if there is none."""
+        """Return the leader's Raft address, or an empty string if there is no leader."""
         return await self._forwarding.to_leader(
             self._at_home(request), lambda: str(self._raft.leader or "")
         )
 
     async def peers(self, request: StatusPeers) -> tuple[str, ...]:
-        """Raft addresses of the voters."""
+        """Return the Raft addresses of the voters."""
         return await self._forwarding.to_leader(
             self._at_home(request), lambda: tuple(map(str, voters_of(self._raft.configuration)))
         )
 
     def _at_home(self, request: Asked) -> Asked:
-        """The request, meant for our own region if it names none."""
+        """Default the request's region to the local one."""
         if request.region:
             return request
         return msgspec.structs.replace(request, region=self._config.region)
 
     async def members(self, request: StatusMembers) -> Members:
-        """Every member that is remembered, whatever its status or region."""
+        """Return all known members, in any status or region."""
         await self._access.check(request)
         config = self._config
         known = tuple(map(MemberRecord.of, self._core.serf.members.values()))
         return Members(config.node_name, config.region, config.datacenter, known)
 
     async def raft_stats(self, request: StatusRaftStats) -> RaftStats:
-        """How far the log is."""
+        """Return this server's last log index and term, and its last contact with the leader."""
         return raft_stats_of(self._raft.status)
 
     async def regions(self, request: RegionList) -> tuple[str, ...]:
-        """Regions with at least one server that is neither failed nor left, sorted."""
+        """Return the sorted names of the regions that have at least one live server."""
         return tuple(self._core.servers.regions)
 
     async def identity(self, request: SwimnomadIdentity) -> ServerIdentity:
-        """Who this server is."""
+        """Return this server's identity, for another server's admission check."""
         replicated = self._replicated
         self._instance = self._instance or replicated.new_id()
         cluster_id = cluster_id_of(replicated.state) or replicated.kept_cluster_id
@@ -116,7 +116,7 @@ class StatusRequests:
         return identity_of(self._core, self._raft, cluster_id, process)
 
     async def node_connection(self, request: StatusHasNodeConn) -> NodeConnection:
-        """Whether a node is connected here."""
+        """Return whether a client node is connected to this server."""
         if not request.node_id:
             raise RequestFailed("Must provide the NodeID")
         link = self._replicated.links.newest(request.node_id)
@@ -128,13 +128,13 @@ class StatusRequests:
 def identity_of(
     core: NomadCore, consensus: ConsensusView, cluster_id: str, process: tuple[str, int]
 ) -> ServerIdentity:
-    """Who a server of this program is.
+    """Build the identity that a swimnomad server reports.
 
     Args:
-        core: Its gossip.
-        consensus: Its Raft.
-        cluster_id: Empty if it does not know that.
-        process: What distinguishes its process from all others, and when that was started.
+        core: The server's gossip stack.
+        consensus: The server's Raft instance.
+        cluster_id: The cluster ID, or an empty string if unknown.
+        process: A unique ID for the server's process, and its start time.
     """
     own = core.serf.local_member
     server, voters = parse_server(own), [one for one in consensus.configuration if one.is_voter]

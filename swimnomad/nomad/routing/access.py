@@ -1,7 +1,7 @@
-"""Who may do what, as one agent knows it: tokens become rights, and rights are asked for.
+"""ACL enforcement: resolving tokens to permissions and checking requests against them.
 
-A server knows tokens and policies from the replicated state. A client asks a server and remembers
-the answer for a while; while no server answers, it goes on with what it remembers, however old.
+A server reads tokens and policies from the replicated state. A client fetches them from a server
+and caches them. While no server is reachable, it keeps using expired cache entries.
 
 Source: nomad v1.0.4, nomad/acl.go, client/acl.go.
 """
@@ -60,39 +60,39 @@ logger = logging.getLogger("swimnomad.client")
 ANONYMOUS: Final = Token(
     accessor_id="anonymous", name="Anonymous Token", type=CLIENT, policies=("anonymous",)
 )
-"""Stands for a request without a token."""
+"""The token used for requests that have none."""
 REMEMBERED_MAX = 64
-"""Tokens, and policies, that a client remembers: the latest."""
+"""Maximum number of tokens, and of policies, in a client's cache."""
 
 Kept = TypeVar("Kept")
 
 
 class Tokens(Protocol):
-    """Where tokens and policies are known."""
+    """A source of ACL tokens and policies."""
 
     async def token(self, secret_id: str) -> TokenFound:
         """Look up a token by its secret. Raises `OperationError` if no server can answer."""
         ...
 
     async def policies(self, token: Token) -> Iterable[Policy]:
-        """Those of a token's policies that exist. Raises `OperationError` as `token`."""
+        """Return a token's policies, skipping missing ones. May raise `OperationError`."""
         ...
 
 
 class Access:
-    """Access control at one agent.
+    """An agent's ACL checks.
 
     Attributes:
-        is_on: Whether there is any; without it every token, even a malformed one, may do all.
+        is_on: Whether ACLs are enabled. If not, any token, even a malformed one, has full access.
     """
 
     def __init__(self, tokens: Tokens | None, services: Services, *, is_debug_open: bool) -> None:
-        """Set the rules.
+        """Set up the ACL checks.
 
         Args:
-            tokens: Where tokens are known; None without access control.
-            services: The clock by which tokens expire, and a thread to parse long policies in.
-            is_debug_open: Whether the operator opened what shows the inside of the process.
+            tokens: The source of tokens, or None if ACLs are disabled.
+            services: Provides the clock for token expiry and a thread for parsing long policies.
+            is_debug_open: Whether the debug endpoints are enabled (`enable_debug`).
         """
         self.is_on = tokens is not None
         self._tokens = tokens
@@ -129,30 +129,26 @@ class Access:
         return rights
 
     async def require(self, secret: str, right: Right, namespace: str = DEFAULT_NAMESPACE) -> None:
-        """Refuse who may not do something.
+        """Require that a token has a permission.
 
         Raises:
-            OperationError: As `rights_of`, or the token does not allow it.
+            OperationError: The token cannot be resolved or lacks the permission.
         """
         if self._tokens is not None and not (await self.rights_of(secret, namespace)).allow(right):
             raise permission_denied()
 
     async def check(self, request: Read[Any] | Write[Any]) -> None:
-        """Refuse a request whose token does not allow it (its declaration says what it asks for).
+        """Require the permission that the request's operation declares.
 
         Raises:
-            OperationError: As `require`.
+            OperationError: The token cannot be resolved or lacks the permission.
         """
         right = OPERATIONS[type(request)].right
         if right is not None:
             await self.require(request.token, right, namespace_of(request))
 
     def check_debug(self) -> None:
-        """Refuse to show the inside of the process if nobody has rights and it was not opened.
-
-        Raises:
-            RequestFailed: It is so.
-        """
+        """Raise `RequestFailed` unless ACLs or the debug endpoints are enabled."""
         if not self.is_on and not self._is_debug_open:
             raise permission_denied()
 
@@ -166,10 +162,10 @@ def _compile(texts: Sequence[str], namespace: str, pool: str) -> Rights:
 
 
 class ServerTokens:
-    """Tokens as a server has them; a follower may lag behind by a moment.
+    """A server's source of tokens: its replicated state, which may lag on a follower.
 
-    While its state is not complete (`catch_up`) it asks the leader. If there is none, what is known
-    counts, and about anything else nobody can say.
+    Until the server has caught up (see `catch_up`), it asks the leader. If there is no leader,
+    records that are present locally are used and any other lookup fails.
     """
 
     def __init__(self, state: StateStore, catch_up: CatchUp, region: str) -> None:
@@ -189,7 +185,7 @@ class ServerTokens:
         return await self._catch_up.ask(server, request)
 
     async def policies(self, token: Token) -> Sequence[Policy]:
-        """Those of a token's policies that exist."""
+        """Return a token's policies, skipping missing ones."""
         names = token.policies or ()
         server = await self._who_knows(has_all=all(map(self._state.policy, names)))
         if server is None:
@@ -201,14 +197,14 @@ class ServerTokens:
         return tuple(((await self._catch_up.ask(server, request)).policies or {}).values())
 
     async def _who_knows(self, *, has_all: bool) -> Server | None:
-        """The server to ask; None if our own state has to do, which may have all that is asked."""
+        """Return the server to ask, or None to use the local state."""
         if has_all and self._catch_up.leader.elsewhere() is None:
             return None
         return await self._catch_up.who_knows()
 
 
 class ClientTokens:
-    """Tokens as a client learns of them."""
+    """A client's source of tokens: a cache that is filled from the servers."""
 
     def __init__(
         self,
@@ -217,13 +213,13 @@ class ClientTokens:
         region: str,
         config: AclConfig,
     ) -> None:
-        """Know nothing yet.
+        """Start with an empty cache.
 
         Args:
-            ask: Asks the servers; raises OperationError.
-            clock: Seconds, monotonic.
-            region: That of the servers.
-            config: Says for how long their answers hold.
+            ask: Sends a request to the servers. May raise `OperationError`.
+            clock: Returns the monotonic time in seconds.
+            region: The servers' region.
+            config: Supplies the cache TTLs.
         """
         self._ask = ask
         self._region = region
@@ -247,7 +243,7 @@ class ClientTokens:
         return reply
 
     async def policies(self, token: Token) -> Sequence[Policy]:
-        """Those of a token's policies that exist, as a server says or said."""
+        """Return a token's policies from the cache or a server, skipping missing ones."""
         names = token.policies or ()
         known = {name: self._policies.value(name) for name in names if self._is_known(name)}
         asked = tuple(name for name in names if name not in known)
@@ -270,12 +266,12 @@ class ClientTokens:
         return [policy for policy in known.values() if policy is not None]
 
     def _is_known(self, name: str) -> bool:
-        # One that did not exist may have been written since, and its users wait for it.
+        # Do not cache a miss: the policy may have been created since.
         return self._policies.is_fresh(name) and self._policies.value(name) is not None
 
 
 class _Memory(Generic[Kept]):
-    """What was learnt lately, with its age."""
+    """A bounded cache that keeps entries after their TTL has expired."""
 
     def __init__(self, clock: Callable[[], float], ttl: float) -> None:
         self._clock = clock
@@ -283,20 +279,20 @@ class _Memory(Generic[Kept]):
         self._kept: OrderedDict[str, tuple[Kept, float]] = OrderedDict()
 
     def keep(self, key: str, value: Kept) -> None:
-        """Remember; what was learnt longest ago may go for it."""
+        """Store a value, evicting the oldest entry if the cache is full."""
         self._kept[key] = value, self._clock()
         self._kept.move_to_end(key)
         if len(self._kept) > REMEMBERED_MAX:
             self._kept.popitem(last=False)
 
     def has(self, key: str) -> bool:
-        """Whether anything is remembered, however old."""
+        """Return whether the key is cached, even if it has expired."""
         return key in self._kept
 
     def is_fresh(self, key: str) -> bool:
-        """Whether what is remembered still holds without asking."""
+        """Return whether the key is cached and within its TTL."""
         return key in self._kept and self._clock() - self._kept[key][1] <= self._ttl
 
     def value(self, key: str) -> Kept:
-        """What is remembered."""
+        """Return the cached value, even if it has expired."""
         return self._kept[key][0]

@@ -1,11 +1,11 @@
-"""Whether the replicated state of a server that has just started is complete.
+"""Tracking of whether a newly started server has caught up with the replicated state.
 
-What Raft's log holds is applied once a leader says that it is committed. Until then a restarted
-server has the state of its last snapshot, and a new one has nothing: what is missing there may well
-exist. Who asks is then sent to the leader, or waits for one.
+Log entries are only applied once a leader confirms that they are committed. Until then a restarted
+server only has its last snapshot and a new server has nothing, so a record that is missing locally
+may still exist. Such requests are forwarded to the leader, or wait for one.
 
-The state is complete once it has reached the end that the leader's log had at any time since the
-start: a leader has all that was committed before it was elected, and whatever was since.
+A server has caught up once it has applied the last index that a leader reported at any time since
+startup, because a leader's log contains every committed entry.
 """
 
 from __future__ import annotations
@@ -27,23 +27,22 @@ Reply = TypeVar("Reply")
 
 
 class CatchUp:
-    """How far one server is with what was committed before it started.
+    """One server's progress in applying the entries committed before it started.
 
     Attributes:
-        leader: Of the region.
+        leader: Finds the region's leader.
     """
 
     def __init__(self, leader: RegionLeader, services: Services, consensus: ConsensusView) -> None:
-        """Begin at the start of the server."""
         self.leader = leader
         self._services = services
         self._consensus = consensus
         self._is_complete = False
         self._end: int | None = None
-        """What the leader's log ended at, once it has said so."""
+        """The leader's last log index, once known."""
 
     async def is_complete(self) -> bool:
-        """Whether what is missing in the state here does not exist; once so, it stays so."""
+        """Return whether this server has caught up. Once true, this stays true."""
         if not self._is_complete:
             self._is_complete = await self._has_reached_end()
         return self._is_complete
@@ -54,7 +53,7 @@ class CatchUp:
             return consensus.is_ready
         status = consensus.status
         if 0 < status.settled_index <= status.applied_index:
-            return True  # Raft knows by itself, also if the leader has died since
+            return True  # Raft already knows, even if the leader has since died.
         if self._end is None:
             self._end = await self._leaders_end()
         return self._end is not None and consensus.status.applied_index >= self._end
@@ -69,22 +68,22 @@ class CatchUp:
             )
         except OperationError:
             return None
-        # Only the leader heard itself just now; who lost the lead meanwhile may lack something.
+        # Only a leader reports a last contact of 0. A deposed leader may be missing entries.
         return stats.last_index if stats.last_contact == "0" else None
 
     async def who_knows(self) -> Server | None:
-        """The server whose state is complete; None if that is this one.
+        """Return None if this server has caught up, or else the leader to ask.
 
         Raises:
-            RequestFailed: Nobody leads the region, so that nobody can say.
+            RequestFailed: This server has not caught up and the region has no leader.
         """
         return None if await self.is_complete() else await self.leader.find()
 
     async def who_may_be_stale(self) -> Server | None:
-        """As `who_knows`, but an old state will do if nobody leads.
+        """Like `who_knows`, but fall back to stale local state if there is no leader.
 
         Raises:
-            RequestFailed: Nobody leads the region, and here is no state at all.
+            RequestFailed: The region has no leader and this server has no state at all.
         """
         try:
             return await self.who_knows()
@@ -94,11 +93,11 @@ class CatchUp:
             return None
 
     async def ask(self, server: Server, request: Read[Reply]) -> Reply:
-        """Ask the server that `who_knows` named.
+        """Forward a read to the server returned by `who_knows`.
 
         Raises:
-            OperationError: What it said, or why it could not be asked.
+            OperationError: The server returned an error or is unreachable.
         """
-        assert self._services.remote is not None  # who has Raft has RPC
+        assert self._services.remote is not None  # Every agent with Raft has RPC.
         forwarded = msgspec.structs.replace(request, forwarded=True)
         return await self._services.remote.ask(server.address, server.region, forwarded)

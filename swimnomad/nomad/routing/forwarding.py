@@ -1,11 +1,10 @@
-"""Whether a server answers a request itself or forwards it to another agent.
+"""Rules for whether a server handles a request itself or forwards it to another agent.
 
-Two sets of rules. Most requests belong to a region and, unless they may be stale, to its leader; if
-nobody leads just now, they are held for a while (`region_leader`). Requests to one particular agent
-name it instead.
+Most requests go to the leader of their region, unless they allow stale results. If there is no
+leader, they are held briefly (see `region_leader`). Other requests target a specific agent.
 
-After a start, what may be stale is answered here only once the state is complete (`catch_up`), or
-if nobody leads: an old state will do then, but not that of a server which has none yet.
+After startup, a server only handles stale reads once it has caught up (see `catch_up`), or if there
+is no leader and it has at least some state.
 
 Source: nomad v1.0.4, nomad/rpc.go, forward; nomad/client_agent_endpoint.go.
 """
@@ -37,7 +36,7 @@ Reply = TypeVar("Reply")
 
 
 class Forwarding:
-    """The rules as one server applies them."""
+    """One server's request forwarding."""
 
     def __init__(
         self, core: NomadCore, services: Services, access: Access, catch_up: CatchUp
@@ -57,16 +56,17 @@ class Forwarding:
         return self._core.serf.local_member.name
 
     async def to_leader(self, request: Read[Reply], answer: Callable[[], Reply]) -> Reply:
-        """Have a request answered by the leader of its region, or by any server if it is stale.
+        """Handle a request on its region's leader, or on any server if it allows stale results.
 
-        The server that answers checks the caller's rights.
+        The server that handles the request checks the caller's permissions.
 
         Args:
-            request: What is asked; not about the replicated state.
-            answer: Answers it here.
+            request: A request that does not read the replicated state.
+            answer: Produces the reply locally.
 
         Raises:
-            OperationError: No region, no way there, no leader; or what the other server said.
+            OperationError: The region is missing, unreachable or without a leader, or the remote
+                server returned an error.
         """
         server = self.other_region(request)
         if server is None and not request.stale:
@@ -79,10 +79,10 @@ class Forwarding:
     async def at_leader(
         self, request: Read[Reply] | Write[Reply], answer: Callable[[], Awaitable[Reply]]
     ) -> Reply:
-        """As `to_leader`, for the replicated state, writes to it included.
+        """Like `to_leader`, but for reads and writes of the replicated state.
 
         Raises:
-            OperationError: As `to_leader`, or from `answer`.
+            OperationError: Forwarding failed, or `answer` raised it.
         """
         server = self.other_region(request)
         if server is None:
@@ -98,10 +98,10 @@ class Forwarding:
     async def in_region(
         self, request: Read[Reply], answer: Callable[[], Awaitable[Reply]]
     ) -> Reply:
-        """Have a request answered by any server of its region.
+        """Handle a request on any server in its region.
 
         Raises:
-            OperationError: As `at_leader`.
+            OperationError: Forwarding failed, or `answer` raised it.
         """
         server = self.other_region(request)
         if server is not None:
@@ -110,16 +110,16 @@ class Forwarding:
         return await answer()
 
     def other_region(self, request: Read[Any] | Write[Any]) -> Server | None:
-        """A server of the region that a request is for; None if that is our own."""
+        """Return a server in the request's region, or None if that is the local region."""
         if not request.region:
             raise RequestFailed("missing region for target RPC")
         return None if request.region == self._region else self._some_server(request.region)
 
     def to_target(self, request: Targeted[Reply]) -> Server | None:
-        """The other server that must answer a request to one particular agent; None for us.
+        """Return the server to forward a targeted request to, or None to handle it locally.
 
         Raises:
-            RequestFailed: No such agent, or no way there.
+            RequestFailed: The target agent is unknown or unreachable.
         """
         if not request.region:
             raise RequestFailed("missing target RPC")
@@ -130,15 +130,15 @@ class Forwarding:
         return self.named_server(request.server_id, self._region) if request.server_id else None
 
     def named_server(self, server_id: str, region: str) -> Server | None:
-        """The server that an id means; None if that is this one.
+        """Look up a server by name or ID; return None if it is this server.
 
         Args:
-            server_id: A member name, a server's identifier, or `leader`: that of our own region,
-                whatever `region` says.
-            region: Where to look for it.
+            server_id: A member name, a server ID, or `leader`. `leader` always means the leader of
+                the local region.
+            region: The region to search.
 
         Raises:
-            RequestFailed: There is no such server, no such region or no leader.
+            RequestFailed: The server or region is unknown, or there is no leader.
         """
         if server_id == "leader":
             if self._leader.is_here:
@@ -151,27 +151,27 @@ class Forwarding:
         return None if found.name == self._own_name else found
 
     async def pass_on(self, server: Server, request: Read[Reply] | Write[Reply]) -> Reply:
-        """Ask another server in the caller's name.
+        """Forward a request to another server.
 
         Raises:
-            OperationError: What it said, or why it could not be asked.
+            OperationError: The server returned an error or is unreachable.
         """
         forwarded = msgspec.structs.replace(request, forwarded=True)
         return await self.remote.ask(server.address, server.region, forwarded)
 
     @property
     def remote(self) -> Remote:
-        """The way to other servers.
+        """The RPC client for other servers.
 
         Raises:
-            RequestFailed: This agent was started without one.
+            RequestFailed: This agent runs without RPC.
         """
         if self._services.remote is None:
             raise cannot_forward()
         return self._services.remote
 
     def _some_server(self, region: str) -> Server:
-        # Members that failed or left are in no table.
+        # The table only contains live servers.
         servers = self._core.servers.peers.get(region)
         if not servers:
             raise no_path_to_region()

@@ -1,4 +1,4 @@
-"""How a request reaches a client node: over its connection here, or through a server that has one.
+"""Routing of requests to a client node, directly or through the server it is connected to.
 
 Source: nomad v1.0.4, nomad/client_rpc.go, findNodeConnAndForward; nomad/util.go, getNodeForRpc.
 """
@@ -32,7 +32,7 @@ _VERSION = re.compile(r"v?([0-9]+)(?:\.([0-9]+))?")
 
 
 class NodeReach:
-    """The way from one server to the client nodes of its region."""
+    """One server's routes to the client nodes in its region."""
 
     def __init__(self, core: NomadCore, forwarding: Forwarding, replicated: Replicated) -> None:
         self._core = core
@@ -40,10 +40,10 @@ class NodeReach:
         self._replicated = replicated
 
     async def ask(self, request: Targeted[Reply]) -> Reply:
-        """Ask the node that a request names.
+        """Send a request to the node that it targets.
 
         Raises:
-            OperationError: There is no such node or no way to it; or what it said.
+            OperationError: The node is unknown or unreachable, or it returned an error.
         """
         node = self._known(request.node_id)
         link = self.link_of(node)
@@ -53,10 +53,10 @@ class NodeReach:
 
     @asynccontextmanager
     async def monitor(self, request: AgentMonitor) -> AsyncIterator[Pieces]:
-        """The log of the node that a request names, for the length of the block.
+        """Stream the log of the node that a request targets.
 
         Raises:
-            StreamFailed: There is no such node or no way to it, or from the pieces.
+            RemoteStreamFailed: The node is unknown or unreachable, or the stream failed.
         """
         try:
             node = self._known(request.node_id)
@@ -74,12 +74,12 @@ class NodeReach:
             yield pieces
 
     def link_of(self, node: Node) -> NodeLink | None:
-        """The connection of a node here; None if there is none that it can be asked over."""
+        """Return the node's connection to this server if it can carry requests, else None."""
         link = self._replicated.links.newest(node.id)
         return link if link is not None and link.is_callable else None
 
     def _known(self, node_id: str) -> Node:
-        """The node, if it can be asked at all."""
+        """Look up a node and check that its Nomad version supports RPC."""
         node = None if uuid_flaw(node_id) else self._replicated.state.node(node_id)
         if node is None:
             raise node_failure(node_id)
@@ -91,7 +91,7 @@ class NodeReach:
         return node
 
     async def _connected(self, node: Node) -> Server:
-        """The server that the node connected to last, among all others of the region."""
+        """Return the other server in the region that has the node's most recent connection."""
         own = self._core.serf.local_member.name
         found: tuple[float, Server] | None = None
         failure = ""

@@ -1,6 +1,6 @@
-"""Who leads the region of one server, and how others wait for that.
+"""Finding the region's leader, and waiting for one during an election.
 
-An election takes about as long as a request is held for it.
+Requests are held for about as long as an election takes.
 
 Source: nomad v1.0.4, nomad/rpc.go, forward, getLeader.
 """
@@ -16,11 +16,11 @@ from swimnomad.nomad.server_core.view import ConsensusView
 HOLD_TIME = 5.0
 """Seconds that a request waits for a leader (Nomad's RPCHoldTimeout)."""
 PAUSE_MAX = HOLD_TIME / 16
-"""Longest pause between two looks for a leader; random, or all that wait would look at once."""
+"""Maximum random delay in seconds between checks for a leader, to spread out waiting requests."""
 
 
 class RegionLeader:
-    """The leader as one server of the region finds it."""
+    """One server's view of its region's leader."""
 
     def __init__(self, core: NomadCore, services: Services, raft: ConsensusView) -> None:
         self._core = core
@@ -29,22 +29,22 @@ class RegionLeader:
 
     @property
     def is_here(self) -> bool:
-        """Whether this server leads."""
+        """Whether this server is the leader."""
         return self._raft.leads
 
     def elsewhere(self) -> Server | None:
-        """The other server that leads, if one is known to."""
+        """Return the leader if it is a known server other than this one."""
         leader = self._raft.leader
         found = None if leader is None else self._core.servers.local_peers.get(leader)
-        # Who is said to lead, and does not itself, has just lost the lead; asking it goes round.
+        # Raft may still name this server just after it lost leadership. Forwarding would loop.
         own_name = self._core.serf.local_member.name
         return None if found is None or found.name == own_name else found
 
     async def find(self) -> Server | None:
-        """The server that leads; None if that is this one. Waits for one to be elected.
+        """Wait for a leader and return it, or None if this server is the leader.
 
         Raises:
-            RequestFailed: There is none after `HOLD_TIME`.
+            RequestFailed: No leader was ready within `HOLD_TIME`.
         """
         deadline = self._services.now() + HOLD_TIME
         while True:

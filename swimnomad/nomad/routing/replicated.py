@@ -1,4 +1,4 @@
-"""Everything that requests need of the replicated state and of Raft, in one place.
+"""The request handlers' interface to Raft and the replicated state.
 
 Source: nomad v1.0.4, nomad/rpc.go, raftApply, blockingRPC, setQueryMeta.
 """
@@ -24,59 +24,58 @@ from swimnomad.nomad.state.store import StateStore
 from swimnomad.nomad.state.tables import Table
 
 WRITE_TIME = 10.0
-"""Seconds after which a write is given up that no quorum has confirmed."""
+"""Timeout in seconds for committing a write."""
 READ_TIME = 5.0
-"""Seconds after which a read is given up if no quorum confirms that this server leads."""
+"""Timeout in seconds for confirming leadership before a consistent read."""
 BLOCK_MAX = 300.0
-"""Seconds that a waiting read waits at most, and unless it says otherwise."""
+"""Maximum and default wait time of a blocking query, in seconds."""
 BLOCK_JITTER = 16
-"""A waiting read waits up to a sixteenth longer, or all clients would come back together."""
+"""A blocking query waits up to 1/16 longer at random, so that clients do not synchronize."""
 
 Found = TypeVar("Found", bound=Answered)
 Look: TypeAlias = Callable[[], Found | Incremental[Found]]
 
 
 class Watch(Protocol):
-    """A way to wait until the state changes."""
+    """An interface for waiting until the state changes."""
 
     async def changed(self, tables: tuple[Table, ...], index: int, seconds: float) -> None:
-        """Return when one of the tables was written after `index`, or the time is up.
+        """Wait up to `seconds` for a write to any of these tables after `index`.
 
-        Returns at once if that is so already. May return early.
+        Return immediately if there already is one. Spurious wakeups are allowed.
         """
         ...
 
 
 @dataclasses.dataclass
 class Tally:
-    """A number that only grows."""
+    """A monotonically increasing counter."""
 
     count: int = 0
 
 
 def _no_log(text: str) -> None:
-    """Nobody reads the log."""
+    """Discard a log message."""
 
 
 @dataclasses.dataclass(frozen=True, kw_only=True)
 class Replicated:
-    """The replicated state of one server, and how it is written, read and waited for.
+    """One server's replicated state, with methods for writes, reads and blocking queries.
 
     Attributes:
-        state: The tables.
-        consensus: Raft.
-        watch: Waits for changes of the tables.
-        heartbeats: Deadlines of client nodes; armed while this server leads.
-        links: Connections of client nodes to this server.
-        health: What the leader's duties say of the servers.
-        reads: How often the tables were looked at for a request.
-        new_id: Draws a UUID that nobody can guess; secrets are such.
-        acl_enabled: Whether there is access control at all.
-        kept_cluster_id: What the log said of the cluster when the server began.
-        reset_index: The index written into the file that allows a second bootstrap of ACLs; 0 if
-            there is none.
-        warn: Writes a warning into the log of the server.
-        started: When the server was started, in milliseconds of the epoch.
+        state: The state store.
+        consensus: The Raft instance.
+        watch: Waits for table changes.
+        heartbeats: The client nodes' heartbeat deadlines, tracked while this server is leader.
+        links: The client nodes' connections to this server.
+        health: Returns the leader's view of server health.
+        reads: The number of state queries made for requests.
+        new_id: Returns a UUID that is random enough to use as a secret.
+        acl_enabled: Whether ACLs are enabled.
+        kept_cluster_id: The cluster ID found in the log at startup.
+        reset_index: Returns the index in the ACL bootstrap reset file, or 0 if there is none.
+        warn: Logs a warning.
+        started: The server's start time, as Unix time in milliseconds.
     """
 
     state: StateStore
@@ -94,11 +93,11 @@ class Replicated:
     started: int = 0
 
     async def write(self, command: Command, now: float) -> Written | Unchanged:
-        """Have a command kept and applied.
+        """Commit a command through Raft and return the result of applying it.
 
         Raises:
-            OperationError: It was refused, or could not be kept; the error says whether it may be
-                in effect.
+            OperationError: The command was rejected or not committed. The error indicates whether
+                it may still have been applied.
         """
         try:
             data = encode_command(command)
@@ -118,17 +117,17 @@ class Replicated:
         look: Look[Found],
         services: Services,
     ) -> Found:
-        """Answer a read, after a change if it asks for that.
+        """Run a read, blocking until the state changes if the request has a minimum index.
 
         Args:
-            request: If it may not be stale, a quorum confirms the lead before every look.
-            tables: Those that `look` looks at.
-            look: Reads the state; its `index` is compared with that of the request. If it is
+            request: The request. Unless it is stale, leadership is confirmed before each query.
+            tables: The tables that `look` reads.
+            look: Queries the state; its `index` is compared with the request's. If it is
                 incremental, it must take the index and the records before its first `yield`.
-            services: The clock, and what draws.
+            services: Provides the clock and jitter.
 
         Raises:
-            OperationError: This server does not lead any more, or `look` refuses.
+            OperationError: This server lost leadership, or `look` raised it.
         """
         asked = min(request.wait, BLOCK_MAX) if request.wait > 0 else BLOCK_MAX
         deadline = services.now() + asked + services.rng.uniform(0.0, asked / BLOCK_JITTER)
@@ -145,7 +144,7 @@ class Replicated:
             await self.watch.changed(tables, index, left)
 
     def about(self, index: int) -> dict[str, Any]:
-        """The fields of `Answered` for a read whose latest write was at `index`."""
+        """Return the `Answered` metadata for a read whose data was last written at `index`."""
         status = self.consensus.status
         if self.consensus.leads:
             return {"index": index, "last_contact": 0.0, "known_leader": True}

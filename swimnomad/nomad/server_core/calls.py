@@ -1,4 +1,4 @@
-"""Raft as the rest of a server needs it: writes, reads that are current, and who takes part.
+"""The async Raft API: writes, consistent reads, membership changes and snapshots.
 
 Source: nomad v1.0.4, nomad/rpc.go, raftApply.
 """
@@ -17,13 +17,13 @@ from swimnomad.nomad.state.outcomes import Outcome
 
 
 class Consensus(ConsensusView):
-    """Raft at one server, for those who can wait. Drivers say how one waits.
+    """An async wrapper around `ConsensusCore`. Each driver subclasses it to implement waiting.
 
-    Deadlines are absolute, on the clock of the process. What waits raises `OperationError`: with
-    "No cluster leader" where this server does not lead, and otherwise as `NotWritten`.
+    Deadlines are absolute times on the process clock. Methods raise `OperationError`: "No cluster
+    leader" if this server is not the leader, and `NotWritten` otherwise.
 
     Attributes:
-        core: What decides.
+        core: The wrapped sans-I/O core.
     """
 
     def __init__(self, core: ConsensusCore, protocol: int = 2) -> None:
@@ -31,68 +31,67 @@ class Consensus(ConsensusView):
         self.core = core
 
     async def _ask(self, begin: Callable[[float, Then], None], deadline: float) -> Any:  # noqa: ANN401
-        """Give the core a command; its outcome, if that is a good one.
+        """Start a command on the core and wait for its result.
 
         Args:
-            begin: Given the seconds that are left, and what to call with the outcome.
-            deadline: After which the command is given up.
+            begin: Starts the command, given the remaining seconds and a result callback.
+            deadline: The time at which the command times out.
 
         Raises:
-            OperationError: It failed.
+            OperationError: The command failed.
         """
         raise NotImplementedError
 
     async def propose(self, data: bytes, deadline: float) -> Outcome:
-        """Have a command kept and applied; what the state machine made of it here.
+        """Commit a command and return the result of applying it locally.
 
         Raises:
-            OperationError: It was not kept, or nobody knows.
+            OperationError: The write failed, or its outcome is unknown.
         """
         outcome: Outcome = await self._ask(partial(self.core.propose, data), deadline)
         return outcome
 
     async def read_index(self, deadline: float) -> None:
-        """Return when the state here is at least as new as all writes acknowledged by now.
+        """Wait until the local state includes every write acknowledged so far.
 
         Raises:
-            OperationError: This server does not lead, or cannot confirm that in time.
+            OperationError: This server is not the leader, or could not confirm it in time.
         """
         await self._ask(self.core.read, deadline)
 
     async def add_server(self, peer: RaftPeer, deadline: float) -> None:
-        """Let a server take part, or give a known one (by id) another address or a vote.
+        """Add a server to Raft, or change the address or voting status of an existing one.
 
         Raises:
-            OperationError: It was not added, or nobody knows.
+            OperationError: The change failed, or its outcome is unknown.
         """
         await self._ask(partial(self.core.add_server, peer), deadline)
 
     async def remove_server(self, server_id: str, deadline: float) -> None:
-        """Let a server take part no longer.
+        """Remove a server from the Raft configuration.
 
         Raises:
-            OperationError: It was not removed, or nobody knows.
+            OperationError: The change failed, or its outcome is unknown.
         """
         await self._ask(partial(self.core.remove_server, server_id), deadline)
 
     async def transfer_leadership(self, server_id: str | None, deadline: float) -> None:
-        """Let another voter lead; None lets Raft choose.
+        """Transfer leadership to another voter. With None, Raft picks the target.
 
         Raises:
-            OperationError: This server leads on, or nobody knows.
+            OperationError: The transfer failed, or its outcome is unknown.
         """
         await self._ask(partial(self.core.transfer_leadership, server_id), deadline)
 
     async def save_snapshot(self, deadline: float, *, stale: bool = False) -> SavedSnapshot:
-        """The replicated state as it is here, with all writes acknowledged by now.
+        """Return a snapshot of the local state that includes all acknowledged writes.
 
         Args:
-            deadline: Until when a quorum may confirm that this server leads.
-            stale: Whether it may be older than that; then any server has one.
+            deadline: The time by which a quorum must confirm leadership.
+            stale: Allow an outdated snapshot, which any server can provide.
 
         Raises:
-            OperationError: This server does not lead, or cannot confirm it in time; or there is
-                nothing to save yet.
+            OperationError: Leadership could not be confirmed in time, or there is no state yet.
         """
         if not stale:
             await self.read_index(deadline)
@@ -100,12 +99,12 @@ class Consensus(ConsensusView):
         return saved
 
     async def restore_snapshot(self, data: bytes, deadline: float) -> None:
-        """Let a saved state replace that of the region, on all servers.
+        """Replace the state on all servers in the region with a snapshot.
 
-        It is called off if the caller is cancelled.
+        Cancelling the caller cancels the restore.
 
         Raises:
-            OperationError: It was not replaced, or nobody knows.
+            OperationError: The restore failed, or its outcome is unknown.
         """
         waiting = [data]
         try:
@@ -115,9 +114,9 @@ class Consensus(ConsensusView):
             waiting.clear()
 
     async def bootstrap(self, peers: Iterable[RaftPeer], deadline: float) -> None:
-        """Write the first configuration; every server of it writes the same.
+        """Write the initial Raft configuration, which must be the same on all of its servers.
 
         Raises:
-            OperationError: This server has state already, or the peers make no configuration.
+            OperationError: This server already has Raft state, or the configuration is invalid.
         """
         await self._ask(partial(self.core.bootstrap, peers), deadline)

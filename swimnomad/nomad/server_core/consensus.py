@@ -1,8 +1,8 @@
-"""Raft at one server: commands in, outcomes and events out. `live` and `sim` drive it.
+"""One server's Raft core, driven by `live` and `sim`: commands in, results and events out.
 
-The core owns the node, carries out its effects in order (`effect_stream`), tells callers what
-became of their commands (`operations`), and knows when this server leads and is ready to. A new
-leader is ready once it has applied everything that was committed before: see `leader_barrier`.
+The core owns the Raft node, executes its effects in order (`effect_stream`) and reports results to
+callers (`operations`). It also tracks leadership: a new leader is ready once it has applied all
+previously committed entries (`leader_barrier`).
 
 Source: nomad v1.0.4, nomad/leader.go.
 """
@@ -71,54 +71,54 @@ Handle = Callable[[Sequence[RaftInput], float], list[Effect]]
 
 
 class ServerProcess(Protocol):
-    """The process that a server runs in: who hears of its events, and the way to other servers."""
+    """The process that hosts a server, which receives its events and provides its network."""
 
     def post(self, command: RaftInput) -> None:
-        """Let `ConsensusCore.give` have a command when the process gets to it."""
+        """Schedule a call of `ConsensusCore.give` with this command."""
         ...
 
     def announce(self, event: Value) -> None:
-        """Pass on an event of Raft, `LeadershipReady` or `WriteCommitted`."""
+        """Publish a Raft event, `LeadershipReady` or `WriteCommitted`."""
         ...
 
     def send(self, effect: Send) -> None:
-        """See `Send`."""
+        """Send a Raft request to another server."""
         ...
 
     def answer(self, effect: Answer) -> None:
-        """See `Answer`."""
+        """Send the response to a Raft request."""
         ...
 
     def receive(self, effect: ReceiveSnapshot) -> None:
-        """See `ReceiveSnapshot`."""
+        """Receive the contents of a snapshot from the leader."""
         ...
 
     def stop(self, reason: str) -> None:
-        """The disk failed: Raft has stopped, and the process should."""
+        """Stop the process because Raft has stopped after a disk failure."""
         ...
 
 
 class ConsensusCore(ConsensusView):
-    """Raft at one server.
+    """One server's Raft instance, with a callback-based API.
 
-    Commands take the seconds after which they are given up, and call `then` once: with the result,
-    or with an `OperationError`. With "No cluster leader" where this server does not lead, otherwise
-    as `NotWritten`.
+    Each command takes a timeout in seconds and calls `then` exactly once, with the result or an
+    `OperationError`: "No cluster leader" if this server is not the leader, and `NotWritten`
+    otherwise.
 
     Args:
-        node: Not started yet.
-        applier: Restored here from the newest snapshot.
-        storage: Makes things durable.
-        clock: Of the process.
-        process: Where it runs.
-        snapshot: The newest one in storage.
-        handle: Gives the node inputs, if somebody is to see them; None for `node.handle_all`.
+        node: The Raft node, not yet started.
+        applier: The state machine, which is restored from `snapshot`.
+        storage: Durable storage for the log and snapshots.
+        clock: The process clock.
+        process: The hosting process.
+        snapshot: The latest snapshot in storage, if any.
+        handle: Replaces `node.handle_all`, so that inputs can be observed.
 
     Attributes:
-        moved: Where peers are that are not where the configuration says, by that address.
+        moved: The new address of each moved peer, keyed by its address in the configuration.
 
     Raises:
-        UsageError: The snapshot cannot be used.
+        UsageError: The snapshot cannot be loaded.
     """
 
     def __init__(
@@ -139,7 +139,7 @@ class ConsensusCore(ConsensusView):
         self._operations = PendingOperations(clock)
         self._restores = Restores(clock, self._write)
         self._inputs: deque[Sequence[RaftInput]] = deque()
-        self._is_feeding = True  # until it is started
+        self._is_feeding = True  # Inputs are queued until `start`.
         self._is_stopped = False
         self._stream = EffectStream(
             storage,
@@ -161,31 +161,31 @@ class ConsensusCore(ConsensusView):
     # --- commands -----------------------------------------------------------------------------
 
     def propose(self, data: bytes, seconds: float, then: Then) -> None:
-        """Have a command kept and applied; what the state machine made of it here."""
+        """Commit a command and pass the result of applying it locally to `then`."""
         self._write(EntryKind.COMMAND, data, seconds, then)
 
     def _write(self, kind: EntryKind, data: bytes, seconds: float, then: Then) -> None:
         self._ask(lambda number, end: Propose(number, data, end, kind), seconds, then)
 
     def read(self, seconds: float, then: Then) -> None:
-        """Have it confirmed that the state here is as new as all writes acknowledged by now."""
+        """Call `then` once the local state includes every write acknowledged so far."""
         self._ask(ReadIndex, seconds, then)
 
     def add_server(self, peer: RaftPeer, seconds: float, then: Then) -> None:
-        """Let a server take part, or give a known one (by id) another address or a vote."""
+        """Add a server to Raft, or change the address or voting status of an existing one."""
         server = server_of(peer)
         self._ask(lambda number, end: AddServer(number, server, end), seconds, then)
 
     def remove_server(self, server_id: str, seconds: float, then: Then) -> None:
-        """Let a server take part no longer."""
+        """Remove a server from the Raft configuration."""
         self._ask(lambda number, end: RemoveServer(number, server_id, end), seconds, then)
 
     def transfer_leadership(self, server_id: str | None, seconds: float, then: Then) -> None:
-        """Let another voter lead; None lets Raft choose."""
+        """Transfer leadership to another voter. With None, Raft picks the target."""
         self._ask(lambda number, _: TransferLeadership(number, server_id), seconds, then)
 
     def bootstrap(self, peers: Iterable[RaftPeer], seconds: float, then: Then) -> None:
-        """Write the first configuration; every server of it writes the same."""
+        """Write the initial Raft configuration, which must be the same on all of its servers."""
         configuration = Configuration(tuple(map(server_of, peers)))
         self._ask(lambda number, _: Bootstrap(number, configuration), seconds, then)
 
@@ -205,10 +205,9 @@ class ConsensusCore(ConsensusView):
         then: Then,
         is_abandoned: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Let a saved state replace that of the region, on all servers.
+        """Replace the state on all servers in the region with a snapshot.
 
-        Nothing is replaced if `is_abandoned` says that nobody wants it any more before the last
-        piece is written.
+        The restore is cancelled if `is_abandoned` returns true before the last chunk is written.
         """
 
         def check() -> OperationError | None:
@@ -241,12 +240,12 @@ class ConsensusCore(ConsensusView):
     # --- the node -----------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Run from now on, beginning with what was given before."""
+        """Start the Raft node and process any queued inputs."""
         self._is_feeding = False
         self._give_first(Start())
 
     def give(self, *inputs: RaftInput) -> None:
-        """Give the node inputs that wait, after those that it is being given."""
+        """Queue inputs for the Raft node and process them in order."""
         self._inputs.append(inputs)
         self._feed_all()
 
@@ -278,18 +277,18 @@ class ConsensusCore(ConsensusView):
         self._stream.add(stream)
 
     def _send(self, effect: Send) -> None:
-        # Only a leader can correct addresses in the configuration. Servers that all came back at
-        # new ones would never elect one if they asked where the others used to be.
+        # Only a leader can update addresses in the configuration. If all servers restarted at new
+        # addresses, they could never elect one without this redirection.
         to = self.moved.get(effect.to)
         self._process.send(effect if to is None else Send(to, effect.request, effect.number))
 
     def shut_down(self) -> None:
-        """Tell the node that the process ends in good order; `end` follows."""
+        """Notify the Raft node of a graceful shutdown. Call `end` afterwards."""
         self._stream.drop()
         self._give_first(Shutdown())
 
     def end(self, reason: str = AGENT_STOPPED) -> None:
-        """Carry out nothing more: callers that still wait cannot know the outcome."""
+        """Stop executing effects, and fail all pending commands with an unknown outcome."""
         self._is_stopped = True
         self.lead.term = None
         self._stream.drop()
@@ -324,7 +323,7 @@ class ConsensusCore(ConsensusView):
             case LostLeadership():
                 self.lead.term = None
             case StateReplaced() if self.is_ready and self.lead.term is not None:
-                # Its duties began with another state.
+                # Restart the leader's duties, which were set up from the replaced state.
                 self._process.announce(LeadershipReady(self.lead.term))
             case _:
                 pass
@@ -338,7 +337,7 @@ class ConsensusCore(ConsensusView):
             self._process.announce(LeadershipReady(term))
 
     def _propose_barrier(self, term: int) -> None:
-        """See to it that the leader of `term` becomes ready."""
+        """Propose the barrier entry that makes the leader of `term` ready."""
         barrier = self.lead.barrier(term, self._operations.next_number(), self.clock.now)
         if barrier is not None:
             self.give(barrier)

@@ -1,19 +1,18 @@
-"""Carries out what a Raft node asks for, in order, and never acts on what is not durable.
+"""In-order execution of a Raft node's effects, never acting on state that is not yet durable.
 
-The effects of all inputs form one stream. When a `Persist…` comes to its head, the disk writes it,
-and nothing behind it happens until it is durable. Meanwhile the node goes on taking inputs and the
-stream grows; so the next write takes all `Persist…` that stand in the stream by then along, and one
-synchronisation serves many. What stands between them happens afterwards, later than it could but
-never too early. The contents of a snapshot are written by themselves.
+The effects of all inputs form one queue. A `Persist…` effect at the head blocks everything behind
+it until the write is durable. The node keeps taking inputs meanwhile, so the next write batches all
+queued `Persist…` effects into a single sync. Effects between them run after the batch, which is
+later than necessary but never too early. Snapshot contents are written separately.
 
-The state machine may be busy for seconds, when it loads a restored state or catches up. Its own
-effects and all events then wait in order, while messages and writes go ahead: none of them depends
-on what has been applied, and a leader that sent no heartbeats meanwhile would be deposed.
+The state machine can be busy for seconds while it loads a snapshot or catches up. Its own effects
+and all events then wait in order, but messages and writes proceed: they do not depend on applied
+state, and a leader that stopped sending heartbeats would be deposed.
 
-Timers are no part of the stream: they tell nobody anything, and one that the node has replaced must
-not fire because its successor waits for a disk.
+Timers bypass the queue. They are not externally visible, and a replaced timer must not fire just
+because its replacement is waiting for the disk.
 
-If the disk fails, everything in the stream is dropped and the node is notified, which stops it.
+If the disk fails, the queue is dropped and the node is notified, which stops it.
 """
 
 from __future__ import annotations
@@ -51,70 +50,70 @@ from swimnomad.protocol.raft.writing import CHANGES, take_changes
 
 T = TypeVar("T")
 OnWritten = Callable[[str | None], None]
-"""Called once with the outcome of a write: None once it is durable, else why it failed."""
+"""Callback for a write: called once with None when it is durable, or with an error message."""
 
 APPLIED_PER_TURN: Final = 512
-"""Entries applied before other tasks get a turn."""
+"""Maximum number of entries to apply before yielding to other tasks."""
 APPLIED_BYTES_PER_TURN: Final = 256 * 1024
-"""The same limit in bytes; the entry that reaches it is the last of the turn."""
+"""Bytes of entries to apply before yielding. The entry that reaches the limit is included."""
 _AFTER_APPLY: Final = (Apply, TakeSnapshot, Emit)
 _AFTER_EVERYTHING: Final = (PersistSnapshot, Restore)
 RESULTS_MAX: Final = 8192
-"""Results of entries kept for those who may have proposed them."""
+"""Maximum number of apply results kept for the callers that proposed the entries."""
 
 
 class Storage(Protocol):
-    """Makes things durable, and does what takes long. All callbacks may come at once."""
+    """Durable storage and background work for Raft. Callbacks may be called synchronously."""
 
     def write(self, changes: Sequence[Change], then: OnWritten) -> None:
-        """Make changes durable, in their order: all of them or none."""
+        """Write changes durably, atomically and in order."""
         ...
 
     def keep(self, ticket: Ticket, snapshot: Snapshot, then: OnWritten) -> None:
-        """Make the contents that were received with a ticket durable as the newest snapshot."""
+        """Durably store the contents received under `ticket` as the latest snapshot."""
         ...
 
     def discard(self, ticket: Ticket) -> None:
-        """The contents received with a ticket, if there are any, are not wanted."""
+        """Discard any snapshot contents received under `ticket`."""
         ...
 
     def save(self, snapshot: Snapshot, contents: bytes, then: OnWritten) -> None:
-        """Make a snapshot taken here durable; other writes go on meanwhile."""
+        """Durably store a local snapshot, without blocking other writes."""
         ...
 
     def contents(self, snapshot: Snapshot) -> bytes:
-        """The contents of the newest snapshot; called within `work`.
+        """Return the contents of the latest snapshot. Called from a `work` task.
 
         Raises:
-            OSError: They cannot be had.
+            OSError: The snapshot cannot be read.
         """
         ...
 
     def remember(self, marks: tuple[Mark, ...]) -> None:
-        """Keep what is known of the others; it need not be durable."""
+        """Store the marks about other servers. They do not have to be durable."""
         ...
 
     def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
-        """Do what takes long where it holds up nobody, and pass on the result."""
+        """Run a slow task in the background and pass its result to `then`."""
         ...
 
     def rest(self, then: Callable[[], None]) -> None:
-        """Let others have a turn first."""
+        """Yield to other tasks, then call `then`."""
         ...
 
 
 class EffectStream:
-    """The stream of effects of one node.
+    """The effect queue of one Raft node.
 
     Args:
-        storage: What makes things durable.
-        applier: What entries are applied to.
-        send: Asks another server.
-        answer: Answers one.
-        receive: Takes the contents that follow a request.
-        give: Gives the node an input.
-        emit: Told every event, when its turn comes.
-        fail: Told once that the disk failed; the stream is empty then.
+        storage: Durable storage.
+        applier: The state machine.
+        send: Sends a request to another server.
+        answer: Sends a response to another server.
+        receive: Receives the snapshot contents that follow a request.
+        give: Passes an input to the node.
+        emit: Called with each event, in order.
+        fail: Called once if the disk fails, after the queue has been dropped.
     """
 
     def __init__(
@@ -157,11 +156,11 @@ class EffectStream:
         }
 
     def __len__(self) -> int:
-        """Effects that wait."""
+        """Return the number of pending effects."""
         return len(self._queue) + len(self._held)
 
     def add(self, effects: Sequence[Effect]) -> None:
-        """Put effects at the end and carry out what can be."""
+        """Append effects to the queue and execute as many as possible."""
         if self._has_ended:
             effects = [effect for effect in effects if type(effect) is Emit]
         self._queue.extend(effects)
@@ -169,11 +168,11 @@ class EffectStream:
         self._run()
 
     def take_result(self, index: int) -> object:
-        """What became of the entry that was applied at `index`; None if it is not known."""
+        """Remove and return the result of applying the entry at `index`, or None if unknown."""
         return self._results.pop(index, None)
 
     def drop(self) -> None:
-        """Forget what waits. From now on events are announced, and nothing else happens."""
+        """Discard all pending effects. From now on, only `Emit` effects are executed."""
         self._has_ended = True
         self._is_waiting = self._is_machine_busy = False
         self._queue.clear()
@@ -181,7 +180,7 @@ class EffectStream:
 
     def _run(self) -> None:
         if self._is_running:
-            return  # somebody further up goes on
+            return  # Reentrant call: the outer loop will continue.
         self._is_running = True
         queue, handlers = self._queue, self._handlers
         try:
@@ -197,7 +196,7 @@ class EffectStream:
             self._is_running = False
 
     def _go_on(self, error: str | None = None) -> None:
-        """What the stream waited for is done, or has failed."""
+        """Resume after the blocking operation has finished, or stop if it failed."""
         if self._has_ended:
             return
         self._is_waiting = False
@@ -214,7 +213,7 @@ class EffectStream:
     # --- the disk ---------------------------------------------------------------------------------
 
     def _persist(self, first: Change) -> None:
-        """Write this change and those that stand behind it."""
+        """Write this change together with all changes queued behind it."""
         self._is_waiting = True
         self._storage.write(take_changes(first, self._queue), self._go_on)
 

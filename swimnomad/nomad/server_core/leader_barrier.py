@@ -1,7 +1,7 @@
-"""When a new leader is ready: once a barrier that it proposed in its term is applied.
+"""The barrier entry that a new leader must apply before it is ready.
 
-Then it has applied everything that was committed before it led. Until then it must not do its
-duties, nor answer requests from what it has.
+Applying a barrier from its own term guarantees that the leader has applied all earlier committed
+entries. Until then it must not run its duties or serve requests from its state.
 
 Source: nomad v1.0.4, nomad/leader.go.
 """
@@ -15,16 +15,16 @@ from swimnomad.protocol.raft.inputs import Propose
 from swimnomad.protocol.raft.log import EntryKind
 
 BARRIER_TIME: Final = 60.0
-"""Seconds after which a barrier that is not committed is proposed again."""
+"""Seconds after which an uncommitted barrier is proposed again."""
 BARRIER_PAUSE: Final = 0.1
-"""Seconds before that, if it was refused at once."""
+"""Seconds to wait before proposing a barrier again after a failure."""
 
 
 class LeaderBarrier:
-    """The lead of one server, as it has learned of it in the order of its effects.
+    """One server's leadership state, as seen in the order of its effects.
 
     Attributes:
-        term: The term that it leads; None if it does not.
+        term: The term in which this server is leader, or None.
     """
 
     def __init__(self) -> None:
@@ -34,18 +34,18 @@ class LeaderBarrier:
 
     @property
     def is_ready(self) -> bool:
-        """Whether it has applied everything that was committed before."""
+        """Whether this server is leader and has applied its barrier."""
         return self.term is not None and self._ready == self.term
 
     def barrier(self, term: int, operation: Operation, now: float) -> Propose | None:
-        """What makes the leader of `term` ready; None if it leads no more."""
+        """Return a barrier proposal for `term`, or None if leadership has been lost."""
         if self.term != term:
             return None
         self._barriers[operation] = term
         return Propose(operation, b"", now + BARRIER_TIME, EntryKind.BARRIER)
 
     def passed(self, operation: Operation) -> int | None:
-        """An operation is done: the term whose leader is ready by that, if it was its barrier."""
+        """Record a finished operation; return the current term if it was that term's barrier."""
         term = self._barriers.pop(operation, None)
         if term is None or term != self.term:
             return None
@@ -53,5 +53,5 @@ class LeaderBarrier:
         return term
 
     def failed(self, operation: Operation) -> int | None:
-        """An operation failed: the term that needs another barrier after `BARRIER_PAUSE`, if so."""
+        """Record a failed operation; if it was a barrier, return the term that needs a retry."""
         return self._barriers.pop(operation, None)

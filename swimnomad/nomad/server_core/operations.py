@@ -1,7 +1,7 @@
-"""Commands to Raft whose callers wait, and their outcomes.
+"""Tracking of pending Raft commands and delivery of their results.
 
-Every command ends with one call: with its result, or with an `OperationError`, which says whether
-it certainly has not happened or whether nobody knows.
+Every command's callback is called exactly once, with the result or an `OperationError`. The error
+indicates whether the command definitely failed or may have been applied.
 """
 
 from __future__ import annotations
@@ -19,45 +19,41 @@ from swimnomad.nomad.state.machine import ABANDONED, piece_count, pieces_of
 from swimnomad.protocol.raft.log import EntryKind
 
 Then = Callable[[Any], None]
-"""Called once with an outcome. It must not block, and may be called at once."""
+"""A result callback. It must not block, and may be called synchronously."""
 Write = Callable[[EntryKind, bytes, float, Then], None]
-"""Has an entry kept and applied: what it is, its data, seconds until it is given up."""
+"""A function that commits an entry, given its kind, data, timeout in seconds and callback."""
 
-NOT_WANTED: Final = "the restore was called off"
+NOT_WANTED: Final = "the restore was cancelled"
 ABANDON_TIME: Final = 10.0
-"""Seconds in which the others are to learn that a restore is given up."""
+"""Timeout in seconds for committing the entry that aborts a restore."""
 
 
 class ProcessTime(Protocol):
-    """The time of a server's process."""
+    """The clock and timers of a server's process."""
 
     @property
     def now(self) -> float:
-        """Seconds, monotonic."""
+        """The monotonic time in seconds."""
         ...
 
     def set_timer(self, key: Hashable, at: float, fire: Callable[[], None]) -> None:
-        """Call `fire` once the clock shows `at`; replaces the timer of the same key."""
+        """Call `fire` at time `at`, replacing any timer with the same key."""
         ...
 
     def cancel_timer(self, key: Hashable) -> None:
-        """Forget a timer; an unknown one is fine."""
+        """Cancel a timer. Unknown keys are ignored."""
         ...
 
     def set_patience(self, operation: Operation, seconds: float, fire: Callable[[], None]) -> None:
-        """As `set_timer`, by the clock of the one who waits for an operation.
+        """Set a timeout for an operation on the caller's clock.
 
-        That one may go on while this process stands still.
+        Unlike a `set_timer` timer, it keeps running while this process is paused.
         """
         ...
 
 
 class PendingOperations:
-    """Commands under way, by number.
-
-    Args:
-        clock: Of the process.
-    """
+    """The Raft commands in progress, by operation number."""
 
     def __init__(self, clock: ProcessTime) -> None:
         self._clock = clock
@@ -65,14 +61,14 @@ class PendingOperations:
         self._waiting: dict[Operation, tuple[float, Then]] = {}
 
     def next_number(self) -> Operation:
-        """A number for a command that nobody waits for."""
+        """Return a new operation number without registering a callback."""
         return next(self._numbers)
 
     def begin(self, seconds: float, then: Then) -> Operation:
-        """A number for a command that is given up after so many seconds.
+        """Register a command with a timeout of `seconds` and return its operation number.
 
-        If there is no outcome a little later, the caller learns that it is unknown: the disk may
-        hang.
+        If no result arrives shortly after the timeout, for example because the disk hangs, the
+        caller gets an error with an unknown outcome.
         """
         number = next(self._numbers)
         self._waiting[number] = self._clock.now, then
@@ -80,19 +76,19 @@ class PendingOperations:
         return number
 
     def age(self, number: Operation) -> float | None:
-        """Seconds since a command was begun; None if nobody waits for it."""
+        """Return the seconds since a command started, or None if it is not pending."""
         found = self._waiting.get(number)
         return None if found is None else self._clock.now - found[0]
 
     def end(self, number: Operation, outcome: object) -> None:
-        """Tell the caller of a command what became of it."""
+        """Deliver a command's result to its callback."""
         found = self._waiting.pop(number, None)
         if found is not None:
             self._clock.cancel_timer(number)
             found[1](outcome)
 
     def give_up(self, text: str) -> None:
-        """No outcome will be known any more."""
+        """Fail all pending commands with an unknown outcome."""
         for number in list(self._waiting):
             self.end(number, NotWritten(text, may_have_happened=True))
 
@@ -108,11 +104,11 @@ class _Restore(NamedTuple):
 
 
 class Restores:
-    """Puts saved states in the place of the region's, one at a time: two would undo each other.
+    """A queue that runs snapshot restores one at a time, since two would abort each other.
 
     Args:
-        clock: Of the process.
-        write: Has a piece of a saved state kept.
+        clock: The process clock.
+        write: Commits one chunk of a snapshot.
     """
 
     def __init__(self, clock: ProcessTime, write: Write) -> None:
@@ -125,7 +121,7 @@ class Restores:
     def add(
         self, data: bytes, seconds: float, then: Then, is_abandoned: Callable[[], bool]
     ) -> None:
-        """Begin a restore as soon as those before it have ended."""
+        """Queue a restore, which starts when all earlier ones have finished."""
         self._waiting.append(_Restore(data, self._clock.now + seconds, then, is_abandoned))
         if len(self._waiting) == 1:
             self._begin()
@@ -150,13 +146,13 @@ class Restores:
             self._write_next()
             return
         if self._pieces_left:
-            # Whatever became of that piece: without the last one nothing is replaced.
+            # Even if this chunk was committed, nothing is replaced without the last one.
             error = NotWritten(f"the state was not replaced: {error}", may_have_happened=False)
         self._end(error)
 
     def _end(self, error: OperationError | None) -> None:
         if error is not None:
-            # There is no snapshot while pieces wait for the rest. No harm if none do.
+            # Pending chunks block snapshots, so discard them. This is harmless if there are none.
             self._write(EntryKind.RESTORE, ABANDONED, ABANDON_TIME, lambda _: None)
         self._pieces = iter(())
         self._waiting.popleft().then(error)

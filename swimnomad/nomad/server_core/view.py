@@ -1,4 +1,4 @@
-"""How Raft stands at one server, for all who only look."""
+"""A read-only view of one server's Raft state."""
 
 from __future__ import annotations
 
@@ -18,14 +18,14 @@ from swimnomad.protocol.raft.stats import State
 
 
 class ConsensusView:
-    """How Raft stands at one server.
+    """A read-only view of one server's Raft state.
 
     Attributes:
-        node: The Raft core; observe it, feed it nothing.
-        lead: What this server knows of its own lead.
+        node: The Raft node. Do not send it inputs.
+        lead: This server's leadership state.
         applier: Applies entries to the replicated state.
-        clock: Of the process.
-        protocol: The version of Raft's protocol, for the statistics.
+        clock: The process clock.
+        protocol: The Raft protocol version to report in statistics.
     """
 
     def __init__(
@@ -44,27 +44,27 @@ class ConsensusView:
 
     @property
     def leads(self) -> bool:
-        """Whether this server leads its region, and has said so."""
+        """Whether this server is the leader and has announced it."""
         return self.lead.term is not None and self.node.state is State.LEADER
 
     @property
     def is_ready(self) -> bool:
-        """Whether, as leader, it has applied everything that was committed before."""
+        """Whether this server is the leader and has applied all previously committed entries."""
         return self.leads and self.lead.is_ready
 
     @property
     def leader(self) -> Address | None:
-        """Where the leader speaks Raft; None if nobody is known to lead."""
+        """The leader's Raft address, or None if no leader is known."""
         leader = self.node.leader
         return None if leader is None else address_of(leader)
 
     @property
     def configuration(self) -> tuple[RaftPeer, ...]:
-        """The servers that take part, as far as this one knows."""
+        """The peers in this server's latest Raft configuration."""
         return peers_of(self.node.configuration)
 
     @property
     def status(self) -> RaftStatus:
-        """How it stands."""
+        """The current Raft status."""
         stats = self.node.stats(self.clock.now)
         return status_of(stats, self.applier.applied_index, self.protocol)

@@ -1,6 +1,6 @@
-"""What the servers of a region keep together: the state that Raft's log is applied to.
+"""The replicated state of a region, to which Raft's log is applied.
 
-`records` are the things kept, `commands` the changes to them with their bytes, `store` the tables,
-`snapshot` all of them as bytes. Nothing here draws, waits or reads a clock: the same commands in
-the same order make the same state on every server.
+Start with `store.py`, which holds the tables. `commands` defines the changes and their encoding,
+and `snapshot` serializes the whole state. Nothing here uses randomness, waits or reads a clock, so
+the same commands in the same order produce the same state on every server.
 """

@@ -1,11 +1,11 @@
-"""Backups as files, in the form of `nomad operator snapshot`: a gzip-compressed tar archive.
+"""Snapshot archives in the format of `nomad operator snapshot`: a gzipped tar file.
 
-    meta.json    index, term and servers, as HashiCorp's raft describes a snapshot
-    state.bin    the replicated state, as `state.snapshot` writes it, with a version of its own
-    SHA256SUMS   SHA-256 of the two
+- `meta.json`: the index, term and servers, in the format of hashicorp/raft.
+- `state.bin`: the replicated state as written by `state.snapshot`, which has its own version.
+- `SHA256SUMS`: the SHA-256 checksums of those two files.
 
-An archive is read whole or not at all: it is checked to its last byte before anybody sees the state
-in it. What makes one larger than allowed is refused as soon as it is seen.
+An archive is verified completely before its state is returned. An oversized archive is rejected as
+soon as it exceeds a limit.
 
 Source: nomad v1.0.4, helper/snapshot/archive.go, snapshot.go.
 """
@@ -31,14 +31,14 @@ from swimnomad.nomad.interfaces.raft_api import RaftPeer, SavedSnapshot
 from swimnomad.nomad.state.snapshot import MAGIC, SNAPSHOT_BYTES_MAX
 
 ARCHIVE_BYTES_MAX: Final = 128 * 1024 * 1024
-"""Of a whole archive as it is sent or kept."""
+"""Maximum size of a compressed archive."""
 META_BYTES_MAX: Final = 1024 * 1024
-"""Of each of the two files that describe the state."""
+"""Maximum size of `meta.json` and of `SHA256SUMS`."""
 
 META, STATE, SUMS = "meta.json", "state.bin", "SHA256SUMS"
 _MOST: Final = {META: META_BYTES_MAX, STATE: SNAPSHOT_BYTES_MAX, SUMS: META_BYTES_MAX}
 _SLACK: Final = 1024 * 1024
-"""Bytes of an unpacked archive that are in no file of it; a few blocks, really."""
+"""Allowance in bytes for tar headers and padding. Real archives need only a few blocks."""
 _SUM_LINE: Final = re.compile(r"([0-9a-fA-F]{64})\s+\*?(\S+)")
 _GZIP_LEVEL: Final = 6
 _READ_BYTES: Final = 1024 * 1024
@@ -46,7 +46,7 @@ _VERSION: Final = 1
 
 
 class BadArchive(SwimnomadError):
-    """These bytes are no backup that can be restored; the text says why."""
+    """The data is not a restorable snapshot archive."""
 
 
 class _Server(Value, frozen=True, rename="pascal"):
@@ -60,7 +60,7 @@ class _Servers(Value, frozen=True, rename="pascal"):
 
 
 class Description(Value, frozen=True, rename="pascal", kw_only=True):
-    """What `meta.json` says; `size` is that of the state in bytes."""
+    """The contents of `meta.json`. `size` is the size of the state in bytes."""
 
     version: int = _VERSION
     id: str = msgspec.field(default="", name="ID")
@@ -73,22 +73,22 @@ class Description(Value, frozen=True, rename="pascal", kw_only=True):
 
 
 class Backup(Value, frozen=True):
-    """A state and its description."""
+    """The metadata and state from a snapshot archive."""
 
     description: Description
     state: bytes
 
 
 def digest_of(archive: bytes) -> str:
-    """The checksum of an archive as the header `Digest` has it."""
+    """Return an archive's checksum in the format of the `Digest` header."""
     return "sha-256=" + base64.b64encode(hashlib.sha256(archive).digest()).decode()
 
 
 def pack(saved: SavedSnapshot, unix_time: float) -> bytes:
-    """The archive of a saved state.
+    """Pack a snapshot into an archive.
 
     Raises:
-        BadArchive: It would be too large to be restored.
+        BadArchive: The archive would be too large to restore.
     """
     description = Description(
         id=f"{saved.term}-{saved.index}-{int(unix_time * 1000)}",
@@ -107,7 +107,7 @@ def pack(saved: SavedSnapshot, unix_time: float) -> bytes:
             compressed.write(entry.tobuf(tarfile.USTAR_FORMAT))
             compressed.write(data)
             compressed.write(bytes(-len(data) % tarfile.BLOCKSIZE))
-        # `tarfile` would fill up the last 10 KiB, which Nomad takes for damage.
+        # `tarfile` would pad the archive to a multiple of 10 KiB, which Nomad rejects as corrupt.
         compressed.write(bytes(2 * tarfile.BLOCKSIZE))
     if packed.tell() > ARCHIVE_BYTES_MAX:
         raise _too_large()
@@ -123,21 +123,21 @@ def _too_large() -> BadArchive:
 
 
 def unpack(archive: bytes) -> Backup:
-    """What is in an archive, checked.
+    """Unpack and verify a snapshot archive.
 
     Raises:
-        BadArchive: It is none, damaged, too large, or not from this program.
+        BadArchive: The archive is invalid, corrupt, too large, or not from swimnomad.
     """
     if len(archive) > ARCHIVE_BYTES_MAX:
         raise _too_large()
     if not archive:
         raise BadArchive("the snapshot is empty")
     if not archive.startswith(b"\x1f\x8b"):
-        raise BadArchive("this is no snapshot: it is not compressed with gzip")
+        raise BadArchive("not a snapshot: expected a gzip-compressed archive")
     try:
         files = _files_in(archive)
     except EOFError:
-        _refuse("it is cut off")
+        _refuse("the archive is truncated")
     except (OSError, zlib.error, tarfile.TarError, ValueError, OverflowError) as error:
         _refuse(str(error) or type(error).__name__)
     _check_sums(files)
@@ -147,11 +147,11 @@ def unpack(archive: bytes) -> Backup:
         _refuse(f"{META} cannot be read: {error}")
     state = files[STATE]
     if description.size != len(state):
-        _refuse(f"{STATE} has {len(state)} bytes where {description.size} are described")
+        _refuse(f"expected {description.size} bytes in {STATE}, got {len(state)}")
     if not state.startswith(MAGIC):
         raise BadArchive(
-            "this snapshot was not made by swimnomad: the state of HashiCorp's Nomad servers"
-            " cannot be restored here"
+            "this snapshot was not made by swimnomad: snapshots from real Nomad servers"
+            " cannot be restored"
         )
     return Backup(description, state)
 
@@ -161,16 +161,16 @@ def _refuse(why: str) -> NoReturn:
 
 
 def _files_in(archive: bytes) -> Mapping[str, bytes]:
-    """The files of an archive that ends where it should."""
+    """Extract an archive's files, reading to the end to detect truncation."""
     files: dict[str, bytes] = {}
     with gzip.GzipFile(fileobj=io.BytesIO(archive)) as unpacked:
         reader = _Bounded(unpacked)
         with tarfile.open(fileobj=reader, mode="r|") as entries:  # type: ignore[call-overload]
             for entry in entries:
                 if entry.name not in _MOST or not entry.isfile() or entry.name in files:
-                    _refuse(f"it holds {entry.name!r}, which belongs to no snapshot")
+                    _refuse(f"unexpected file {entry.name!r} in the archive")
                 if entry.size > _MOST[entry.name]:
-                    _refuse(f"{entry.name} has {entry.size} bytes")
+                    _refuse(f"{entry.name} is too large ({entry.size} bytes)")
                 reader.left += entry.size
                 file = entries.extractfile(entry)
                 assert file is not None  # of a regular file
@@ -179,16 +179,16 @@ def _files_in(archive: bytes) -> Mapping[str, bytes]:
                 if len(data) != entry.size:
                     raise EOFError
                 files[entry.name] = data
-        while reader.read(65_536):  # the checksum of gzip stands at the end
+        while reader.read(65_536):  # The gzip checksum is at the end.
             pass
     return files
 
 
 class _Bounded:
-    """An unpacked file that may be as long as it has said: a small archive can unpack to anything.
+    """A reader that limits the decompressed size, to guard against zip bombs.
 
     Attributes:
-        left: Bytes that may still come.
+        left: The number of bytes that may still be read.
     """
 
     def __init__(self, file: gzip.GzipFile) -> None:
@@ -196,16 +196,16 @@ class _Bounded:
         self.left = _SLACK
 
     def read(self, size: int) -> bytes:
-        """The next bytes."""
+        """Read up to `size` bytes; raise `BadArchive` if that exceeds the limit."""
         data = self._file.read(min(size, self.left + 1))
         self.left -= len(data)
         if self.left < 0:
-            _refuse("there is more in it than its files")
+            _refuse("the archive contains too much data outside its files")
         return data
 
 
 def _check_sums(files: Mapping[str, bytes]) -> None:
-    """Compare what is there with what should be."""
+    """Check that all files are present and match their checksums."""
     for name in _MOST:
         if name not in files:
             _refuse(f"{name} is missing")
@@ -213,7 +213,7 @@ def _check_sums(files: Mapping[str, bytes]) -> None:
     for line in files[SUMS].decode("utf-8", "replace").splitlines():
         found = _SUM_LINE.fullmatch(line.strip())
         if found is None:
-            _refuse(f"{SUMS} has a line that is no checksum")
+            _refuse(f"{SUMS} contains a malformed line")
         sums[found[2]] = found[1].lower()
     for name in (META, STATE):
         if sums.get(name) != hashlib.sha256(files[name]).hexdigest():

@@ -1,4 +1,4 @@
-"""The latest changes of the state, for the event stream. Each server keeps its own, in memory."""
+"""A per-server, in-memory buffer of recent state changes, for the event stream."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ ENTRIES_KEPT: Final = 100
 
 
 class StateChange(NamedTuple):
-    """The records that one log entry wrote or deleted, and Nomad's name for that kind of event."""
+    """The records that one log entry wrote or deleted, and Nomad's event type for the change."""
 
     at: int
     type: str
@@ -20,10 +20,10 @@ class StateChange(NamedTuple):
 
 
 class RecentChanges:
-    """The changes of the last log entries that had any.
+    """The most recent state changes.
 
     Attributes:
-        dropped_until: Changes up to this index are gone.
+        dropped_until: Changes up to this index are no longer available.
     """
 
     def __init__(self) -> None:
@@ -31,9 +31,9 @@ class RecentChanges:
         self.dropped_until = 0
 
     def add(self, index: int, event_type: str, *records: ApiRecord | None) -> None:
-        """Note what an entry did; None stands for a record that was not there.
+        """Record the changes made by a log entry, skipping records that are None.
 
-        Without an `event_type` it is a change that Nomad does not announce.
+        An empty `event_type` marks a change for which Nomad emits no event.
         """
         if event_type and (found := tuple(one for one in records if one is not None)):
             self._changes.append(StateChange(index, event_type, found))
@@ -41,10 +41,10 @@ class RecentChanges:
                 self.dropped_until = self._changes.popleft().at
 
     def reset(self, index: int) -> None:
-        """The state was replaced by one as of `index`."""
+        """Clear the buffer after the state was restored from a snapshot at `index`."""
         self._changes.clear()
         self.dropped_until = index
 
     def after(self, index: int) -> list[StateChange]:
-        """Those that are kept of later entries, in order."""
+        """Return the buffered changes after `index`, in order."""
         return [change for change in self._changes if change.at > index]

@@ -1,7 +1,8 @@
-"""Which cluster a server belongs to: the one whose first leader gave it a name.
+"""Lookup of the cluster ID, which a region's first leader generates.
 
-A server that begins knows what its snapshot holds. What its log holds is applied only once a leader
-says that it is committed, and until then it would look as if it belonged to no cluster.
+At startup a server only has the state in its snapshot, because log entries are not applied until a
+leader confirms that they are committed. The log is searched too, so that the server does not appear
+to belong to no cluster in the meantime.
 """
 
 from __future__ import annotations
@@ -13,15 +14,15 @@ from swimnomad.nomad.state.store import StateStore
 from swimnomad.protocol.raft.log import RaftLog
 
 _ENTRIES: Final = 512
-"""Read at a time; the name stands near the beginning."""
+"""Number of log entries to read at a time. The cluster ID is near the start of the log."""
 
 
 def cluster_id_of(state: StateStore, log: RaftLog | None = None) -> str:
-    """The name of the cluster; empty if it has none yet, or none is known here.
+    """Return the cluster ID, or an empty string if it is not known yet.
 
     Args:
-        state: As far as it is applied.
-        log: What was kept, to be looked through if the state does not tell.
+        state: The applied state.
+        log: The stored log, which is searched if the state has no cluster ID.
     """
     if state.cluster is not None:
         return state.cluster.id

@@ -1,15 +1,14 @@
-"""The changes that go through the Raft log, and their bytes.
+"""The commands in the Raft log, and their encoding.
 
-A command holds everything its effect depends on: identifiers, secrets and times are chosen by the
-server that proposes it, never while it is applied. Its bytes are a kind, a version and a map in
-MessagePack:
+A command contains everything that its effect depends on. IDs, secrets and timestamps are chosen by
+the proposing server, never while the command is applied. The encoding is:
 
-    kind      1 byte   Nomad's number where Nomad has such a message, our own from 64 on;
-                       bit 128: a server that does not know the kind may skip it
-    version   1 byte   of that kind; a server refuses those above its own
-    fields    map      unknown ones are skipped, missing ones have their defaults
+- Kind (1 byte): Nomad's message type where one exists, and 64 or above for our own. If bit 128 is
+  set, a server that does not know the kind may skip the entry.
+- Version (1 byte): the version of that kind. A server rejects versions newer than its own.
+- Fields (MessagePack map): unknown fields are ignored, and missing ones take their defaults.
 
-Real Nomad servers write other fields: a log is not shared with them.
+Real Nomad servers use different fields, so they cannot share a log with swimnomad.
 
 Source: nomad v1.0.4, nomad/structs/structs.go, MessageType.
 """
@@ -30,15 +29,15 @@ from swimnomad.nomad.state.records import ClusterId, KeyringRecord, Seconds, is_
 from swimnomad.nomad.state.work import WorkRecords
 
 COMMAND_BYTES_MAX: Final = 1_048_576
-"""Longest command; Raft takes no longer entries than 8 MiB."""
+"""Maximum size of an encoded command. Raft's own limit for an entry is 8 MiB."""
 IGNORABLE: Final = 128
-"""Bit of a kind that older servers may skip."""
+"""Flag in the kind byte that allows older servers to skip the command."""
 
 
 class BadCommand(SwimnomadError):
-    """An entry of the log that this server cannot apply; the state is as before.
+    """This server cannot apply a log entry. The state is unchanged.
 
-    The text is one sentence. If this server skipped the entry, its state would differ from that of
+    The message is a single sentence. Skipping the entry would make this server's state diverge from
     the others, so it must stop applying the log.
     """
 
@@ -48,19 +47,19 @@ class Command(Value, frozen=True):
 
 
 class RegisterNode(Command, frozen=True):
-    """Take a node in, or replace what it said of itself. Its time is `status_updated_at`."""
+    """Register a node or update its registration. The timestamp is `status_updated_at`."""
 
     node: Node
 
 
 class DeregisterNodes(Command, frozen=True):
-    """Forget nodes."""
+    """Remove nodes from the state."""
 
     node_ids: tuple[str, ...]
 
 
 class SetNodeStatus(Command, frozen=True):
-    """Give a node a status; `time` in seconds since the epoch."""
+    """Set a node's status. `time` is the Unix time in seconds."""
 
     node_id: str
     status: str
@@ -69,7 +68,7 @@ class SetNodeStatus(Command, frozen=True):
 
 
 class SetNodeDrain(Command, frozen=True):
-    """Drain a node, which makes it ineligible; without a strategy end that."""
+    """Start draining a node, which makes it ineligible. With no strategy, stop draining."""
 
     node_id: str
     time: Seconds
@@ -79,7 +78,7 @@ class SetNodeDrain(Command, frozen=True):
 
 
 class SetNodeEligibility(Command, frozen=True):
-    """Let a node get new allocations, or not."""
+    """Set whether a node is eligible for new allocations."""
 
     node_id: str
     time: Seconds
@@ -88,25 +87,25 @@ class SetNodeEligibility(Command, frozen=True):
 
 
 class UpsertPolicies(Command, frozen=True):
-    """Write policies, by name."""
+    """Create or update policies by name."""
 
     policies: tuple[Policy, ...]
 
 
 class DeletePolicies(Command, frozen=True):
-    """Delete policies; unknown names do not matter."""
+    """Delete policies by name. Unknown names are ignored."""
 
     names: tuple[str, ...]
 
 
 class UpsertTokens(Command, frozen=True):
-    """Write tokens, by accessor. An existing one keeps its secret and its times."""
+    """Create or update tokens by accessor ID. Existing tokens keep their secret and timestamps."""
 
     tokens: tuple[Token, ...]
 
 
 class UpsertExpiringTokens(UpsertTokens, frozen=True):
-    """`UpsertTokens` with a token that expires. Older servers skip it rather than the expiry."""
+    """`UpsertTokens` for tokens that expire. Older servers skip it instead of losing the expiry."""
 
 
 def upsert_tokens(tokens: tuple[Token, ...]) -> UpsertTokens:
@@ -116,23 +115,23 @@ def upsert_tokens(tokens: tuple[Token, ...]) -> UpsertTokens:
 
 
 class DeleteTokens(Command, frozen=True):
-    """Delete tokens by accessor; unknown ones do not matter."""
+    """Delete tokens by accessor ID. Unknown IDs are ignored."""
 
     accessor_ids: tuple[str, ...]
 
 
 class BootstrapAcl(Command, frozen=True):
-    """Write the first token. Again only with the index at which it was done before."""
+    """Create the initial token. To repeat this, `reset_index` must match the last bootstrap."""
 
     token: Token
     reset_index: Index = 0
 
 
 class SetAutopilot(Command, frozen=True):
-    """Configure autopilot.
+    """Set the autopilot configuration.
 
-    With `cas` only if the configuration still has the `modify_index` of this one; with `initial`
-    only if there is none.
+    With `cas`, the write only happens if `modify_index` matches the stored one. With `initial`, it
+    only happens if no configuration is stored.
     """
 
     config: AutopilotConfig
@@ -141,26 +140,26 @@ class SetAutopilot(Command, frozen=True):
 
 
 class SetClusterId(Command, frozen=True):
-    """Name the cluster; nothing happens if it has a name."""
+    """Set the cluster ID, unless it is already set."""
 
     cluster: ClusterId
 
 
 class SetKeyring(Command, frozen=True):
-    """Note which gossip keys are installed."""
+    """Record which gossip keys are installed."""
 
     keyring: KeyringRecord
 
 
 class SetSchedulerConfig(Command, frozen=True):
-    """Store the settings of the scheduler; `cas` as for `SetAutopilot`."""
+    """Set the scheduler configuration. `cas` works as in `SetAutopilot`."""
 
     config: SchedulerConfig
     cas: bool = False
 
 
 class ChangeWork(Command, frozen=True):
-    """Write and delete records of one fake job, if those are still at `revision`."""
+    """Write and delete records of one fake job, provided that it is still at `revision`."""
 
     event_type: str
     job_id: str
@@ -188,7 +187,7 @@ KINDS: Final[dict[int, type[Command]]] = {
     66 | IGNORABLE: UpsertExpiringTokens,
 }
 VERSION: Final = 1
-"""Of every kind so far."""
+"""The current version of every command kind."""
 
 _NUMBERS: Final = {kind: number for number, kind in KINDS.items()}
 _ENCODER: Final = msgspec.msgpack.Encoder()
@@ -198,39 +197,39 @@ _DECODERS: Final = {
 
 
 def encode_command(command: Command) -> bytes:
-    """The command as the data of a log entry.
+    """Encode a command as the data of a log entry.
 
     Raises:
-        UsageError: It is too long, or holds what cannot be written (text that is not Unicode,
-            numbers out of range).
+        UsageError: The command is too large, or contains invalid Unicode or out-of-range numbers.
     """
     try:
         fields = _ENCODER.encode(command)
     except (TypeError, ValueError, OverflowError, RecursionError) as error:
-        raise UsageError(f"this cannot be kept: {error}") from None
+        raise UsageError(f"failed to encode command: {error}") from None
     if len(fields) + 2 > COMMAND_BYTES_MAX:
         raise UsageError(
-            f"a change of {len(fields) + 2} bytes is too long; {COMMAND_BYTES_MAX} are allowed"
+            f"command is too large: expected at most {COMMAND_BYTES_MAX} bytes, "
+            f"got {len(fields) + 2}"
         )
     data = bytes((_NUMBERS[type(command)], VERSION)) + fields
     try:
-        decode_command(data)  # what cannot be read back would stop every server that applies it
+        decode_command(data)  # An undecodable entry would stop every server that applies it.
     except BadCommand as error:
-        raise UsageError(f"this cannot be kept: {error}") from None
+        raise UsageError(f"failed to encode command: {error}") from None
     return data
 
 
 def decode_command(data: bytes) -> Command | None:
-    """The command in the data of a log entry; None if it may be skipped.
+    """Decode the command in a log entry; return None if it is unknown but can be skipped.
 
     Raises:
-        BadCommand: It cannot be applied here.
+        BadCommand: The entry is corrupt or was written by a newer version.
     """
     if len(data) < 2:
-        raise BadCommand(f"a log entry of {len(data)} bytes is no command")
+        raise BadCommand(f"command is too short: expected at least 2 bytes, got {len(data)}")
     if len(data) > COMMAND_BYTES_MAX:
         raise BadCommand(
-            f"a command of {len(data)} bytes is too long; {COMMAND_BYTES_MAX} are allowed"
+            f"command is too large: expected at most {COMMAND_BYTES_MAX} bytes, got {len(data)}"
         )
     number, version = data[0], data[1]
     decoder = _DECODERS.get(number & ~IGNORABLE)
@@ -238,13 +237,13 @@ def decode_command(data: bytes) -> Command | None:
         if number & IGNORABLE:
             return None
         raise BadCommand(
-            f"a command of kind {number}, version {version}, is unknown to this program; "
-            "a newer one wrote it"
+            f"unknown command kind {number}, version {version}; "
+            "it was written by a newer version of swimnomad"
         )
     try:
         command: Command = decoder.decode(data[2:])
     except (msgspec.MsgspecError, ValueError, OverflowError, RecursionError) as error:
         raise BadCommand(f"a command of kind {number} is damaged: {error}") from None
     if isinstance(command, RegisterNode) and not is_plain(command.node.details):
-        raise BadCommand(f"a command of kind {number} is damaged: details of no known type")
+        raise BadCommand(f"a command of kind {number} is damaged: unsupported type in node details")
     return command

@@ -1,7 +1,7 @@
-"""The checks that every record must pass to be stored, no matter who made it.
+"""Validation that every record must pass before it is stored.
 
-Requests are checked before they become commands, with Nomad's error messages. These checks are
-repeated when a command is applied: a limit that only the proposer checks does not hold.
+Requests are validated before they become commands, with Nomad's error messages. The checks are
+repeated when a command is applied, so that the limits do not depend on the proposer.
 """
 
 from __future__ import annotations
@@ -32,23 +32,23 @@ _encode: Final = msgspec.msgpack.Encoder().encode
 
 
 def node_flaw(node: Node) -> str:
-    """Why a node cannot be kept; empty if it can."""
+    """Return the validation error for a node, or an empty string if it is valid."""
     if flaw := uuid_flaw(node.id):
         return f"node lookup failed: index error: {flaw}"
     if flaw := uuid_flaw(node.secret_id):
-        # Nomad's index loses such a node without a word.
+        # Nomad's index silently drops such a node.
         return f"node secret ID cannot be used: index error: {flaw}"
     if node.status not in NODE_STATUSES:
         return "invalid status for node"
     if len(node.events or ()) > EVENTS_MAX:
-        return f"a node has {EVENTS_MAX} events at most"
+        return f"a node can have at most {EVENTS_MAX} events"
     if len(_encode(node)) > NODE_BYTES_MAX:
         return f"node is too large: no more than {NODE_BYTES_MAX} bytes are allowed"
     return ""
 
 
 def policy_flaws(policy: Policy) -> list[str]:
-    """All that is wrong with a policy but its rules, in Nomad's words."""
+    """Return Nomad's validation errors for a policy, without parsing its rules."""
     flaws = []
     if not POLICY_NAME.fullmatch(policy.name):
         flaws.append(f"invalid name '{policy.name}'")
@@ -60,12 +60,12 @@ def policy_flaws(policy: Policy) -> list[str]:
 
 
 def policy_flaw(policy: Policy) -> str:
-    """Why a policy cannot be kept; empty if it can."""
+    """Return a policy's first validation error, or an empty string if it is valid."""
     return next(iter(policy_flaws(policy)), "")
 
 
 def token_flaws(token: Token) -> list[str]:
-    """All that is wrong with what a caller may say of a token, in Nomad's words."""
+    """Return Nomad's validation errors for the fields of a token that a caller can set."""
     flaws = []
     if len(token.name.encode("utf-8", "replace")) > NAME_BYTES_MAX:
         flaws.append("token name too long")
@@ -82,13 +82,14 @@ def token_flaws(token: Token) -> list[str]:
         len(name.encode("utf-8", "replace")) > NAME_BYTES_MAX for name in policies
     ):
         flaws.append(
-            f"no more than {TOKEN_POLICIES_MAX} policies of {NAME_BYTES_MAX} bytes are allowed"
+            f"a token can have at most {TOKEN_POLICIES_MAX} policies, "
+            f"with names of at most {NAME_BYTES_MAX} bytes"
         )
     return flaws
 
 
 def token_flaw(token: Token) -> str:
-    """Why a token cannot be kept; empty if it can."""
+    """Return a token's first validation error, or an empty string if it is valid."""
     for name, text in (("accessor", token.accessor_id), ("secret", token.secret_id)):
         if flaw := uuid_flaw(text):
             return f"token {name} cannot be used: index error: {flaw}"

@@ -1,19 +1,17 @@
-"""The state machine behind a Raft log: it applies entries, and lets a saved state take its place.
+"""The Raft state machine, which applies log entries and restores snapshots.
 
-A restore goes through the log like any write. The saved state is cut into pieces, one entry each;
-the last one replaces the state, on every server at the same place of the log. So a restore has
-happened on all servers or on none, even if servers die while it runs, and writes around it keep
-their order: those before the last piece are replaced, those behind it are there. HashiCorp's raft
-hands the new state out beside the log; a leader that dies in the middle then leaves a follower with
-a state that nobody else has.
+A restore goes through the log like any other write. The snapshot is split into chunks, one per
+entry, and the last chunk replaces the state at the same log position on every server. So a restore
+happens on all servers or on none, even if servers crash during it. Writes before the last chunk are
+overwritten, and later writes survive. hashicorp/raft instead distributes the snapshot outside the
+log, so a leader that crashes midway can leave a follower with a divergent state.
 
-Pieces of one restore follow each other within one term. A restore whose leader was deposed is over,
-and its pieces are forgotten with the first entry of a later term. A snapshot taken between pieces
-would lack them, so none is.
+All chunks of a restore must be in the same term. If the leader is deposed, the first entry of a
+later term discards them. No Raft snapshot is taken between chunks, since it would not include them.
 
-The state counts writes by an index that clients see and that must never fall, not even if the saved
-state comes from a region that was further. Raft's own indexes cannot skip any, so from then on the
-state is ahead of the log by `ahead` entries. Snapshots carry that number along.
+The index that clients see must never decrease, even if the snapshot comes from a region with a
+higher index. Raft indexes cannot have gaps, so after such a restore the state's index is `ahead` of
+the log's by a fixed offset, which is stored in snapshots.
 """
 
 from __future__ import annotations
@@ -30,22 +28,22 @@ from swimnomad.protocol.raft.log import EntryKind, LogEntry
 from swimnomad.protocol.raft.snapshot import Snapshot
 
 PIECE_BYTES: Final = 512 * 1024
-"""Of a saved state in one entry: heartbeats must not wait long behind it."""
+"""Snapshot bytes per log entry, kept small so that heartbeats are not delayed."""
 _PIECE: Final = struct.Struct(">II")
 ABANDONED: Final = _PIECE.pack(0, 0)
-"""The entry that ends a restore without effect."""
+"""The log entry that aborts a restore."""
 RESTORING: Final = "a saved state is being restored"
-"""Why there is no snapshot now."""
+"""The reason given when a Raft snapshot is refused during a restore."""
 NOTHING_TO_SAVE: Final = "nothing new to snapshot"
 _AHEAD: Final = struct.Struct(">8sQ")
 _AHEAD_MAGIC: Final = b"SnRahead"
 
 Replace = Callable[[StateStore, bytes, int], tuple[Any, int]]
-"""Makes the state that replaces another one: see `state.snapshot.replacement`."""
+"""A function that builds the restored state; see `state.snapshot.replacement`."""
 
 
 class RestoreEnded(SwimnomadError):
-    """A restore came to its end without effect."""
+    """A restore was aborted without changing the state."""
 
 
 def piece_count(data: bytes) -> int:
@@ -54,7 +52,7 @@ def piece_count(data: bytes) -> int:
 
 
 def pieces_of(data: bytes) -> Iterator[bytes]:
-    """The entries that let a saved state replace the present one."""
+    """Split a snapshot into the log entries that restore it."""
     count = piece_count(data)
     for number in range(count):
         start = number * PIECE_BYTES
@@ -62,7 +60,7 @@ def pieces_of(data: bytes) -> Iterator[bytes]:
 
 
 class Replacement:
-    """A restore whose last piece has come. No entry may be applied before its end."""
+    """A restore that has received its last chunk. It must finish before the next entry."""
 
     def __init__(self, applier: Applier, pieces: list[bytes], index: int) -> None:
         self._applier = applier
@@ -71,7 +69,7 @@ class Replacement:
         self._found: tuple[Any, int] | SwimnomadError | None = None
 
     def prepare(self) -> Replacement:
-        """Read the saved state; this takes its time, in any thread."""
+        """Decode the snapshot. This is slow and can run in any thread."""
         try:
             self._found = self._applier.read_saved(b"".join(self._pieces))
         except SwimnomadError as error:
@@ -79,7 +77,7 @@ class Replacement:
         return self
 
     def finish(self) -> object:
-        """Let it take the place of the present one: True, or why it cannot."""
+        """Replace the current state; return True, or the error if the snapshot is invalid."""
         assert self._found is not None, "it was not prepared"
         if isinstance(self._found, SwimnomadError):
             return self._found
@@ -90,13 +88,13 @@ class Replacement:
 
 
 class Applier:
-    """Applies entries to one server's state, in the order of the log.
+    """Applies log entries to one server's state, in order.
 
     Attributes:
-        machine: The state.
-        applied_index: The last entry that it knows.
-        applied_term: The term of that.
-        ahead: By how much the state's index is greater than the log's.
+        machine: The state store.
+        applied_index: The index of the last applied entry.
+        applied_term: The term of the last applied entry.
+        ahead: The state's index minus the log's index.
     """
 
     def __init__(self, machine: StateStore, replace: Replace = replacement) -> None:
@@ -109,18 +107,18 @@ class Applier:
 
     @property
     def is_restoring(self) -> bool:
-        """Whether some pieces of a saved state are here and others are not."""
+        """Whether a restore has received some of its chunks but not all."""
         return bool(self._pieces)
 
     @property
     def state_index(self) -> int:
-        """Index of the last entry, as the state counts."""
+        """The client-visible index of the last applied entry."""
         return self.applied_index + self.ahead
 
     def apply(self, entry: LogEntry) -> object:
-        """Apply the next entry; what became of it, an error that it ended with included.
+        """Apply the next entry and return its result. Errors are returned, not raised.
 
-        A `Replacement` is to be prepared and finished before the next entry.
+        If the result is a `Replacement`, prepare and finish it before applying the next entry.
         """
         if entry.term != self.applied_term:
             self._pieces.clear()
@@ -135,9 +133,9 @@ class Applier:
         return None
 
     def _take(self, entry: LogEntry) -> Replacement | None:
-        """Take a piece; the last one replaces the state."""
+        """Store a snapshot chunk; return a `Replacement` if it is the last one."""
         if len(entry.data) < _PIECE.size:
-            raise RestoreEnded("this is no piece of a saved state")
+            raise RestoreEnded("invalid snapshot chunk: the header is truncated")
         number, count = _PIECE.unpack_from(entry.data)
         if number == 0:
             self._pieces.clear()
@@ -151,10 +149,10 @@ class Applier:
         return Replacement(self, pieces, entry.index)
 
     def read_saved(self, data: bytes) -> tuple[Any, int]:
-        """The state by which a saved one would replace the present one now, and its index.
+        """Decode a snapshot for a restore; return the new state and its index.
 
         Raises:
-            SwimnomadError: These bytes are no saved state; says why.
+            SwimnomadError: The data is not a valid snapshot.
         """
         return self._replace(self.machine, data, self.state_index)
 
@@ -162,7 +160,7 @@ class Applier:
         """Return a function that encodes the current state as a backup, later and in any thread.
 
         Raises:
-            OperationError: Nothing was ever written.
+            OperationError: No entry has been applied yet.
         """
         if not self.applied_index:
             raise OperationError(NOTHING_TO_SAVE, may_have_happened=False)
@@ -173,21 +171,21 @@ class Applier:
 
     def capture(self) -> Callable[[], bytes]:
         """Return a function that encodes the state at `applied_index`, later and in any thread."""
-        assert not self._pieces, "pieces of a restore are in no snapshot"
+        assert not self._pieces, "cannot take a snapshot during a restore"
         encode, head = self.machine.capture(), _AHEAD.pack(_AHEAD_MAGIC, self.ahead)
         # Unlike `+`, `join` releases the GIL while it copies.
         return (lambda: b"".join((head, encode()))) if self.ahead else encode
 
     def read(self, contents: bytes) -> tuple[int, Any]:
-        """What a snapshot says, for `adopt`. Takes its time, in any thread; changes nothing.
+        """Decode a Raft snapshot for `adopt`. This is slow, but pure and safe in any thread.
 
         Raises:
-            SwimnomadError: It is none.
+            SwimnomadError: The data is not a valid snapshot.
         """
         ahead = 0
         if contents.startswith(_AHEAD_MAGIC):
             if len(contents) < _AHEAD.size:
-                raise DamagedSnapshot("the snapshot of the state is damaged: it ends too early")
+                raise DamagedSnapshot("the state snapshot is damaged: it is truncated")
             _, ahead = _AHEAD.unpack_from(contents)
             # One slice would hold the GIL for the whole copy.
             starts = range(_AHEAD.size, len(contents), PIECE_BYTES)
@@ -195,7 +193,7 @@ class Applier:
         return ahead, self.machine.read(contents)
 
     def adopt(self, found: tuple[int, Any], snapshot: Snapshot) -> None:
-        """Become what `read` has found in a snapshot."""
+        """Replace the state with a snapshot decoded by `read`."""
         self.ahead, state = found
         self.machine.adopt(state)
         self._pieces.clear()

@@ -1,4 +1,4 @@
-"""What became of a command that was applied: the same on every server."""
+"""The results of applying a command, which are the same on every server."""
 
 from __future__ import annotations
 
@@ -7,20 +7,20 @@ from swimnomad.nomad.api.acl import Token
 
 
 class Written(Value, frozen=True):
-    """It changed the state at `index`; `tokens` are those it wrote, as they now stand."""
+    """The command changed the state at `index`. `tokens` are the tokens that it stored."""
 
     index: int
     tokens: tuple[Token, ...] = ()
 
 
 class Unchanged(Value, frozen=True):
-    """Its condition did not hold; nothing changed."""
+    """The command's condition was not met, so nothing changed."""
 
 
 class Refused(Value, frozen=True):
-    """It was not possible; nothing changed.
+    """The command was rejected, so nothing changed.
 
-    `text` says why in Nomad's words, `code` is the number that travels with it, if any.
+    `text` is Nomad's error message, and `code` is its HTTP status, if any.
     """
 
     text: str

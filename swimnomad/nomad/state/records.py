@@ -1,7 +1,6 @@
-"""What the replicated state keeps beside the records of the API, and the limits of all.
+"""Internal records of the replicated state, and the size limits for all records.
 
-Times are whole nanoseconds or seconds since the epoch, as the name says, since floats would round
-them.
+Timestamps are integer Unix times in seconds or nanoseconds, because floats would lose precision.
 """
 
 from __future__ import annotations
@@ -16,16 +15,16 @@ from swimnomad.nomad.api.fields import Index
 from swimnomad.nomad.api.nodes import DETAIL_DEPTH_MAX, Node, NodeEvent
 
 Seconds = Annotated[int, msgspec.Meta(ge=0, le=2**33)]
-"""Seconds since the epoch, for another 240 years."""
+"""A Unix time in seconds. The upper bound is in the year 2242."""
 Nanoseconds = Annotated[int, msgspec.Meta(ge=0, le=2**63 - 1)]
 
 NODE_BYTES_MAX = 131_072
-"""Longest node record, in the form it has in a command; a real one takes 3 KB."""
+"""Maximum encoded size of a node record. A real one is about 3 KB."""
 NODES_MAX = 20_000
 TOKENS_MAX = 100_000
 POLICIES_MAX = 10_000
 EVENTS_MAX = 10
-"""Events that a node keeps: the latest, as Nomad does."""
+"""Number of recent events kept per node, as in Nomad."""
 NAME_BYTES_MAX = 256
 RULES_BYTES_MAX = 65_536
 DESCRIPTION_BYTES_MAX = 256
@@ -37,20 +36,20 @@ NODE_STATUSES = (INITIALIZING, READY, DOWN)
 ELIGIBLE, INELIGIBLE = "eligible", "ineligible"
 
 CLIENT, MANAGEMENT = "client", "management"
-"""Types of tokens."""
+"""The ACL token types."""
 
 
 class ClusterId(Value, frozen=True):
-    """The name that a region has for ever."""
+    """The permanent ID of a region's cluster."""
 
     id: str
     time_ns: Nanoseconds
 
 
 class KeyringRecord(Value, frozen=True):
-    """Which gossip keys are installed, by fingerprint; the keys themselves are kept nowhere here.
+    """The fingerprints of the installed gossip keys. The keys themselves are not stored.
 
-    `primary` is the fingerprint of the key that encrypts.
+    `primary` is the fingerprint of the key used for encryption.
     """
 
     primary: str
@@ -61,9 +60,9 @@ class KeyringRecord(Value, frozen=True):
 
 
 def computed_class(node: Node) -> str:
-    """A class that nodes share if they differ in nothing but what is unique to each.
+    """Return a hash of a node's datacenter, class, and non-unique attributes and metadata.
 
-    The digest is our own; only equality of two of them means something.
+    The hash differs from Nomad's, so it is only useful for comparing nodes with each other.
     """
     digest = hashlib.blake2b(digest_size=8)
     common = [
@@ -79,13 +78,13 @@ def computed_class(node: Node) -> str:
 
 
 def with_event(node: Node, event: NodeEvent) -> Node:
-    """The node with one event more, and without the oldest if there are too many."""
+    """Return the node with an event appended, dropping the oldest if there are too many."""
     events = (*(node.events or ()), event)[-EVENTS_MAX:]
     return msgspec.structs.replace(node, events=events)
 
 
 def with_drain(node: Node, strategy: object) -> Node:
-    """The node with this drain strategy, in the form of `Node.details`; None for no drain."""
+    """Return the node with this drain strategy in its `details`. None clears the drain."""
     details = {**node.details, "DrainStrategy": strategy}
     if strategy is None:
         del details["DrainStrategy"]
@@ -93,7 +92,7 @@ def with_drain(node: Node, strategy: object) -> Node:
 
 
 def is_plain(value: object, depth: int = 0) -> bool:
-    """Whether a part of `Node.details` consists of what it may consist of."""
+    """Return whether a value in `Node.details` contains only supported types."""
     if value is None or type(value) in (str, bytes, bool, float):
         return True
     if type(value) is int:

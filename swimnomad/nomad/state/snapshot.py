@@ -1,11 +1,11 @@
-"""The whole state as bytes, and back, with a check that nothing was damaged in between.
+"""Serialization of the whole state, with an integrity check.
 
-    magic     16 bytes   says what this is
-    version   1 byte
-    digest    32 bytes   BLAKE2b of all that follows
-    image     MessagePack map
+- Magic (16 bytes): identifies the format.
+- Version (1 byte).
+- Digest (32 bytes): BLAKE2b of the image.
+- Image: a MessagePack map.
 
-A snapshot is read whole or not at all: what does not fit anywhere in it refuses all of it.
+A snapshot is loaded completely or not at all: any invalid record rejects the whole snapshot.
 """
 
 from __future__ import annotations
@@ -42,10 +42,10 @@ from swimnomad.protocol.wire.long_lists import KeyPath, extract_lists_untrusted
 MAGIC: Final = b"swimnomad-state\n"
 VERSION: Final = 1
 SNAPSHOT_BYTES_MAX: Final = 1 << 30
-"""Longest snapshot; Raft takes no longer ones."""
+"""Maximum size of a snapshot, which is also Raft's limit."""
 
 INDEX_MAX: Final = 1 << 60
-"""Greatest index of a state that may replace another one: there must be room for all to come."""
+"""Maximum index of a snapshot to restore, which leaves room for all future writes."""
 
 _DIGEST_BYTES: Final = 32
 _TABLES: Final = frozenset(table.value for table in Table)
@@ -53,11 +53,11 @@ _HEAD_BYTES: Final = len(MAGIC) + 1 + _DIGEST_BYTES
 
 
 class DamagedSnapshot(SwimnomadError):
-    """A snapshot of the state cannot be read; the text is one sentence."""
+    """A state snapshot cannot be read. The message is a single sentence."""
 
 
 class LaterTables(Value, frozen=True, kw_only=True):
-    """The `LATER_TABLES`. Version 0.1.0 skips this field, but would refuse their indexes."""
+    """The `LATER_TABLES`, in a field that version 0.1.0 ignores. It would reject their indexes."""
 
     indexes: Mapping[str, Index] = {}
     scheduler: SchedulerConfig | None = None
@@ -65,7 +65,7 @@ class LaterTables(Value, frozen=True, kw_only=True):
 
 
 class Image(Value, frozen=True, kw_only=True):
-    """All tables; records in the order of their keys.
+    """The contents of all tables, with records in key order.
 
     Tokens that expire have a field of their own, which older versions skip. In `tokens` those
     versions would treat them as permanent.
@@ -89,11 +89,11 @@ class Image(Value, frozen=True, kw_only=True):
 
     @property
     def all_indexes(self) -> dict[str, int]:
-        """Of all tables."""
+        """The last write index of every table."""
         return {**self.indexes, **(self.later or LaterTables()).indexes}
 
     def with_indexes(self, indexes: Mapping[Table, int]) -> Image:
-        """The same with these indexes, each in its place; later tables without any are left out."""
+        """Return a copy with these table indexes, omitting `later` if it has none."""
         first = {table.value: indexes[table] for table in sorted(indexes) if indexes[table]}
         rest = {table.value: first.pop(table) for table in LATER_TABLES if table in first}
         later = msgspec.structs.replace(self.later or LaterTables(), indexes=rest)
@@ -171,21 +171,21 @@ def _decode_image(data: bytes) -> Image:
 
 
 def read_image(data: bytes) -> Image:
-    """The image in a snapshot.
+    """Decode and validate a snapshot.
 
     Raises:
-        DamagedSnapshot: Saying what is wrong with it.
+        DamagedSnapshot: The data is not a valid snapshot.
     """
     if not data.startswith(MAGIC):
-        raise DamagedSnapshot("this is no snapshot of a swimnomad server's state")
+        raise DamagedSnapshot("not a swimnomad state snapshot")
     if len(data) < _HEAD_BYTES or len(data) > SNAPSHOT_BYTES_MAX:
-        raise _damaged(f"it has {len(data)} bytes")
+        raise _damaged(f"invalid size of {len(data)} bytes")
     if (version := data[len(MAGIC)]) != VERSION:
         raise DamagedSnapshot(
-            f"the snapshot of the state has version {version}, and this program reads {VERSION}"
+            f"unsupported state snapshot version: expected {VERSION}, got {version}"
         )
     if data[len(MAGIC) + 1 : _HEAD_BYTES] != _digest(memoryview(data)[_HEAD_BYTES:]):
-        raise _damaged("its checksum does not fit its contents")
+        raise _damaged("checksum mismatch")
     try:
         image = _decode_image(data)
     except (
@@ -202,36 +202,37 @@ def read_image(data: bytes) -> Image:
 
 
 class Running(Protocol):
-    """Of the state that is replaced: what belongs to the servers and not to the data."""
+    """The parts of the current state that describe the servers and survive a restore."""
 
     @property
     def cluster(self) -> ClusterId | None:
-        """Their name for the region."""
+        """The current cluster ID."""
         ...
 
     @property
     def keyring(self) -> KeyringRecord | None:
-        """The gossip keys that they use."""
+        """The fingerprints of the current gossip keys."""
         ...
 
 
 def replacement(running: Running, data: bytes, index: int) -> tuple[LoadedState, int]:
-    """The image by which a saved state replaces that of a running region, and its index.
+    """Build the state that a restore installs in a running region; return it and its index.
 
-    Every server computes this for itself, with the same outcome; so these rules may never change:
+    Every server computes this independently and must get the same result, so these rules must never
+    change:
 
-    * The index is the one given, or behind that of the saved state if it was further. Every table
-      counts as written there, so that waiting reads wake up and no index falls. That
-      of the first token stays: it is the number that a reset asks for.
-    * The servers keep the region's identifier and the record of their gossip keys. They are about
-      who the servers are, and the saved state may be from other ones.
+    - The new index is `index`, or one past the snapshot's last index if that is higher. Every table
+      is marked as written at that index, so that blocking queries wake up and no index decreases.
+      The ACL bootstrap index is preserved, because a bootstrap reset must match it.
+    - The current cluster ID and gossip key record are kept. They describe the running servers, and
+      the snapshot may come from another cluster.
 
     Raises:
-        DamagedSnapshot: These bytes are no saved state.
+        DamagedSnapshot: The data is not a valid snapshot.
     """
     image = read_image(data)
     if image.last_index > INDEX_MAX:
-        raise _damaged(f"its last entry is {image.last_index}")
+        raise _damaged(f"last index {image.last_index} is too large")
     index = max(index, image.last_index + 1)
     indexes = dict.fromkeys(Table, index)
     indexes[Table.BOOTSTRAP] = image.indexes.get(Table.BOOTSTRAP, 0)
@@ -245,7 +246,7 @@ def replacement(running: Running, data: bytes, index: int) -> tuple[LoadedState,
 
 
 def _damaged(reason: str) -> DamagedSnapshot:
-    return DamagedSnapshot(f"the snapshot of the state is damaged: {reason}")
+    return DamagedSnapshot(f"the state snapshot is damaged: {reason}")
 
 
 def _digest(body: memoryview) -> bytes:
@@ -253,17 +254,18 @@ def _digest(body: memoryview) -> bytes:
 
 
 def _flaw(image: Image) -> str:
-    """What in an image no server can have written."""
+    """Return the first validation error in an image, or an empty string if it is valid."""
     for name, index in image.all_indexes.items():
         if name not in _TABLES or index > image.last_index:
             return (
-                f"table {name!r} was written at {index}, and the last entry is {image.last_index}"
+                f"table {name!r} is unknown, or its index {index} exceeds "
+                f"the last index {image.last_index}"
             )
     for node in image.nodes:
         if flaw := node_flaw(node):
             return f"node {node.id!r}: {flaw}"
         if not is_plain(node.details):
-            return f"node {node.id!r} has details of no known type"
+            return f"node {node.id!r}: unsupported type in details"
     for policy in image.policies:
         if flaw := policy_flaw(policy):
             return f"policy {policy.name!r}: {flaw}"
@@ -281,7 +283,7 @@ def _flaw(image: Image) -> str:
 def _count_flaw(what: str, keys: Iterable[str], most: int) -> str:
     found = list(keys)
     if len(found) > most:
-        return f"{len(found)} {what}; {most} are allowed"
+        return f"expected at most {most} {what}, got {len(found)}"
     if len(set(found)) < len(found):
-        return f"two of its {what} are one"
+        return f"duplicate {what}"
     return ""

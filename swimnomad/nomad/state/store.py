@@ -1,7 +1,7 @@
-"""The replicated state: commands change it, requests read it, snapshots carry it over.
+"""The state store, which holds the tables of the replicated state.
 
-`apply` is the only way to change it, and deterministic. It may be read at any time, since nothing
-here waits: between two awaits it does not change.
+Writes go through `apply`, which is deterministic. Nothing here awaits, so the state never changes
+between two awaits of a reader.
 
 Source: nomad v1.0.4, nomad/state/state_store.go; nomad/fsm.go.
 """
@@ -71,12 +71,12 @@ _FIRST_SCHEDULER: Final = SchedulerConfig(
 
 
 class StateStore:
-    """The tables of one server. Empty at first; then as the log or a snapshot has it.
+    """One server's tables, built from the Raft log or a snapshot.
 
     Attributes:
-        scheduler: The settings of the scheduler.
-        work: Fake jobs; only to be read.
-        changes: What the last entries did; only to be read.
+        scheduler: The scheduler configuration.
+        work: The tables of fake jobs. Read-only for callers.
+        changes: The most recent changes. Read-only for callers.
     """
 
     def __init__(self) -> None:
@@ -119,14 +119,14 @@ class StateStore:
         """Apply a committed command.
 
         Args:
-            index: Of the log entry; above that of every entry applied before.
-            data: Of the log entry.
+            index: The entry's index, which must be greater than all earlier ones.
+            data: The entry's data.
 
         Returns:
-            The outcome, for the proposer.
+            The result to return to the proposer.
 
         Raises:
-            BadCommand: These bytes are no command of this program; the state is as before.
+            BadCommand: The data is not a valid command. The state is unchanged.
         """
         assert index > self._last_index, f"entry {index} after {self._last_index}"
         command = decode_command(data)
@@ -142,7 +142,7 @@ class StateStore:
         return outcome
 
     def snapshot(self) -> bytes:
-        """The whole state; equal states give equal bytes."""
+        """Encode the whole state. Equal states produce identical bytes."""
         return self.capture()()
 
     def capture(self) -> Callable[[], bytes]:
@@ -171,18 +171,18 @@ class StateStore:
         return encode
 
     def restore(self, data: bytes) -> None:
-        """Replace the whole state by that of a snapshot.
+        """Replace the whole state with a snapshot.
 
         Raises:
-            DamagedSnapshot: It is none, or damaged; the state is as before.
+            DamagedSnapshot: The data is not a valid snapshot. The state is unchanged.
         """
         self.adopt(self.read(data))
 
     def read(self, data: bytes) -> LoadedState:
-        """What a snapshot says, for `adopt`. Takes its time, in any thread; changes nothing.
+        """Decode a snapshot for `adopt`. This is slow, but pure and safe in any thread.
 
         Raises:
-            DamagedSnapshot: It is none, or damaged.
+            DamagedSnapshot: The data is not a valid snapshot.
         """
         return LoadedState(read_image(data))
 
@@ -205,7 +205,7 @@ class StateStore:
         self._tell(tuple(Table))
 
     def subscribe(self, listener: Listener) -> Callable[[], None]:
-        """Call `listener` after changes; returns a function that ends that."""
+        """Call `listener` after every change; return a function that unsubscribes it."""
         self._listeners.append(listener)
 
         def unsubscribe() -> None:
@@ -226,50 +226,50 @@ class StateStore:
 
     @property
     def last_index(self) -> int:
-        """Index of the latest entry that was applied."""
+        """The index of the last applied entry."""
         return self._last_index
 
     def index_of(self, *tables: Table) -> int:
-        """Index of the latest write to any of these tables; 0 if there was none."""
+        """Return the index of the last write to any of these tables, or 0 if there is none."""
         return max((self._indexes.get(table, 0) for table in tables), default=0)
 
     def node(self, node_id: str) -> Node | None:
-        """A node by its identifier, which must be a UUID."""
+        """Return the node with this ID, which must be a UUID."""
         return self._nodes.get(key_of(node_id))
 
     def nodes(self, prefix: str = "") -> Iterator[Node]:
-        """The nodes whose identifiers begin so, in their order."""
+        """Return the nodes with this ID prefix, sorted by ID."""
         return self._nodes.beginning_with(key_of(prefix)) if prefix else iter(self._nodes)
 
     @property
     def node_count(self) -> int:
-        """Nodes, whatever their status."""
+        """The number of registered nodes, in any status."""
         return len(self._nodes)
 
     def policy(self, name: str) -> Policy | None:
-        """A policy."""
+        """Return the policy with this name, if any."""
         return self._policies.get(name)
 
     def policies(self, prefix: str = "") -> Iterator[Policy]:
-        """The policies whose names begin so, in their order."""
+        """Return the policies with this prefix, sorted by name."""
         return self._policies.beginning_with(prefix)
 
     def token(self, accessor_id: str) -> Token | None:
-        """A token by its accessor."""
+        """Return the token with this accessor ID, if any."""
         return self._tokens.get(key_of(accessor_id))
 
     def token_of_secret(self, secret_id: str) -> Token | None:
-        """A token by its secret."""
+        """Return the token with this secret ID, if any."""
         accessor = self._accessors.get(key_of(secret_id))
         return None if accessor is None else self._tokens.get(accessor)
 
     def tokens(self, prefix: str = "") -> Iterator[Token]:
-        """The tokens whose accessors begin so, in their order."""
+        """Return the tokens with this accessor ID prefix, sorted by accessor ID."""
         return self._tokens.beginning_with(key_of(prefix))
 
     @property
     def bootstrap_index(self) -> int:
-        """Index at which the first token was made; 0 if there is none."""
+        """The index of the last ACL bootstrap, or 0 if there has been none."""
         return self.index_of(Table.BOOTSTRAP)
 
     @property
@@ -279,12 +279,12 @@ class StateStore:
 
     @property
     def cluster(self) -> ClusterId | None:
-        """The cluster's name; None before the first leader gave one."""
+        """The cluster ID, or None until the first leader has set it."""
         return self._cluster
 
     @property
     def keyring(self) -> KeyringRecord | None:
-        """The gossip keys that are installed, as far as anybody noted."""
+        """The recorded fingerprints of the installed gossip keys, if any."""
         return self._keyring
 
     # --- nodes --------------------------------------------------------------------------------
@@ -298,7 +298,7 @@ class StateStore:
         time = NodeEvent("Node registered", node.status_updated_at * NANOSECONDS)
         if known is None:
             if len(self._nodes) >= NODES_MAX:
-                return Refused(f"{NODES_MAX} nodes are registered; no more are allowed")
+                return Refused(f"no more than {NODES_MAX} nodes are allowed")
             node = msgspec.structs.replace(
                 node,
                 eligibility=node.eligibility or ELIGIBLE,
@@ -310,7 +310,7 @@ class StateStore:
         else:
             if known.secret_id != node.secret_id:
                 return Refused(WRONG_SECRET)
-            # What operators decided about a node is not for the node to say.
+            # A registration must not override the drain and eligibility that operators set.
             node = msgspec.structs.replace(
                 with_drain(node, known.details.get("DrainStrategy")),
                 eligibility=known.eligibility,
@@ -362,7 +362,7 @@ class StateStore:
         if node.eligibility == eligibility:
             return Unchanged()
         node = msgspec.structs.replace(node, eligibility=eligibility)
-        return self._update_node(node, command, index, "NodeDrain")  # as Nomad 1.0.4 calls it
+        return self._update_node(node, command, index, "NodeDrain")  # Nomad 1.0.4's event type
 
     def _update_node(
         self,
@@ -409,9 +409,9 @@ class StateStore:
             if flaw := token_flaw(token):
                 return Refused(flaw, 400)
             secret = key_of(self._kept(key, token).secret_id)
-            # One secret stands for one token: two would each hide the other.
+            # Secrets must be unique, or one token would shadow another.
             if self._accessors.get(secret, key) != key or secrets.setdefault(secret, key) != key:
-                return Refused("the secret of a token is that of another one", 400)
+                return Refused("the secret ID is already used by another token", 400)
         new = sum(key not in self._tokens for key in tokens)
         if len(self._tokens) + new > TOKENS_MAX:
             return Refused(f"no more than {TOKENS_MAX} tokens are allowed", 400)
@@ -423,7 +423,7 @@ class StateStore:
         return Written(index, tuple(written))
 
     def _kept(self, key: str, token: Token) -> Token:
-        """The token with what a known one keeps."""
+        """Return the token with the immutable fields of the stored token, if there is one."""
         known = self._tokens.get(key)
         if known is None:
             return token
@@ -503,7 +503,7 @@ class StateStore:
         if self._cluster is not None:
             return Unchanged()
         if flaw := uuid_flaw(command.cluster.id):
-            return Refused(f"the cluster's id is none: {flaw}")
+            return Refused(f"invalid cluster ID: {flaw}")
         self._cluster = command.cluster
         return self._write(index, Table.CLUSTER)
 

@@ -1,4 +1,4 @@
-"""The tables of the state, each with the index of its latest write."""
+"""Table names, and the sorted record container that the state store uses."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from typing import Generic, TypeVar
 R = TypeVar("R")
 
 _FEW_KEYS = 256
-"""Most keys that are deleted one by one; each deletion moves the records behind it."""
+"""Maximum number of keys to delete individually. Larger deletions rebuild the lists."""
 
 
 class Table(enum.StrEnum):
-    """What can change, and so be waited for; the words are those of Nomad's index table."""
+    """The tables that blocking queries can watch, named as in Nomad's index table."""
 
     NODES = "nodes"
     POLICIES = "acl_policy"
@@ -32,11 +32,11 @@ class Table(enum.StrEnum):
 
 
 LATER_TABLES = (Table.SCHEDULER, Table.JOBS, Table.EVALS, Table.ALLOCS, Table.DEPLOYMENTS)
-"""Those that version 0.1.0 does not have."""
+"""The tables added after version 0.1.0."""
 
 
 Listener = Callable[[tuple[Table, ...]], None]
-"""Told which tables changed, after they did. It must not raise, wait, or change the state."""
+"""Callback that receives the changed tables. It must not raise, block or modify the state."""
 
 
 class Records(Generic[R]):

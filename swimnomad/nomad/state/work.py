@@ -1,7 +1,7 @@
-"""The tables of fake jobs: jobs with their versions, evaluations, allocations, deployments.
+"""The tables of fake jobs: job versions, evaluations, allocations and deployments.
 
-The leader decides and the log carries whole records (`ChangeWork`). So applying an entry knows no
-rule of scheduling, and those rules can change without a new format.
+The leader does all scheduling and writes complete records to the log (`ChangeWork`). Applying an
+entry involves no scheduling logic, so that logic can change without a new log format.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ W = TypeVar("W", bound=Work)
 T = TypeVar("T")
 
 THIS_ENTRY: Final = 2**63 - 1
-"""In a field of a proposed record: the index of its log entry, which is not known before."""
+"""Placeholder in a proposed record for the index of its log entry, which is not yet known."""
 TABLE_OF: Final[Mapping[type[Any], Table]] = {
     NomadJob: Table.JOBS,
     Evaluation: Table.EVALS,
@@ -32,7 +32,7 @@ WORK_TABLES: Final = tuple(TABLE_OF.values())
 
 
 class WorkRecords(Value, frozen=True):
-    """Records of all four kinds, as commands and snapshots hold them."""
+    """Jobs, evaluations, allocations and deployments, as stored in commands and snapshots."""
 
     jobs: tuple[NomadJob, ...] = ()
     evaluations: tuple[Evaluation, ...] = ()
@@ -41,17 +41,17 @@ class WorkRecords(Value, frozen=True):
 
     @classmethod
     def of(cls, records: list[Work]) -> WorkRecords:
-        """These records, by kind."""
+        """Group records by type."""
         kinds: list[Any] = [tuple(one for one in records if type(one) is kind) for kind in TABLE_OF]
         return cls(*kinds)
 
     def __iter__(self) -> Iterator[Work]:
-        """All of them."""
+        """Iterate over the records of all types."""
         return iter((*self.jobs, *self.evaluations, *self.allocations, *self.deployments))
 
 
 def key_of_work(record: Work) -> str:
-    """Unique among all kinds. The versions of a job sort from old to new."""
+    """Return a record's key, which is unique across types. Job versions sort oldest first."""
     return f"{record.id} {record.version:020}" if isinstance(record, NomadJob) else record.id
 
 
@@ -67,10 +67,10 @@ def stamped(record: W, index: int) -> W:
 
 
 class Deduplicator:
-    """Makes the allocations of a task group share the field values that are equal.
+    """Shares equal field values between the allocations of a task group.
 
-    Decoding gives each allocation its own resources and task states. At the limit of jobs those are
-    two million containers, and traversing or freeing them would be a single long pause.
+    Decoding gives each allocation its own resources and task states. With the maximum number of
+    jobs, that is two million containers, and traversing or freeing them would cause a long pause.
     """
 
     def __init__(self) -> None:

@@ -37,10 +37,10 @@ class GoEvent(enum.IntEnum):
     STRINGS = 4
     STRING = 5  # ID, length, bytes
     FREQUENCY = 8  # ticks per second
-    PROCS_CHANGE = 9  # processors, stack
-    PROC_START = 10  # processor, sequence number
+    PROCS_CHANGE = 9  # Ps, stack
+    PROC_START = 10  # P, sequence number
     PROC_STOP = 11
-    PROC_STATUS = 13  # processor, status
+    PROC_STATUS = 13  # P, status
     CREATE = 14  # goroutine, its stack, the creator's stack
     START = 16  # goroutine, sequence number
     DESTROY = 17
@@ -60,7 +60,7 @@ class GoStatus(enum.IntEnum):
 
 
 class GoTraceWriter:
-    """Collects events in order of time; `size` is the number of bytes so far."""
+    """A writer for trace events, which must be added in time order. `size` is in bytes."""
 
     def __init__(self, start_ns: int) -> None:
         self.size = 0
@@ -68,7 +68,7 @@ class GoTraceWriter:
         self._strings: dict[str, int] = {}
         self._frames: dict[CodeFrame, int] = {}
         self._stacks: dict[Stack, int] = {}
-        # By the bytes that a batch of that kind begins with: its time and its contents.
+        # The start time and contents of each batch, keyed by the prefix of its batch type.
         self._batches: dict[bytes, list[tuple[int, bytearray]]] = {}
         self._append(_varints(GoEvent.FREQUENCY), varint(10**9))
 
@@ -78,7 +78,7 @@ class GoTraceWriter:
         self._last_ns = time_ns
 
     def string(self, text: str) -> int:
-        """The ID of a string."""
+        """Intern a string and return its ID."""
         if text not in self._strings:
             data = text.encode("utf-8", "replace")[:STRING_BYTES_MAX]
             head = _varints(GoEvent.STRING, _id_in(self._strings, text), len(data))
@@ -86,7 +86,7 @@ class GoTraceWriter:
         return self._strings[text]
 
     def stack(self, stack: Stack) -> int:
-        """The ID of a stack."""
+        """Intern a stack and return its ID."""
         if len(stack) > FRAMES_MAX:  # The outermost frame names the goroutine.
             stack = (*stack[: FRAMES_MAX - 1], stack[-1])
         if stack not in self._stacks:
@@ -98,7 +98,7 @@ class GoTraceWriter:
         return self._stacks[stack]
 
     def encode(self) -> bytes:
-        """The whole file."""
+        """Return the complete trace file."""
         return HEADER + b"".join(
             _varints(GoEvent.BATCH, _GENERATION, THREAD, time_ns, len(contents)) + contents
             for batches in self._batches.values()

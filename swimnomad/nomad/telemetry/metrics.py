@@ -1,8 +1,8 @@
-"""Numbers over time: gathered for ten seconds, then shown while the next ten are gathered.
+"""An in-memory metrics sink that aggregates values in ten-second intervals.
 
-A gauge has the last value that it was given; of counters and samples the sum, the extremes and the
-spread are kept. Beside that everything is summed up since the start, as Prometheus wants it, and
-the last samples are kept for their quantiles.
+A gauge keeps its last value. Counters and samples keep their sum, minimum, maximum and standard
+deviation. For Prometheus, the sink also keeps totals since startup and recent samples for
+quantiles.
 
 Source: github.com/armon/go-metrics v0.3.4, inmem.go, metrics.go, prometheus/prometheus.go.
 """
@@ -20,20 +20,20 @@ from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
 
 INTERVAL: Final = 10.0
-"""Seconds that are gathered together."""
+"""Length of an aggregation interval in seconds."""
 NAMES_MAX: Final = 10_000
-"""Metrics kept at a time; further ones are ignored."""
+"""Maximum number of distinct metrics. Any further ones are ignored."""
 QUANTILES: Final = (0.5, 0.9, 0.99)
-"""Those of the samples of the last `INTERVAL`."""
+"""The quantiles reported for the samples of the last `INTERVAL`."""
 RECENT_MAX: Final = 1024
-"""Samples of a metric that are kept for its quantiles."""
+"""Maximum number of samples kept per metric for computing quantiles."""
 
 Json = dict[str, object]
 Labels = tuple[tuple[str, str], ...]
 
 
 class Readings(Value, frozen=True):
-    """What the driver tells: the name of the host, numbers as they are, and as they have grown."""
+    """The host name, gauges and cumulative counters that the driver reports."""
 
     host: str
     gauges: Mapping[str, float]
@@ -41,7 +41,7 @@ class Readings(Value, frozen=True):
 
 
 class Metric(NamedTuple):
-    """A name with dots, and its labels."""
+    """A dotted metric name and its labels."""
 
     name: str
     labels: Labels = ()
@@ -49,7 +49,7 @@ class Metric(NamedTuple):
 
 @dataclass(slots=True)
 class Aggregate:
-    """What is kept of many values."""
+    """Summary statistics of a series of values."""
 
     count: int = 0
     sum: float = 0.0
@@ -58,7 +58,7 @@ class Aggregate:
     high: float = -math.inf
 
     def add(self, value: float) -> None:
-        """Take one more value in."""
+        """Add a value to the statistics."""
         value = float(value)
         self.count += 1
         self.sum += value
@@ -68,7 +68,7 @@ class Aggregate:
 
     @property
     def deviation(self) -> float:
-        """Standard deviation of the values as a sample; 0 for a single one."""
+        """The sample standard deviation, or 0 for fewer than two values."""
         if self.count < 2:
             return 0.0
         spread = (self.count * self.squares - self.sum**2) / (self.count * (self.count - 1))
@@ -77,7 +77,7 @@ class Aggregate:
 
 @dataclass(slots=True)
 class Gathered:
-    """All metrics of a span of time. `begin` is in seconds since the epoch."""
+    """All metrics of one interval. `begin` is the Unix time in seconds."""
 
     begin: float = 0.0
     gauges: dict[Metric, float] = field(default_factory=dict)
@@ -86,20 +86,20 @@ class Gathered:
 
 
 class Recent:
-    """The last samples of a metric, each with its time."""
+    """A metric's most recent samples, with their timestamps."""
 
     def __init__(self) -> None:
         self._samples: deque[tuple[float, float]] = deque(maxlen=RECENT_MAX)
 
     def add(self, now: float, value: float) -> None:
-        """Take one more sample in, and forget those that do not count any more."""
+        """Add a sample and discard those older than `INTERVAL`."""
         samples = self._samples
         while samples and now - samples[0][0] > INTERVAL:
             samples.popleft()
         samples.append((now, value))
 
     def quantiles(self, now: float) -> dict[float, float]:
-        """The samples at `QUANTILES`; no number (NaN) if there was none lately."""
+        """Return the `QUANTILES` of the recent samples, or NaN if there are none."""
         values = sorted(value for at, value in self._samples if now - at <= INTERVAL)
         return {
             share: values[math.ceil(share * len(values)) - 1] if values else math.nan
@@ -117,12 +117,12 @@ class Metrics:
         rules: Sequence[str] = (),
         is_allowed: bool = True,
     ) -> None:
-        """Begin with nothing.
+        """Create an empty sink.
 
         Args:
-            common: Labels of every metric.
-            rules: Prefixes of names behind `+` (gather) or `-` (ignore); the longest one counts.
-            is_allowed: What holds for names that no rule is about.
+            common: Labels to add to every metric.
+            rules: Name prefixes marked `+` (allow) or `-` (block). The longest match wins.
+            is_allowed: Whether to allow names that match no rule.
         """
         self._total = Gathered()  # no gauges
         self._common = tuple(common.items())
@@ -133,36 +133,36 @@ class Metrics:
         self._recent: dict[Metric, Recent] = {}
 
     def set_gauge(self, now: float, name: str, value: float, **labels: str) -> None:
-        """Say what a number is now (`now` in seconds since the epoch, as everywhere here)."""
+        """Set a gauge. In all methods, `now` is the Unix time in seconds."""
         if key := self._key(name, labels):
             self._span(now).gauges[key] = float(value)
 
     def count(self, now: float, name: str, value: float = 1.0) -> None:
-        """Say that something happened, or how much of it."""
+        """Increment a counter by `value`."""
         if key := self._key(name, {}):
             for gathered in (self._total, self._span(now)):
                 gathered.counters.setdefault(key, Aggregate()).add(value)
 
     def add_sample(self, now: float, name: str, value: float) -> None:
-        """Give one of many values, such as how long something took, in milliseconds."""
+        """Record a sample, such as a duration in milliseconds."""
         if key := self._key(name, {}):
             self._recent.setdefault(key, Recent()).add(now, float(value))
             for gathered in (self._total, self._span(now)):
                 gathered.samples.setdefault(key, Aggregate()).add(value)
 
     def since_start(self) -> Gathered:
-        """Sums since the start; gauges as they were last set, without those long not heard of."""
+        """Return the totals since startup, and the gauges set in the last two intervals."""
         gauges: dict[Metric, float] = {}
         for span in self._spans:
             gauges |= span.gauges
         return Gathered(0.0, gauges, self._total.counters, self._total.samples)
 
     def quantiles(self, metric: Metric, now: float) -> dict[float, float]:
-        """Of the samples that a metric had lately."""
+        """Return the quantiles of a metric's recent samples."""
         return self._recent[metric].quantiles(now)
 
     def describe(self, now: float) -> Json:
-        """The last span that is over, in Nomad's shape; the first one while there is no other."""
+        """Return the last complete interval, or else the current one, in Nomad's format."""
         self._span(now)
         shown = self._spans[0]
         begin = datetime.fromtimestamp(shown.begin, UTC)
@@ -184,7 +184,7 @@ class Metrics:
         return self._spans[-1]
 
     def _key(self, name: str, labels: Mapping[str, str]) -> Metric | None:
-        """The metric with all its labels; None if it is not to be gathered."""
+        """Return the metric with its full name and labels, or None if it is filtered out."""
         asked = Metric(name, tuple(labels.items()))
         if asked not in self._keys:
             if len(self._keys) >= NAMES_MAX:

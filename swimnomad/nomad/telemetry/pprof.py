@@ -1,7 +1,7 @@
-"""Stacks with what was counted at them, as files that `go tool pprof` opens, and as text.
+"""Encoding of profiles as text and as files for `go tool pprof`.
 
-The files are gzip'ed protobuf. No kept library writes them, and what is needed of the format is
-small: numbers as varints, everything else with its length in front.
+The files are gzipped protobuf. No maintained library writes them, and only a small part of protobuf
+is needed: varints and length-delimited fields.
 
 Source: github.com/google/pprof proto/profile.proto; for the text, Go's runtime/pprof.
 """
@@ -15,13 +15,13 @@ from typing import NamedTuple
 from swimnomad.base.names import Value
 
 Kind = tuple[str, str]
-"""What a number says, and its unit: `("cpu", "nanoseconds")`."""
+"""A sample type and its unit, such as `("cpu", "nanoseconds")`."""
 
 
 class CodeFrame(NamedTuple):
-    """A line of a function that was being run; `first_line` is where the function begins.
+    """A stack frame. `first_line` is the line on which the function starts.
 
-    Lines are 0 where they are not known.
+    Unknown line numbers are 0.
     """
 
     function: str
@@ -35,11 +35,11 @@ Stack = tuple[CodeFrame, ...]
 
 
 class Samples(Value, frozen=True):
-    """What a profile found.
+    """The samples of a profile.
 
-    `stacks` has one number for each of `kinds`. One sample stands for `period` units of
-    `period_kind`. `time_ns` is when the profile began, in nanoseconds since the epoch,
-    `duration_ns` how long it took.
+    `stacks` has one value for each of `kinds`. One sample represents `period` units of
+    `period_kind`. `time_ns` is the profile's start as Unix time in nanoseconds, and `duration_ns`
+    is its length.
     """
 
     kinds: tuple[Kind, ...]
@@ -51,7 +51,7 @@ class Samples(Value, frozen=True):
 
 
 class Activity(Value, frozen=True):
-    """A task or a thread, what it is doing just now, and where."""
+    """The current state and stack of a task or thread."""
 
     name: str
     state: str
@@ -59,7 +59,7 @@ class Activity(Value, frozen=True):
 
 
 def count_stacks(kind: str, activities: Iterable[Activity]) -> Samples:
-    """How many tasks or threads are at each place."""
+    """Count the tasks or threads that have each stack."""
     counts: dict[Stack, int] = {}
     for activity in activities:
         counts[activity.stack] = counts.get(activity.stack, 0) + 1
@@ -68,15 +68,15 @@ def count_stacks(kind: str, activities: Iterable[Activity]) -> Samples:
 
 
 def encode_samples(samples: Samples) -> bytes:
-    """The samples as a file for pprof."""
+    """Encode samples as a pprof file."""
     return gzip.compress(_ProfileWriter().write(samples), compresslevel=6, mtime=0)
 
 
 def samples_text(name: str, samples: Samples) -> str:
-    """The samples for people: heaviest first, and each frame with its function, file and line.
+    """Format samples as text, heaviest first, with each frame's function, file and line.
 
-    Two numbers, objects and bytes, are written as Go writes its heap, a single one as it writes
-    all the others. In place of an address stands the number of the frame.
+    Samples with two values (objects and bytes) use Go's heap profile format, and others use its
+    count format. Frame numbers take the place of addresses.
     """
     numbers: dict[CodeFrame, int] = {}
     totals = [sum(values) for values in zip(*samples.stacks.values(), strict=True)]
@@ -99,7 +99,7 @@ def samples_text(name: str, samples: Samples) -> str:
 
 
 def activities_text(activities: Iterable[Activity]) -> str:
-    """Each task or thread by itself, laid out as Go does when a program crashes."""
+    """Format each task or thread like a goroutine in a Go panic."""
     parts = []
     for number, activity in enumerate(activities, 1):
         lines = [f"goroutine {number} [{activity.state}, {activity.name}]:"]
@@ -110,13 +110,13 @@ def activities_text(activities: Iterable[Activity]) -> str:
 
 
 def _heap_counts(values: Iterable[int]) -> str:
-    """Objects and bytes, twice: Go tells what is in use from what was ever allocated."""
+    """Format objects and bytes twice, because Go reports both in-use and total allocations."""
     objects, size = values
     return f"{objects}: {size} [{objects}: {size}]"
 
 
 class _ProfileWriter:
-    """Writes one message `Profile`; texts, functions and locations are written once."""
+    """A writer for one `Profile` message, which deduplicates strings, functions and locations."""
 
     def __init__(self) -> None:
         self._texts = {"": 0}
@@ -132,14 +132,14 @@ class _ProfileWriter:
             places = b"".join(varint(self._location(frame)) for frame in stack)
             numbers = b"".join(map(varint, values))
             written += _record(2, _record(1, places) + _record(2, numbers))
-        # One mapping that says names, files and lines are all here: or the reader would look for
-        # a binary with symbols.
+        # Declare one mapping that already has function names, files and lines. Otherwise pprof
+        # would look for a binary with symbols.
         names = _number(5, self._text("python"))
         written += _record(3, _number(1, 1) + names + b"".join(_number(n, 1) for n in (7, 8, 9)))
         written += self._tables
         written += _number(9, samples.time_ns) + _number(10, samples.duration_ns)
         written += _record(11, self._kind(samples.period_kind)) + _number(12, samples.period)
-        for text in self._texts:  # the last: by now all are known
+        for text in self._texts:  # Written last, when the string table is complete.
             written += _record(6, text.encode("utf-8", "replace"))
         return bytes(written)
 
@@ -181,12 +181,12 @@ def _number(field: int, value: int) -> bytes:
 
 
 def _record(field: int, content: bytes | bytearray) -> bytes:
-    """Texts, messages and packed numbers alike."""
+    """Encode a length-delimited protobuf field."""
     return varint(field << 3 | 2) + varint(len(content)) + content
 
 
 def varint(value: int) -> bytes:
-    """Seven bits a byte, the lowest first; every byte but the last has its top bit set."""
+    """Encode a non-negative integer as a protobuf varint."""
     if value < 0x80:
         return bytes((value,))
     written = bytearray()

@@ -72,6 +72,7 @@ from swimnomad.nomad.api.jobs import (
 )
 from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, namespace_of
 from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.interfaces.identifiers import key_of, uuid_flaw
 from swimnomad.nomad.jobs.diffs import job_diff
 from swimnomad.nomad.jobs.periodic import children_of
@@ -96,6 +97,31 @@ class JobReads:
         self._forwarding = forwarding
         self._replicated = replicated
         self._access = access
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            JobList: self.jobs,
+            JobGetJob: self.job,
+            JobSummary: self.summary,
+            JobScaleStatus: self.scale,
+            ScalingListPolicies: self.policies,
+            ScalingGetPolicy: self.policy,
+            JobGetJobVersions: self.versions,
+            EvalList: self.evaluations,
+            EvalGetEval: self.evaluation,
+            JobEvaluations: self.job_evaluations,
+            AllocList: self.allocations,
+            AllocGetAlloc: self.allocation,
+            JobAllocations: self.job_allocations,
+            EvalAllocations: self.evaluation_allocations,
+            DeploymentAllocations: self.deployment_allocations,
+            NodeGetAllocs: self.node_allocations,
+            DeploymentList: self.deployments,
+            DeploymentGetDeployment: self.deployment,
+            JobDeployments: self.job_deployments,
+            JobLatestDeployment: self.latest_deployment,
+        }
 
     async def jobs(self, request: JobList) -> JobsFound:
         """List jobs by ID prefix."""

@@ -46,6 +46,7 @@ from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, Done, Write, namespace_of
 from swimnomad.nomad.gossip.joining import errors_text
 from swimnomad.nomad.interfaces.failures import NO_JOBS, RequestFailed, coded, no_jobs
+from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.jobs import deployments, scaling
 from swimnomad.nomad.jobs.cron import periodic_of
 from swimnomad.nomad.jobs.draft import JobDraft, JobWriter
@@ -77,6 +78,25 @@ class JobWrites:
         self._state = replicated.state
         self._writer = JobWriter(replicated, services)
         self._fakes_jobs = fakes_jobs
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            JobValidate: self.validate,
+            JobPlan: self.plan,
+            JobRegister: self.register,
+            JobDeregister: self.deregister,
+            JobEvaluate: self.evaluate,
+            PeriodicForce: self.force_launch,
+            JobRevert: self.revert,
+            JobScale: self.scale,
+            JobStable: self.set_stable,
+            SystemReconcileJobSummaries: self.reconcile_summaries,
+            AllocStop: self.stop_allocation,
+            DeploymentFail: self.fail,
+            DeploymentPause: self.pause,
+            DeploymentSetAllocHealth: self.set_health,
+        }
 
     async def _at_leader(
         self, request: Write[Reply], answer: Callable[[], Awaitable[Reply]]

@@ -46,6 +46,7 @@ from swimnomad.nomad.api.acl import (
 )
 from swimnomad.nomad.api.operations import Answered, Read, Write
 from swimnomad.nomad.interfaces.failures import RequestFailed, coded, permission_denied
+from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.interfaces.identifiers import key_of, prefix_flaw, uuid_flaw
 from swimnomad.nomad.routing.access import ANONYMOUS
 from swimnomad.nomad.state.commands import (
@@ -93,6 +94,23 @@ class ACLRequests:
         self._forwarding = forwarding
         self._replicated = replicated
         self._state = replicated.state
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            ACLBootstrap: self.bootstrap,
+            ACLUpsertPolicies: self.upsert_policies,
+            ACLDeletePolicies: self.delete_policies,
+            ACLUpsertTokens: self.upsert_tokens,
+            ACLDeleteTokens: self.delete_tokens,
+            ACLGetPolicy: self.get_policy,
+            ACLGetPolicies: self.get_policies,
+            ACLListPolicies: self.list_policies,
+            ACLGetToken: self.get_token,
+            ACLGetTokens: self.get_tokens,
+            ACLResolveToken: self.resolve_token,
+            ACLListTokens: self.list_tokens,
+        }
 
     # --- writes -------------------------------------------------------------------------------
 

@@ -27,6 +27,7 @@ from swimnomad.nomad.api.job_records import ScalingPolicy
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, Read, Right, namespace_of
 from swimnomad.nomad.interfaces.failures import RequestFailed, UnsupportedFeature, permission_denied
+from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.jobs.scaling_policies import all_policies
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.requests.node_pools import readable_pools
@@ -69,6 +70,16 @@ class CatalogRequests:
         self._replicated = replicated
         self._state = replicated.state
         self._access = access
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            SearchPrefixSearch: self.search,
+            NamespaceListNamespaces: self.namespaces,
+            NamespaceGetNamespace: self.namespace,
+            CSIPluginList: self.plugins,
+            CSIVolumeList: self.volumes,
+        }
 
     async def search(self, request: SearchPrefixSearch) -> MatchesFound:
         """Search for IDs by prefix in the contexts that the caller may read."""

@@ -22,6 +22,7 @@ from swimnomad.nomad.api.node_pools import (
 from swimnomad.nomad.api.nodes import ALL_POOL, DEFAULT_POOL, NodeList, NodesFound
 from swimnomad.nomad.api.operations import Right
 from swimnomad.nomad.interfaces.failures import coded, permission_denied
+from swimnomad.nomad.interfaces.handlers import Handlers
 
 if TYPE_CHECKING:
     from swimnomad.nomad.jobs.reads import JobReads
@@ -64,6 +65,15 @@ class NodePoolRequests:
         self._access = access
         self._nodes = nodes
         self._jobs = jobs
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            NodePoolList: self.pools,
+            NodePoolGetNodePool: self.pool,
+            NodePoolListNodes: self.nodes,
+            NodePoolListJobs: self.jobs,
+        }
 
     async def pools(self, request: NodePoolList) -> NodePoolsFound:
         """List the pools that the caller may read."""

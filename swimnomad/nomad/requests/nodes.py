@@ -38,6 +38,7 @@ from swimnomad.nomad.api.operations import Done
 from swimnomad.nomad.api.operators import SystemGarbageCollect
 from swimnomad.nomad.duties.garbage import expired_tokens, forgetting
 from swimnomad.nomad.interfaces.failures import RequestFailed, coded
+from swimnomad.nomad.interfaces.handlers import Handlers, LinkHandlers
 from swimnomad.nomad.interfaces.identifiers import prefix_flaw, uuid_flaw
 from swimnomad.nomad.jobs.writes import JobWrites
 from swimnomad.nomad.requests.copied_nodes import CopiedNodes
@@ -94,6 +95,26 @@ class NodeRequests:
         self._replicated = replicated
         self._state = replicated.state
         self._copies = CopiedNodes(replicated.warn)
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            NodeDeregister: self.deregister,
+            NodeUpdateDrain: self.update_drain,
+            NodeUpdateEligibility: self.update_eligibility,
+            NodeEvaluate: self.evaluate,
+            SystemGarbageCollect: self.collect_garbage,
+            NodeGetNode: self.get,
+            NodeList: self.list,
+        }
+
+    def link_handlers(self) -> LinkHandlers:
+        """Return the handlers that also need the client's connection."""
+        return {
+            NodeRegister: self.register,
+            NodeUpdateStatus: self.update_status,
+            NodeGetClientAllocs: self.client_allocs,
+        }
 
     # --- writes -------------------------------------------------------------------------------
 

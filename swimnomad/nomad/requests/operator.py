@@ -29,6 +29,7 @@ from swimnomad.nomad.api.operators import (
 )
 from swimnomad.nomad.config.tags import Server, parse_server
 from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.routing.replicated import READ_TIME, WRITE_TIME
 from swimnomad.nomad.state.commands import SetAutopilot, SetSchedulerConfig
 from swimnomad.nomad.state.outcomes import Written
@@ -58,6 +59,20 @@ class OperatorRequests:
         self._forwarding = forwarding
         self._replicated = replicated
         self._consensus = replicated.consensus
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            OperatorRaftGetConfiguration: self.raft_configuration,
+            OperatorRaftRemovePeerByAddress: self.remove_by_address,
+            OperatorRaftRemovePeerByID: self.remove_by_id,
+            OperatorTransferLeadershipToPeer: self.transfer_leadership,
+            OperatorAutopilotGetConfiguration: self.autopilot,
+            OperatorAutopilotSetConfiguration: self.set_autopilot,
+            OperatorSchedulerGetConfiguration: self.scheduler,
+            OperatorSchedulerSetConfiguration: self.set_scheduler,
+            OperatorServerHealth: self.health,
+        }
 
     async def raft_configuration(self, request: OperatorRaftGetConfiguration) -> RaftConfiguration:
         """Return the Raft configuration."""

@@ -5,10 +5,9 @@ Source: nomad v1.0.4, nomad/server.go, setupRpcServer.
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
+from collections.abc import AsyncIterator
 from contextlib import AbstractAsyncContextManager, aclosing, asynccontextmanager
-from functools import cache
-from typing import TYPE_CHECKING, Any, NamedTuple, TypeVar, cast
+from typing import TYPE_CHECKING, Any, TypeVar, cast
 
 import msgspec
 
@@ -22,14 +21,15 @@ from swimnomad.nomad.api.agents import (
     HostFound,
     Profile,
 )
-from swimnomad.nomad.api.events import EventStream, Streamed
-from swimnomad.nomad.api.operations import OPERATIONS, Request, Targeted
+from swimnomad.nomad.api.events import EventStream
+from swimnomad.nomad.api.operations import Request, Targeted
 from swimnomad.nomad.interfaces.failures import (
     PERMISSION_DENIED,
     TOKEN_EXPIRED,
     RequestFailed,
     uncoded,
 )
+from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.interfaces.host import describe_host
 from swimnomad.nomad.interfaces.identifiers import uuid_flaw
 from swimnomad.nomad.interfaces.node_links import NodeLink
@@ -59,33 +59,6 @@ if TYPE_CHECKING:
     from swimnomad.nomad.routing.catch_up import CatchUp
 
 Reply = TypeVar("Reply")
-
-
-class Handler(NamedTuple):
-    """What answers an operation; it may take the connection that the request came over."""
-
-    answer: Callable[..., Awaitable[object]]
-    takes_link: bool
-
-
-def handlers_of(*answerers: object) -> Mapping[type, Handler]:
-    """What answers each operation: the public method whose `request` is of its class."""
-    return {
-        kind: Handler(getattr(answerer, name), takes_link)
-        for answerer in answerers
-        for name, kind, takes_link in _handler_names(cast(Any, type(answerer)))
-    }
-
-
-@cache
-def _handler_names(answerer: type) -> Sequence[tuple[str, type, bool]]:
-    kinds = {kind.__name__: kind for kind in OPERATIONS if not issubclass(kind, Streamed)}
-    found = []
-    for name, method in vars(answerer).items():
-        hints = getattr(method, "__annotations__", {})
-        if not name.startswith("_") and hints.get("request") in kinds:
-            found.append((name, kinds[hints["request"]], "link" in hints))
-    return found
 
 
 class ServerRequests:
@@ -121,9 +94,21 @@ class ServerRequests:
         pools = NodePoolRequests(services, forwarding, replicated, access, nodes, work)
         operators = OperatorRequests(core, services, forwarding, replicated)
         snapshots = SnapshotRequests(services, forwarding, replicated)
-        self._handlers = handlers_of(
-            self, status, nodes, acl, operators, snapshots, jobs, work, catalog, pools
-        )
+        self._handlers: Handlers = {
+            AgentHost: self.host,
+            ClientStatsStats: self.client_stats,
+            AgentProfile: self.profile,
+            **status.handlers(),
+            **nodes.handlers(),
+            **acl.handlers(),
+            **operators.handlers(),
+            **snapshots.handlers(),
+            **jobs.handlers(),
+            **work.handlers(),
+            **catalog.handlers(),
+            **pools.handlers(),
+        }
+        self._link_handlers = nodes.link_handlers()
 
     def forget_link(self, link: NodeLink) -> None:
         """Unregister a client connection that has closed."""
@@ -139,11 +124,12 @@ class ServerRequests:
         Raises:
             OperationError: The request was rejected or could not be forwarded.
         """
-        handler = self._handlers.get(type(request))
-        if handler is None:
-            raise RequestFailed(f"no server answers {type(request).__name__}")
-        answer = handler.answer(request, link) if handler.takes_link else handler.answer(request)
-        return cast(Reply, await answer)
+        kind = type(request)
+        if link_handler := self._link_handlers.get(kind):
+            return cast(Reply, await link_handler(request, link))
+        if handler := self._handlers.get(kind):
+            return cast(Reply, await handler(request))
+        raise RequestFailed(f"servers do not handle {kind.__name__} requests")
 
     async def host(self, request: AgentHost) -> HostFound:
         """Return host information for the target agent."""

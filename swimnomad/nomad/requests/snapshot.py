@@ -15,6 +15,7 @@ from swimnomad.nomad.api.operators import (
     SnapshotSaved,
 )
 from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.routing.replicated import READ_TIME
 from swimnomad.nomad.state.archive import BadArchive, digest_of, pack, unpack
 
@@ -34,6 +35,13 @@ class SnapshotRequests:
         self._services = services
         self._forwarding = forwarding
         self._replicated = replicated
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            OperatorSnapshotSave: self.save,
+            OperatorSnapshotRestore: self.restore,
+        }
 
     async def save(self, request: OperatorSnapshotSave) -> SnapshotSaved:
         """Save the replicated state as a snapshot archive."""

@@ -31,6 +31,7 @@ from swimnomad.nomad.api.status import (
 )
 from swimnomad.nomad.config.tags import NOMAD_VERSION, parse_server
 from swimnomad.nomad.interfaces.failures import RequestFailed
+from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.interfaces.raft_api import raft_stats_of, voters_of
 from swimnomad.nomad.server_core.view import ConsensusView
 from swimnomad.nomad.state.cluster_id import cluster_id_of
@@ -65,6 +66,20 @@ class StatusRequests:
         self._replicated = replicated
         self._raft = replicated.consensus
         self._instance = ""
+
+    def handlers(self) -> Handlers:
+        """Return the handler for each request class."""
+        return {
+            StatusPing: self.ping,
+            StatusVersion: self.version,
+            StatusLeader: self.leader,
+            StatusPeers: self.peers,
+            StatusMembers: self.members,
+            StatusRaftStats: self.raft_stats,
+            RegionList: self.regions,
+            SwimnomadIdentity: self.identity,
+            StatusHasNodeConn: self.node_connection,
+        }
 
     async def ping(self, request: StatusPing) -> Done:
         """Respond to a ping."""

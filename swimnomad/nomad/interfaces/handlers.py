@@ -1,0 +1,15 @@
+"""Types of the tables that map each request class to its handler."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Mapping
+from typing import Any
+
+from swimnomad.nomad.api.operations import Request
+from swimnomad.nomad.interfaces.node_links import NodeLink
+
+Handlers = Mapping[type[Request[Any]], Callable[[Any], Awaitable[object]]]
+"""Handlers that are called with the request."""
+
+LinkHandlers = Mapping[type[Request[Any]], Callable[[Any, NodeLink | None], Awaitable[object]]]
+"""Handlers that are called with the request and the connection that it arrived on."""

@@ -228,8 +228,8 @@ class ServerDuties:
         )
 
     def _stop_asking(self, effect: duty.StopAsking) -> None:
-        if call_off := self._asking.pop(effect.number, None):
-            call_off()
+        if cancel := self._asking.pop(effect.number, None):
+            cancel()
 
 
 def _answer_or_error(answer: Any) -> tuple[Any, str]:  # noqa: ANN401 - a reply, or an error

@@ -110,12 +110,12 @@ def go_arch(machine: str) -> str:
 def _runtime(tasks: int) -> dict[str, str]:
     """Return the `runtime` block, with tasks for goroutines and Python's version for Go's."""
     uname = os.uname()
-    processors = str(os.cpu_count() or 1)
+    cpu_count = str(os.cpu_count() or 1)
     return {
         "kernel.name": uname.sysname.lower(),
         "arch": go_arch(uname.machine),
         "version": f"{sys.implementation.name} {sys.version.split()[0]}",
-        "max_procs": processors,
+        "max_procs": cpu_count,
         "goroutines": str(tasks),
-        "cpu_count": processors,
+        "cpu_count": cpu_count,
     }

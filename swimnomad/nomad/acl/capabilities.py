@@ -98,7 +98,7 @@ class NamedRule(NamedTuple):
         return (*self.given, *_OF_LEVELS[self.section].get(self.level, ()))
 
     @property
-    def flaw(self) -> str:
+    def problem(self) -> str:
         """Nomad's validation error for this block, or an empty string if it is valid."""
         unknown = [one for one in self.given if one not in _KNOWN[self.section]]
         if not (_POOL_NAME if self.section == "node_pool" else _NAME).fullmatch(self.name):

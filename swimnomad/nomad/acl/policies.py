@@ -28,7 +28,7 @@ CACHED_MAX = 512
 """Maximum number of parsed policies to cache."""
 
 
-def rules_flaw(rules: str) -> str:
+def rules_problem(rules: str) -> str:
     """Return the validation error for `rules`, or an empty string if they are valid.
 
     Errors about a policy level or a capability use Nomad's wording.
@@ -38,14 +38,14 @@ def rules_flaw(rules: str) -> str:
             one.get("capabilities") for one in blocks_of(_read(rules).get("operator"))
         ):
             return 'swimnomad does not support "capabilities" in the operator block: use "policy"'
-    if (flaw := _why_unreadable(rules)) or not rules:
-        return flaw
+    if (problem := _why_unreadable(rules)) or not rules:
+        return problem
     sections = _read(rules)
     for level in _levels(sections.get("plugin")):
         if level not in ("deny", "read", "list"):
             return f'Invalid plugin policy: &acl.PluginPolicy{{Policy:"{level}"}}'
-    flaws = (rule.flaw for key in _LABELLED for rule in named_rules(sections, key))
-    return next(filter(None, flaws), "")
+    problems = (rule.problem for key in _LABELLED for rule in named_rules(sections, key))
+    return next(filter(None, problems), "")
 
 
 def _why_unreadable(rules: str) -> str:

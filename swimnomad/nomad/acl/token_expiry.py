@@ -25,7 +25,7 @@ def with_expiry(token: Token) -> Token:
     return msgspec.structs.replace(token, expiration_time_ns=time_ns)
 
 
-def lifetime_flaws(token: Token, config: AclConfig) -> list[str]:
+def lifetime_problems(token: Token, config: AclConfig) -> list[str]:
     """Return the validation errors in the lifetime of a new token."""
     if (ttl := token.expiration_ttl or 0) < 0:
         return [f"token expiration TTL '{duration_text(ttl)}' should not be negative"]
@@ -43,7 +43,7 @@ def lifetime_flaws(token: Token, config: AclConfig) -> list[str]:
     return [f"expiration time cannot be {limit} in the future (was {duration_text(lifetime)})"]
 
 
-def expiry_update_flaws(update: Token, known: Token) -> list[str]:
+def expiry_update_problems(update: Token, known: Token) -> list[str]:
     """Return the validation errors of an update, which may omit the expiry but not change it."""
     fields = (
         ("TTL", update.expiration_ttl, known.expiration_ttl),

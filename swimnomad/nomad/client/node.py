@@ -183,7 +183,7 @@ class ClientNode:
         self._dev_mode = dev_mode
         self._is_registered = False
         self._must_register_again = False
-        self._under_way: set[NodeCall] = set()
+        self._in_flight: set[NodeCall] = set()
         self._timers: set[NodeCall] = set()
         self._retrying: set[NodeCall] = set()  # timers that are retry backoffs
         self._started_at = 0.0
@@ -230,7 +230,7 @@ class ClientNode:
             case CallFailed(call, text):
                 self._on_failed(call, text, now)
             case OtherCallSucceeded():
-                self._hurry(now)
+                self._call_early(now)
             case TimerFired(call):
                 if call in self._timers:
                     self._timers.remove(call)
@@ -245,23 +245,23 @@ class ClientNode:
 
     def _on_changed(self, node: Node, now: float) -> None:
         self._node = msgspec.structs.replace(node, status=self._node.status)
-        if NodeCall.REGISTER in self._under_way:
+        if NodeCall.REGISTER in self._in_flight:
             self._must_register_again = True
         elif NodeCall.REGISTER not in self._timers:
             # Wait, to batch further changes and to spread out changes that affect all nodes.
-            self._wait(NodeCall.REGISTER, now, self._spread(CHANGED_WAIT))
+            self._wait(NodeCall.REGISTER, now, self._with_jitter(CHANGED_WAIT))
 
     def _on_registered(self, reply: NodeUpdate, now: float) -> None:
-        self._under_way.discard(NodeCall.REGISTER)
+        self._in_flight.discard(NodeCall.REGISTER)
         self._heard(reply, now)
         if not self._is_registered:
             self._is_registered = True
             self._effects.append(Log("info", "node registration complete"))
         if self._must_register_again:
             self._must_register_again = False
-            self._wait(NodeCall.REGISTER, now, self._spread(CHANGED_WAIT))
-        self._hurry(now)
-        if NodeCall.BEAT in self._under_way or NodeCall.BEAT in self._timers:
+            self._wait(NodeCall.REGISTER, now, self._with_jitter(CHANGED_WAIT))
+        self._call_early(now)
+        if NodeCall.BEAT in self._in_flight or NodeCall.BEAT in self._timers:
             return  # A re-registration: heartbeats are already running.
         if self._dev_mode:
             self._call(NodeCall.BEAT, now)
@@ -271,7 +271,7 @@ class ClientNode:
     # --- heartbeats ---------------------------------------------------------------------------
 
     def _on_beaten(self, reply: NodeUpdate, now: float) -> None:
-        self._under_way.discard(NodeCall.BEAT)
+        self._in_flight.discard(NodeCall.BEAT)
         # A non-zero index means the servers wrote a status change: they had marked us down.
         if reply.index and self._node.status == READY:
             self._effects.append(Log("warn", "missed heartbeat"))
@@ -284,7 +284,7 @@ class ClientNode:
             self._wait(NodeCall.BEAT, now, ttl)
         else:
             self._beat_later(NO_SERVERS, now)
-        self._hurry(now)
+        self._call_early(now)
 
     def _beat_later(self, text: str, now: float) -> None:
         pause = self._pause_after_failure(now)
@@ -298,14 +298,14 @@ class ClientNode:
         if self._dev_mode:
             return DEV_RETRY
         if self._heard_at is None:
-            return self._spread(REGISTER_RETRY)
+            return self._with_jitter(REGISTER_RETRY)
         left = self._heard_at + self._ttl - now
         if -BEAT_RETRY_MAX <= left < 0:
-            return self._spread(BEAT_RETRY_MIN)
+            return self._with_jitter(BEAT_RETRY_MIN)
         # The longer the heartbeat is overdue, the less urgent the retry.
         pause = self._rng.uniform(0.0, abs(left))
         if pause < BEAT_RETRY_MIN:
-            return self._spread(BEAT_RETRY_MIN)
+            return self._with_jitter(BEAT_RETRY_MIN)
         if pause > BEAT_RETRY_MAX:
             return self._rng.uniform(25.0, BEAT_RETRY_MAX)
         return pause
@@ -313,12 +313,12 @@ class ClientNode:
     # --- polls --------------------------------------------------------------------------------
 
     def _on_polled(self, reply: ClientAllocs, now: float) -> None:
-        self._under_way.discard(NodeCall.POLL)
+        self._in_flight.discard(NodeCall.POLL)
         is_news = reply.index > self._index
         self._index = max(self._index, reply.index)
         early = self._polled_at + POLL_INTERVAL_MIN - now
         if is_news or early <= 0:
-            self._hurry(now)
+            self._call_early(now)
             self._call(NodeCall.POLL, now)
         else:
             self._wait(NodeCall.POLL, now, early)
@@ -326,11 +326,11 @@ class ClientNode:
     # --- all ----------------------------------------------------------------------------------
 
     def _on_failed(self, call: NodeCall, text: str, now: float) -> None:
-        self._under_way.discard(call)
+        self._in_flight.discard(call)
         match call:
             case NodeCall.REGISTER:
                 self._effects.append(Log("error", f"error registering: error={text}"))
-                pause = DEV_RETRY if self._dev_mode else self._spread(REGISTER_RETRY)
+                pause = DEV_RETRY if self._dev_mode else self._with_jitter(REGISTER_RETRY)
                 self._wait(NodeCall.REGISTER, now, pause, is_retry=True)
             case NodeCall.BEAT if "node not found" in text:
                 # The node was garbage collected, or the servers lost their state.
@@ -341,11 +341,11 @@ class ClientNode:
                 self._beat_later(text, now)
             case NodeCall.POLL:
                 self._effects.append(Log("error", f"error querying node allocations: error={text}"))
-                self._wait(NodeCall.POLL, now, self._spread(POLL_RETRY), is_retry=True)
+                self._wait(NodeCall.POLL, now, self._with_jitter(POLL_RETRY), is_retry=True)
             case _:
                 assert_never(call)
 
-    def _hurry(self, now: float) -> None:
+    def _call_early(self, now: float) -> None:
         """Send a heartbeat and retry failed calls now that the servers are reachable."""
         for call in NodeCall:
             if call not in self._timers:
@@ -357,12 +357,12 @@ class ClientNode:
                 self._call(call, now)
 
     def _call(self, call: NodeCall, now: float) -> None:
-        if call in self._under_way:
+        if call in self._in_flight:
             return
         self._cancel(call)
         if call is NodeCall.BEAT and not self._is_registered:
             return  # Registration will schedule the next heartbeat.
-        self._under_way.add(call)
+        self._in_flight.add(call)
         self._effects.append(CallServers(call, self._request(call, now)))
 
     def _request(
@@ -402,7 +402,7 @@ class ClientNode:
             self._retrying.discard(call)
             self._effects.append(CancelTimer(call))
 
-    def _spread(self, seconds: float) -> float:
+    def _with_jitter(self, seconds: float) -> float:
         return seconds + self._rng.uniform(0.0, seconds)
 
 

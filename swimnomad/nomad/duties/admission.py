@@ -223,15 +223,15 @@ class Admission:
         """Return why the process at this address is not part of this cluster, or "" if it is."""
         _, found, error = self._answers[server.address]
         if found is None:
-            return f"it does not answer over RPC: {error}"
+            return f"it did not respond to RPC: {error}"
         if found.program == NOMAD.program:
             return (
-                "it is a server of HashiCorp's Nomad, which cannot share a Raft log with this one"
+                "it is a real Nomad server, which cannot share a Raft log with swimnomad"
             )
         if (found.program, found.raft_format) != (PROGRAM, RAFT_FORMAT):
             return (
-                f"it writes Raft entries of {found.program}, format {found.raft_format}; "
-                f"here it is {PROGRAM}, format {RAFT_FORMAT}"
+                f"incompatible Raft log: expected {PROGRAM} format {RAFT_FORMAT}, "
+                f"got {found.program} format {found.raft_format}"
             )
         for what, said, expected in (
             ("name", found.name, server.name),
@@ -240,7 +240,7 @@ class Admission:
             ("cluster ID", found.cluster_id, self._view.cluster_id),
         ):
             if said and expected and said != expected:
-                return f"the server there has the {what} {said}, not {expected}"
+                return f"expected {what} {expected}, got {said}"
         return ""
 
     # --- copied disks -----------------------------------------------------------------------------
@@ -283,8 +283,8 @@ class Admission:
                 # An unnamed address is just stale, but a known peer may be down temporarily.
                 if name and is_peer:
                     return (
-                        f"it has the node ID of {name} ({address}), which does not answer; "
-                        "it can take over once that server has left or was forced to"
+                        f"it has the same node ID as {name} ({address}), which is not responding; "
+                        "it can take over once that server has left or been removed with force-leave"
                     )
                 continue
             if other.node_id != server.id and (other.node_id or not name):
@@ -296,7 +296,7 @@ class Admission:
             if is_peer or (name and self._rank(name) < self._rank(server.name)):
                 holder = f"{name or other.name} ({address})"
                 return (
-                    f"it has a copy of the node ID of {holder}: {server.id}; "
-                    "stop the copy and delete the folder `server` in its data directory"
+                    f"it has the same node ID as {holder}: {server.id}; "
+                    "stop the copy and delete `server` from its data directory"
                 )
         return ""

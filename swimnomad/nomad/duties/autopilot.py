@@ -16,7 +16,7 @@ from swimnomad.errors import UsageError
 from swimnomad.nomad.api.operators import AutopilotConfig, RegionHealth, ServerHealth
 from swimnomad.nomad.api.status import RaftStats
 from swimnomad.nomad.config.tags import Server
-from swimnomad.nomad.duties.view import ServerView, stands_for
+from swimnomad.nomad.duties.view import ServerView, matches_server
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 
@@ -39,13 +39,13 @@ def clean_up(view: ServerView, config: AutopilotConfig) -> CleanUp:
     servers, peers = view.servers, view.peers
     failed = [server for server in servers.values() if server.status is Status.FAILED]
     stale = tuple(
-        peer for peer in peers if not any(stands_for(peer, server) for server in servers.values())
+        peer for peer in peers if not any(matches_server(peer, server) for server in servers.values())
     )
     # Non-voters, including servers that never became peers, are always safe to remove.
     nonvoters = {
         server.name
         for server in failed
-        if not any(stands_for(peer, server) and peer.is_voter for peer in peers)
+        if not any(matches_server(peer, server) and peer.is_voter for peer in peers)
     }
     voters = sum(peer.is_voter for peer in peers)
     dead = len(failed) - len(nonvoters) + len(stale)
@@ -82,7 +82,7 @@ class HealthTable:
         """Update health from Raft statistics. `now` is monotonic, `wall_time` is Unix time."""
         seen: dict[str, _Seen] = {}
         for name, server in view.servers.items():
-            peer = next((peer for peer in view.peers if stands_for(peer, server)), None)
+            peer = next((peer for peer in view.peers if matches_server(peer, server)), None)
             # Skip non-peers that do not respond: they may not exist.
             if peer is None and (server.status is not Status.ALIVE or answers.get(name) is None):
                 continue
@@ -120,7 +120,7 @@ class HealthTable:
             found += [
                 RaftPeer(peer.id, peer.address, True)
                 for peer in view.peers
-                if stands_for(peer, server) and not peer.is_voter
+                if matches_server(peer, server) and not peer.is_voter
             ]
         return tuple(found)
 

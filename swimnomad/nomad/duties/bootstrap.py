@@ -58,7 +58,7 @@ class Bootstrapping:
         self._asking: dict[str, Server] = {}
         self._tries = 0
         self._enough_since: float | None = None
-        self._said = ""
+        self._last_error = ""
 
     def start(self, now: float) -> list[DutyEffect]:
         """Start bootstrapping, unless the server already has Raft state."""
@@ -80,7 +80,7 @@ class Bootstrapping:
         servers = self._heard(now)
         conflict = self._conflict(servers)
         if conflict:
-            return self._say(conflict)
+            return self._log_once(conflict)
         voters = [server for server in servers.values() if not server.is_nonvoter]
         if self.expect == 1 or len(voters) < self.expect:
             self._enough_since = None
@@ -109,8 +109,8 @@ class Bootstrapping:
             if own is not None and own is not server and own.id == server.id != NO_ID:
                 # The other servers reject this one too; see `Admission`.
                 return (
-                    f"this server has a copy of the node ID of {server.name} ({server.address}): "
-                    f"{server.id}; stop it and delete the folder `server` in its data directory"
+                    f"this server has the same node ID as {server.name} ({server.address}): "
+                    f"{server.id}; stop it and delete `server` from its data directory"
                 )
             if server.expect and server.expect != self.expect:
                 return (
@@ -121,11 +121,11 @@ class Bootstrapping:
                 return f"peer has bootstrap mode. Expect disabled: member={server.name}"
         return ""
 
-    def _say(self, text: str) -> list[DutyEffect]:
+    def _log_once(self, text: str) -> list[DutyEffect]:
         """Log an error unless it repeats the previous one."""
-        if text == self._said:
+        if text == self._last_error:
             return []
-        self._said = text
+        self._last_error = text
         return [Log("error", text)]
 
     def on_peers(self, report: PeersReported, now: float) -> list[DutyEffect]:

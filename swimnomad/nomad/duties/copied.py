@@ -32,7 +32,7 @@ from swimnomad.nomad.state.commands import (
     UpsertPolicies,
     upsert_tokens,
 )
-from swimnomad.nomad.state.limits import policy_flaw, token_flaw
+from swimnomad.nomad.state.limits import policy_problem, token_problem
 from swimnomad.nomad.state.store import StateStore
 
 Record = Policy | ListedPolicy | Token | ListedToken
@@ -73,7 +73,7 @@ class Copied(Protocol):
         """Return the local records of this type by key."""
         ...
 
-    def flaw(self, record: Record) -> str:
+    def problem(self, record: Record) -> str:
         """Return the validation error for a record, or an empty string if it is valid."""
         ...
 
@@ -105,9 +105,9 @@ class _Policies:
     def kept(self, state: StateStore) -> Mapping[str, Record]:
         return {policy.name: policy for policy in state.policies()}
 
-    def flaw(self, record: Record) -> str:
+    def problem(self, record: Record) -> str:
         assert isinstance(record, Policy)
-        return policy_flaw(record)
+        return policy_problem(record)
 
     def upsert(self, records: Iterable[Record]) -> Command:
         return UpsertPolicies(tuple(each for each in records if isinstance(each, Policy)))
@@ -138,9 +138,9 @@ class _GlobalTokens:
     def kept(self, state: StateStore) -> Mapping[str, Record]:
         return {token.accessor_id: token for token in state.tokens() if token.is_global}
 
-    def flaw(self, record: Record) -> str:
+    def problem(self, record: Record) -> str:
         assert isinstance(record, Token)
-        return token_flaw(record)
+        return token_problem(record)
 
     def upsert(self, records: Iterable[Record]) -> Command:
         return upsert_tokens(tuple(each for each in records if isinstance(each, Token)))

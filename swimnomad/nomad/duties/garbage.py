@@ -22,7 +22,7 @@ BATCH_MAX = 1_000
 """Maximum number of nodes or tokens removed by one log entry."""
 
 
-def forgetting(state: StateStore, down_since: float | None = None) -> Iterator[DeregisterNodes]:
+def expired_nodes(state: StateStore, down_since: float | None = None) -> Iterator[DeregisterNodes]:
     """Yield the commands that deregister the nodes that are down.
 
     Args:

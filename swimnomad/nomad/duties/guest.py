@@ -48,7 +48,7 @@ class Guest:
     def on_nomad_server(self, server: Server) -> list[DutyEffect]:
         """Ask a newly discovered real Nomad server whether it has Raft peers."""
         self._has_met = True
-        if self.stands_aside or self._asking is not None or self._has_company():
+        if self.stands_aside or self._asking is not None or self._has_other_peers():
             return []
         self._asking = self._next_number()
         return [AskPeers(self._asking, (server,))]
@@ -62,13 +62,13 @@ class Guest:
 
     def stand_aside(self) -> list[DutyEffect]:
         """Become a guest, unless this server already has Raft peers of its own."""
-        if self.stands_aside or self._has_company():
+        if self.stands_aside or self._has_other_peers():
             return []
         self.stands_aside = True
         region = self._view.region
         text = (
-            f"region {region} belongs to servers of HashiCorp's Nomad, whose Raft log this server "
-            f"cannot read: it takes no part in their Raft, and gossips as a server of region "
+            f"region {region} is run by real Nomad servers, whose Raft log this server "
+            f"cannot read: staying out of their Raft cluster and advertising region "
             f"{guest_region(region)}"
         )
         return [Log("error", text), GossipAs(guest_region(region))]
@@ -86,19 +86,19 @@ class Guest:
             for each in self._view.servers.values()
             if each.name != self._view.own_name and each.status is not Status.LEFT
         ]
-        living = [each for each in others if each.status is Status.ALIVE]
-        is_ours = bool(living) and all(each.address in recognised for each in living)
+        live = [each for each in others if each.status is Status.ALIVE]
+        is_ours = bool(live) and all(each.address in recognised for each in live)
         if not is_ours and (others or not self._has_met):
             return []
         self.stands_aside = False
         region = self._view.region
         text = (
-            f"region {region} has no servers of HashiCorp's Nomad any more: "
-            "this server takes part in it again"
+            f"region {region} no longer has any real Nomad servers: "
+            "rejoining the region"
         )
         return [Log("info", text), GossipAs(region)]
 
-    def _has_company(self) -> bool:
+    def _has_other_peers(self) -> bool:
         """Return whether this server has Raft peers other than itself."""
         peers, own = self._view.peers, self._view.servers.get(self._view.own_name)
         if own is None:  # It already advertises the guest region.

@@ -22,7 +22,7 @@ from swimnomad.nomad.interfaces.identifiers import key_of
 
 TICK_INTERVAL = 1.0
 """Seconds between checks of the heartbeat deadlines."""
-STANDSTILL_MIN = 2.5 * TICK_INTERVAL
+PAUSE_THRESHOLD = 2.5 * TICK_INTERVAL
 """Gap between ticks, in seconds, above which this server assumes that it was paused."""
 RETRY_INTERVAL = 10.0
 """Seconds to wait before retrying a failed write of a node's status."""
@@ -48,7 +48,7 @@ class HeartbeatDeadlines:
         self._settings = settings
         self._rng = rng
         self._deadlines: dict[str, float] = {}  # by node key, minus `_paused_time`
-        self._stood_still = 0.0
+        self._paused_time = 0.0
         self._seen_at: float | None = None
 
     @property
@@ -63,7 +63,7 @@ class HeartbeatDeadlines:
 
     def arm(self, node_ids: Iterable[str], now: float) -> None:
         """Start tracking these nodes with the failover TTL after becoming leader."""
-        self._stood_still, self._seen_at = 0.0, now
+        self._paused_time, self._seen_at = 0.0, now
         deadline = now + self._settings.failover_ttl
         self._deadlines = {key_of(node_id): deadline for node_id in node_ids}
 
@@ -88,7 +88,7 @@ class HeartbeatDeadlines:
         settings = self._settings
         base = max(settings.ttl_min, count / settings.per_second_max)
         ttl = base + self._rng.uniform(0.0, base)  # Jitter keeps nodes from synchronizing.
-        self._deadlines[key] = now + ttl + settings.grace - self._stood_still
+        self._deadlines[key] = now + ttl + settings.grace - self._paused_time
         return ttl
 
     def forget(self, node_id: str) -> None:
@@ -100,7 +100,7 @@ class HeartbeatDeadlines:
         if not self.is_armed:
             return ()
         self._note_time(now)
-        shown = now - self._stood_still
+        shown = now - self._paused_time
         return tuple(key for key, deadline in self._deadlines.items() if deadline <= shown)
 
     def expire(self, keys: Iterable[str], now: float) -> tuple[str, ...]:
@@ -114,12 +114,12 @@ class HeartbeatDeadlines:
     def try_again(self, key: str, now: float) -> None:
         """Schedule another expiry for a node whose status could not be written."""
         if self.is_armed:
-            later = now + RETRY_INTERVAL - self._stood_still
+            later = now + RETRY_INTERVAL - self._paused_time
             self._deadlines.setdefault(key, later)
 
     def _note_time(self, now: float) -> None:
         assert self._seen_at is not None
         gap = now - self._seen_at
-        if gap > STANDSTILL_MIN:
-            self._stood_still += gap
+        if gap > PAUSE_THRESHOLD:
+            self._paused_time += gap
         self._seen_at = now

@@ -149,14 +149,14 @@ DutyInput = (
 class DutyTimer(enum.Enum):
     """The periodic and one-shot timers of the server duties."""
 
-    ADMISSION = "ask servers who they are again"
-    ORIGINAL = "ask whether the original of a copied disk runs"
-    ASK_AGAIN = "ask servers for their peers again"
+    ADMISSION = "retry identity checks"
+    ORIGINAL = "check for a duplicate node ID"
+    ASK_AGAIN = "retry bootstrapping"
     SWEEP = "compare gossip with Raft's peers"
     AUTOPILOT = "clean up, promote"
-    HEALTH = "ask servers how far they are"
-    HEARTBEATS = "look at the deadlines of nodes"
-    GARBAGE = "forget nodes that have been down for long"
+    HEALTH = "poll server health"
+    HEARTBEATS = "check heartbeat deadlines"
+    GARBAGE = "collect garbage"
     COPY_POLICIES = "copy policies from the authoritative region"
     COPY_TOKENS = "copy global tokens from the authoritative region"
 

@@ -32,7 +32,7 @@ from swimnomad.nomad.duties.garbage import (
     NODE_THRESHOLD,
     TOKEN_THRESHOLD,
     expired_tokens,
-    forgetting,
+    expired_nodes,
 )
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL, HeartbeatDeadlines
 from swimnomad.nomad.duties.messages import (
@@ -259,7 +259,7 @@ class DutyNode:
         if self._confirming is not None and number == self._confirming[0]:
             self._on_confirmed(error, now)
         elif (key := self._expiring.pop(number, None)) is not None and error:
-            self._effects.append(Log("error", f"failed to set a node down: {error}"))
+            self._effects.append(Log("error", f"failed to mark node as down: {error}"))
             self._heartbeats.try_again(key, now)
         else:
             self._effects += self._replication.on_finished(report, now)
@@ -300,9 +300,9 @@ class DutyNode:
         # A leader that was partitioned or paused may have been replaced, in which case the nodes
         # have been sending their heartbeats to the new leader.
         number = self._next_number()
-        room = EXPIRIES_MAX - len(self._expiring)
-        if room > 0:
-            self._confirming = (number, overdue[:room])
+        capacity = EXPIRIES_MAX - len(self._expiring)
+        if capacity > 0:
+            self._confirming = (number, overdue[:capacity])
             self._effects.append(ConfirmLead(number))
 
     def _on_confirmed(self, error: str, now: float) -> None:
@@ -310,7 +310,7 @@ class DutyNode:
         _, keys = self._confirming
         self._confirming = None
         if error:
-            text = f"nodes are overdue, but the lead is not confirmed: {error}"
+            text = f"failed to confirm leadership before marking nodes as down: {error}"
             self._effects.append(Log("warn", text))
             return
         time = int(self._wall_time())
@@ -325,8 +325,8 @@ class DutyNode:
 
     def _forget_nodes(self) -> None:
         down_since = self._wall_time() - self._node_threshold
-        for command in forgetting(self._view.state, down_since):
-            text = f"forgetting client nodes that are down: count={len(command.node_ids)}"
+        for command in expired_nodes(self._view.state, down_since):
+            text = f"garbage collecting down nodes: count={len(command.node_ids)}"
             self._effects.append(Log("info", text))
             self._propose(command)
 

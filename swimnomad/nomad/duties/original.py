@@ -100,7 +100,7 @@ class Original:
         for at, found in self._answers.items():
             if found.node_id != own.id or (ours is not None and found.instance == ours.instance):
                 continue
-            if self._is_aside or (ours is not None and _has_more_right(found, ours)):
+            if self._is_aside or (ours is not None and _has_stronger_claim(found, ours)):
                 self._at = at
                 return self._stand_aside(found.name, now)
             is_alone = False
@@ -139,8 +139,8 @@ class Original:
         self._is_aside, self._name = True, name
         who = f"{name} ({self._at})"
         text = (
-            f"{who} runs with the node ID of this server, as if one disk was a copy of the other: "
-            "this server takes no part in Raft. To add it to the region, stop it, move the folder "
+            f"{who} has the same node ID as this server, probably because of a copied disk: "
+            "this server will stay out of Raft. To add it to the region, stop it, move "
             "`server` out of its data directory, and start it again"
         )
         aside = StandAside(f"{who} runs with the node ID of this server", is_copy=True)
@@ -155,14 +155,14 @@ class Original:
         if not was_aside:
             return [again]
         text = (
-            f"{self._name} ({self._at}), which has the node ID of this server, does not answer any "
-            "more. If it is gone for good, take it out of the region with `force-leave`, and the "
-            "leader lets this server take its place"
+            f"{self._name} ({self._at}), which has the same node ID as this server, is not "
+            "responding. If it is permanently gone, remove it with `force-leave` so that "
+            "this server can replace it"
         )
         return [Log("warn", text), TakePart(), again]
 
 
-def _has_more_right(found: ServerIdentity, ours: ServerIdentity) -> bool:
+def _has_stronger_claim(found: ServerIdentity, ours: ServerIdentity) -> bool:
     """Return whether the other server has the stronger claim to the shared node ID."""
     if not ours.node_id:
         return True  # This server is already known to be a copy.

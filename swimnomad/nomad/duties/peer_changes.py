@@ -13,8 +13,8 @@ from typing import Final
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.admission import Admission
 from swimnomad.nomad.duties.messages import ChangePeer, DutyEffect, Log
-from swimnomad.nomad.duties.reconcile import Step, costs_the_quorum, next_step
-from swimnomad.nomad.duties.view import Moment, stands_for
+from swimnomad.nomad.duties.reconcile import Step, breaks_quorum, next_step
+from swimnomad.nomad.duties.view import Moment, matches_server
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 
@@ -37,7 +37,7 @@ class PeerChanges:
         self._sweeping: deque[str] = deque()
         self._stale: deque[str] = deque()
         self._promoting: deque[str] = deque()
-        self._put_off: dict[str, tuple[Server, bool]] = {}
+        self._deferred: dict[str, tuple[Server, bool]] = {}
         """Servers whose removal is deferred because it would break the quorum."""
         self._changing: int | None = None
         self._again: tuple[Server, bool] | None = None
@@ -46,7 +46,7 @@ class PeerChanges:
     def clear(self) -> None:
         """Discard all pending changes after losing leadership."""
         self._announced.clear()
-        self._put_off.clear()
+        self._deferred.clear()
         for queue in (self._sweeping, self._stale, self._promoting):
             queue.clear()
         self._changing = self._again = None
@@ -68,8 +68,8 @@ class PeerChanges:
         self, stale: Iterable[RaftPeer], promotable: Iterable[RaftPeer], now: float
     ) -> list[DutyEffect]:
         """Queue the removal of stale peers and the promotion of non-voters."""
-        put_off, self._put_off = self._put_off, {}
-        self._announced = {**put_off, **self._announced}
+        deferred, self._deferred = self._deferred, {}
+        self._announced = {**deferred, **self._announced}
         self._stale = deque(peer.id for peer in stale)
         self._promoting = deque(peer.id for peer in promotable)
         return self._proceed(now)
@@ -84,7 +84,7 @@ class PeerChanges:
         if not error:
             return self._proceed(now)
         self._again = None
-        return [Log("error", f"failed to change Raft's peers: {error}"), *self._proceed(now)]
+        return [Log("error", f"failed to change Raft configuration: {error}"), *self._proceed(now)]
 
     def _proceed(self, now: float) -> list[DutyEffect]:
         """Start the next change, unless one is in progress."""
@@ -116,7 +116,7 @@ class PeerChanges:
             if not is_gone and server.name != view.own_name and not admission.admits(server, now):
                 continue  # It is queued again once it passes the identity check.
             if isinstance(step, Step) and self._must_wait(step):
-                self._put_off[server.name] = found
+                self._deferred[server.name] = found
                 continue
             if isinstance(step, Step) and step.more:
                 self._again = (server, is_reaped)
@@ -124,7 +124,7 @@ class PeerChanges:
         return self._peer_step()
 
     def _must_wait(self, step: Step) -> bool:
-        return step.action == "remove" and costs_the_quorum(step.peer, self._view)
+        return step.action == "remove" and breaks_quorum(step.peer, self._view)
 
     def _next_server(self, servers: Mapping[str, Server]) -> tuple[Server, bool] | None:
         """Return the next server to reconcile, and whether it has been reaped."""
@@ -160,4 +160,4 @@ class PeerChanges:
         return None
 
     def _is_known(self, peer: RaftPeer) -> bool:
-        return any(stands_for(peer, server) for server in self._view.servers.values())
+        return any(matches_server(peer, server) for server in self._view.servers.values())

@@ -18,7 +18,7 @@ from typing import Final, Literal, NamedTuple
 from swimnomad.base.names import Address
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.messages import Log
-from swimnomad.nomad.duties.view import Moment, peer_of, stands_for, uses_uuids
+from swimnomad.nomad.duties.view import Moment, peer_of, matches_server, uses_uuids
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 
@@ -66,7 +66,7 @@ def _addition(server: Server, view: Moment, former: Address | None) -> Step | Lo
     others = [
         other
         for peer in view.peers
-        for other in view.standing_for(peer)
+        for other in view.servers_matching(peer)
         if other.name != server.name
     ]
     if server.is_bootstrap and any(other.is_bootstrap for other in others):
@@ -75,20 +75,20 @@ def _addition(server: Server, view: Moment, former: Address | None) -> Step | Lo
             "skipping adding Raft peer because an existing peer is in bootstrap mode "
             f"and only one server should be in bootstrap mode: adding_peer={server.name}",
         )
-    living = [other for other in others if other.status is Status.ALIVE]
-    by_uuid = uses_uuids((server, *living))
+    live = [other for other in others if other.status is Status.ALIVE]
+    by_uuid = uses_uuids((server, *live))
     wanted = peer_of(server, by_uuid=by_uuid, is_voter=not by_uuid)
     for peer in view.peers:
         if not by_uuid and peer.address == former and not _is_taken(peer, server, view):
             text = f"removing the former address of {server.name}: {_shown(peer)}"
             return Step("remove", peer, Log("info", text), more=True)
-        if not stands_for(peer, server):
+        if not matches_server(peer, server):
             continue
         if not by_uuid and peer.address == server.address:
             return None
         if by_uuid and (peer.id, peer.address) == (wanted.id, wanted.address):
             return None
-        if by_uuid and peer.id == server.id and not _has_namesake(server, view):
+        if by_uuid and peer.id == server.id and not _has_duplicate_id(server, view):
             return _make_way(server, peer, view) or _moved(server, peer)
         # Only one of ID and address matches. Keeping both entries would count the server twice.
         return _duplicate(peer)
@@ -103,7 +103,7 @@ def _is_taken(peer: RaftPeer, server: Server, view: Moment) -> bool:
     )
 
 
-def _has_namesake(server: Server, view: Moment) -> bool:
+def _has_duplicate_id(server: Server, view: Moment) -> bool:
     """Return whether another member has this server's ID, so its log may be a stale copy."""
     return any(other.name != server.name for other in view.called(server.id))
 
@@ -129,9 +129,9 @@ def _duplicate(peer: RaftPeer) -> Step:
 
 def _removal(server: Server, view: Moment) -> Step | None:
     for peer in view.peers:
-        if not stands_for(peer, server):
+        if not matches_server(peer, server):
             continue
-        others = [other for other in view.standing_for(peer) if other.name != server.name]
+        others = [other for other in view.servers_matching(peer) if other.name != server.name]
         if any(other.status is Status.ALIVE for other in others):
             continue  # A live server has taken its place.
         if peer.address != server.address and any(other.id == server.id for other in others):
@@ -145,7 +145,7 @@ def _shown(peer: RaftPeer) -> str:
     return f"id={peer.id} address={peer.address}"
 
 
-def costs_the_quorum(peer: RaftPeer, view: Moment) -> bool:
+def breaks_quorum(peer: RaftPeer, view: Moment) -> bool:
     """Return whether removing this peer would leave too few responsive voters.
 
     Gossip may mark a server as failed that Raft still needs because another voter is down. The new
@@ -153,7 +153,7 @@ def costs_the_quorum(peer: RaftPeer, view: Moment) -> bool:
     """
     own = view.servers.get(view.own_name)
     voters = [each for each in view.peers if each.is_voter]
-    others = [each for each in voters if own is None or not stands_for(each, own)]
+    others = [each for each in voters if own is None or not matches_server(each, own)]
     contacts = view.raft.voter_contacts
     if not peer.is_voter or len(contacts) != len(others):
         return False

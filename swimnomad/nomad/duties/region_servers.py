@@ -38,7 +38,7 @@ from swimnomad.nomad.duties.view import (
     ServerView,
     alive,
     moved_peer,
-    stands_for,
+    matches_server,
 )
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.raft.servers import split_address
@@ -118,7 +118,7 @@ class RegionServers:
         return tuple(
             server
             for server in alive(self._view.servers)
-            if server.address in recognised or any(stands_for(peer, server) for peer in peers)
+            if server.address in recognised or any(matches_server(peer, server) for peer in peers)
         )
 
     # --- inputs -------------------------------------------------------------------------------
@@ -131,7 +131,7 @@ class RegionServers:
         if self.bootstrapping.expect:
             self._effects += self.bootstrapping.start(now)
         else:
-            self._look_around(now)
+            self._discover(now)
 
     def on_member(self, incoming: MemberChanged, now: float) -> None:
         """Handle a member event from gossip."""
@@ -149,7 +149,7 @@ class RegionServers:
             is_reaped = isinstance(event, MemberReaped)
             self._effects += self._changes.announce(server, now, is_reaped=is_reaped)
         elif isinstance(event, MemberJoined | MemberUpdated):
-            self._look_around(now)
+            self._discover(now)
 
     def _check_protocol(self, other: Server) -> None:
         """Warn once if this server uses an older Raft protocol than another of its region."""
@@ -172,9 +172,9 @@ class RegionServers:
         for server in self._admission.on_report(report, now):
             if report.identity == NOMAD:
                 self._effects += self._guest.on_nomad_server(server)
-            self._judge(server, now)
+            self._admit(server, now)
         if not self._leads:
-            self._look_around(now)
+            self._discover(now)
         self._look_again(now)
 
     def on_refused(self, sender: str, now: float) -> None:
@@ -208,7 +208,7 @@ class RegionServers:
             # A single server only bootstraps if the region has no other live servers.
             if self._expected > 1 or not alive(self._view.servers):
                 self.bootstrapping.expect = self._expected
-            self._look_around(now)
+            self._discover(now)
 
     def on_timer(self, timer: DutyTimer, now: float) -> None:
         """Retry bootstrapping or the identity checks that are due."""
@@ -220,7 +220,7 @@ class RegionServers:
             return
         for server in self._admission.due(now):
             if self._matters(server):
-                self._judge(server, now)
+                self._admit(server, now)
         self._admission.arm(now)
 
     # --- leading ------------------------------------------------------------------------------
@@ -259,7 +259,7 @@ class RegionServers:
     def _is_known(self, server: Server) -> bool:
         """Return whether a server is verified or a peer. A returning guest is neither."""
         return server.address in self._admission.recognised or any(
-            stands_for(peer, server) for peer in self._view.peers
+            matches_server(peer, server) for peer in self._view.peers
         )
 
     def _matters(self, server: Server) -> bool:
@@ -268,7 +268,7 @@ class RegionServers:
             return server.name != self._view.own_name
         return moved_peer(server, self._view) is not None
 
-    def _look_around(self, now: float) -> None:
+    def _discover(self, now: float) -> None:
         """Try to bootstrap if necessary, and verify any unverified servers."""
         if self.bootstrapping.expect:
             self._effects += self.bootstrapping.start(now)
@@ -278,7 +278,7 @@ class RegionServers:
             if server.address not in self._admission.recognised and self._matters(server):
                 self._admission.admits(server, now)
 
-    def _judge(self, server: Server, now: float) -> None:
+    def _admit(self, server: Server, now: float) -> None:
         """Check a server's identity and, on the leader, queue it for reconciliation."""
         if self._admission.admits(server, now) and self._leads:
             self._effects += self._changes.announce(server, now)

@@ -41,7 +41,7 @@ from swimnomad.nomad.duties.view import ServerView
 from swimnomad.nomad.interfaces.failures import no_path_to_region
 from swimnomad.nomad.state.commands import COMMAND_BYTES_MAX, Command, encode_command
 
-CIRCLE_MIN = 0.1
+CYCLE_MIN = 0.1
 """Minimum interval in seconds between listings, however often the remote records change."""
 PAUSE_MIN = 1.0
 PAUSE_MAX = 30.0
@@ -163,12 +163,12 @@ class _Copy:
             self._compare(records)
         else:
             logs = self._take(records.values())
-        return [*logs, *self._go_on(now)]
+        return [*logs, *self._proceed(now)]
 
     def on_written(self, error: str, now: float) -> list[DutyEffect]:
         """Continue after a successful write, or back off after a failed one."""
         self._awaited = None
-        return self._fail(error, now) if error else self._go_on(now)
+        return self._fail(error, now) if error else self._proceed(now)
 
     def _compare(self, there: Mapping[str, Record]) -> None:
         here = self._copied.kept(self._view.state)
@@ -188,7 +188,7 @@ class _Copy:
             try:
                 length = self._length(record)
             except UsageError as error:
-                text = f"skipped one of the {self._copied.name} of region {self._source.region}"
+                text = f"skipped one of the {self._copied.name} from region {self._source.region}"
                 logs.append(Log("error", f"{text}: {error}"))
                 continue
             if length > bytes_left:
@@ -202,11 +202,11 @@ class _Copy:
 
     def _length(self, record: Record) -> int:
         """Return the encoded size of an upsert of this record; raise `UsageError` if invalid."""
-        if flaw := self._copied.flaw(record):
-            raise UsageError(flaw)
+        if problem := self._copied.problem(record):
+            raise UsageError(problem)
         return len(encode_command(self._copied.upsert((record,))))
 
-    def _go_on(self, now: float) -> list[DutyEffect]:
+    def _proceed(self, now: float) -> list[DutyEffect]:
         """Start the next step of the cycle."""
         if self._commands:
             self._awaited, self._is_asking = self._next_number(), False
@@ -216,7 +216,7 @@ class _Copy:
             keys = tuple(self._missing.popleft() for _ in range(count))
             return self._ask(self._copied.fetching(self._source, keys), now)
         self._index, self._errors = self._listed_index, 0
-        return [SetTimer(self._copied.timer, max(now, self._begun_at + CIRCLE_MIN))]
+        return [SetTimer(self._copied.timer, max(now, self._begun_at + CYCLE_MIN))]
 
     def _ask(self, request: Read[object], now: float) -> list[DutyEffect]:
         servers = self._view.servers_of(self._source.region)
@@ -228,5 +228,5 @@ class _Copy:
     def _fail(self, error: str, now: float) -> list[DutyEffect]:
         pause = min(PAUSE_MIN * 2.0**self._errors, PAUSE_MAX)
         self._errors = min(self._errors + 1, 10)
-        text = f"failed to copy {self._copied.name} from region {self._source.region}: {error}"
+        text = f"failed to replicate {self._copied.name} from region {self._source.region}: {error}"
         return [Log("error", text), SetTimer(self._copied.timer, now + pause)]

@@ -163,7 +163,7 @@ class Moment:
             self._by_address.setdefault(server.address, []).append(server)
             self._by_id.setdefault(server.id, []).append(server)
 
-    def standing_for(self, peer: RaftPeer) -> list[Server]:
+    def servers_matching(self, peer: RaftPeer) -> list[Server]:
         """Return the servers that match a peer's address or ID."""
         found = self.at(peer.address)
         return found + [server for server in self.called(peer.id) if server not in found]
@@ -205,6 +205,6 @@ def moved_peer(server: Server, view: Moment) -> RaftPeer | None:
     return next((peer for peer in found if peer.address != server.address), None)
 
 
-def stands_for(peer: RaftPeer, server: Server) -> bool:
+def matches_server(peer: RaftPeer, server: Server) -> bool:
     """Return whether a peer matches a server by address or ID."""
     return peer.address == server.address or peer.id == server.id

@@ -106,7 +106,7 @@ async def find_hosts(host: str, port: int, resolve: Resolve) -> list[str]:
     try:
         hosts = await resolve(host, port)
     except (OSError, UnicodeError) as error:
-        raise BadAddress(f"lookup {host}: {_resolver_words(error)}") from None
+        raise BadAddress(f"lookup {host}: {_resolver_message(error)}") from None
     if not hosts:
         raise BadAddress(f"lookup {host}: no such host")
     return hosts
@@ -116,7 +116,7 @@ async def find_hosts(host: str, port: int, resolve: Resolve) -> list[str]:
 _NO_SUCH_HOST = ("Name or service not known", "No address associated with hostname")
 
 
-def _resolver_words(error: OSError | UnicodeError) -> str:
+def _resolver_message(error: OSError | UnicodeError) -> str:
     if isinstance(error, UnicodeError):  # a label too long or empty: no such name can exist
         return "no such host"
     words = error.strerror or str(error)

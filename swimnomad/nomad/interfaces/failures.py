@@ -8,7 +8,7 @@ from __future__ import annotations
 import re
 
 from swimnomad.errors import OperationError
-from swimnomad.nomad.interfaces.identifiers import uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import uuid_problem
 
 PERMISSION_DENIED = "Permission denied"
 TOKEN_NOT_FOUND = "ACL token not found"
@@ -107,6 +107,6 @@ NO_LEADER = "No cluster leader"
 
 def node_failure(node_id: str) -> RequestFailed:
     """Return the error for a node ID that is malformed or not registered."""
-    if flaw := uuid_flaw(node_id):
-        return coded(500, f"node lookup failed: index error: {flaw}")
+    if problem := uuid_problem(node_id):
+        return coded(500, f"node lookup failed: index error: {problem}")
     return coded(404, f'Unknown node "{node_id}"')

@@ -11,22 +11,22 @@ import re
 UUID_LENGTH = 36
 
 
-def uuid_flaw(text: str) -> str:
+def uuid_problem(text: str) -> str:
     """Return Nomad's error message for an invalid UUID, or an empty string if it is valid."""
     if len(text.encode("utf-8", "surrogateescape")) != UUID_LENGTH:
         return "UUID must be 36 characters"
-    return _flaw(text)
+    return _problem(text)
 
 
-def prefix_flaw(text: str) -> str:
+def prefix_problem(text: str) -> str:
     """Return Nomad's error message for an invalid UUID prefix, or "" if it is valid."""
     length = len(text.encode("utf-8", "surrogateescape"))
     if length > UUID_LENGTH:
         return f"Invalid UUID length. UUID have 36 characters; got {length}"
-    return _flaw(text)
+    return _problem(text)
 
 
-def _flaw(text: str) -> str:
+def _problem(text: str) -> str:
     if (hyphens := text.count("-")) > 4:
         return f'UUID should have maximum of 4 "-"; got {hyphens}'
     digits = text.replace("-", "")

@@ -63,7 +63,7 @@ def periodic_of(job: NomadJob) -> Periodic | None:
     return None if job.periodic is None else msgspec.convert(job.periodic, Periodic)
 
 
-def periodic_flaws(job: NomadJob) -> Iterator[str]:
+def periodic_problems(job: NomadJob) -> Iterator[str]:
     """Yield the validation errors in a job's `Periodic` block."""
     periodic = periodic_of(job)
     if periodic is None or not periodic.enabled:

@@ -75,9 +75,9 @@ def uncovered_nodes(
     """Return the `ready` nodes that lack an allocation of a system job's group, up to the limit."""
     wanted = draft.all(Allocation, lambda one: one.task_group == group.name and one.is_wanted)
     covered = {one.node_id for one in wanted}
-    room = TASKS_MAX // sum(len(one.tasks) for one in job.task_groups) - len(covered)
+    capacity = TASKS_MAX // sum(len(one.tasks) for one in job.task_groups) - len(covered)
     nodes = (node for node in ready if node.id not in covered)
-    return list(islice(nodes, max(room, 0))) if group.count else []
+    return list(islice(nodes, max(capacity, 0))) if group.count else []
 
 
 def place(draft: JobDraft, evaluation: Evaluation, deployment: Deployment | None) -> dict[str, int]:
@@ -189,7 +189,7 @@ class _GroupPlan:
 
     def _stop_and_update(self) -> list[Allocation]:
         """Stop or update existing allocations; return those that need a replacement."""
-        draft, stopped, room = self._draft, [], self._room_for_updates()
+        draft, stopped, capacity = self._draft, [], self._room_for_updates()
         for alloc in list(self._wanted.values()):
             if alloc.name not in self._names:
                 self._stop(alloc, NOT_NEEDED)
@@ -199,8 +199,8 @@ class _GroupPlan:
                 continue
             elif self._can_update_in_place(alloc):
                 self._put(alloc)
-            elif room > 0 and self._nodes:
-                room -= 1
+            elif capacity > 0 and self._nodes:
+                capacity -= 1
                 stopped.append(self._stop(alloc, UPDATING))
         return stopped
 

@@ -73,7 +73,7 @@ from swimnomad.nomad.api.jobs import (
 from swimnomad.nomad.api.operations import DEFAULT_NAMESPACE, OPERATIONS, Read, Right, namespace_of
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.interfaces.handlers import Handlers
-from swimnomad.nomad.interfaces.identifiers import key_of, uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import key_of, uuid_problem
 from swimnomad.nomad.jobs.diffs import job_diff
 from swimnomad.nomad.jobs.periodic import children_of
 from swimnomad.nomad.jobs.scaling import scale_status
@@ -340,9 +340,9 @@ def look_up(work: WorkTables, kind: type[W], uuid: str) -> W | None:
     Raises:
         RequestFailed: The ID is not a valid UUID.
     """
-    if flaw := uuid_flaw(uuid):
+    if problem := uuid_problem(uuid):
         what = TABLE_OF[kind].removesuffix("s")
-        raise RequestFailed(f"{what} lookup failed: index error: {flaw}")
+        raise RequestFailed(f"{what} lookup failed: index error: {problem}")
     return work.get(kind, uuid.lower())
 
 

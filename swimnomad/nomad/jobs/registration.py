@@ -17,7 +17,7 @@ from swimnomad.nomad.gossip.joining import errors_text
 from swimnomad.nomad.interfaces.failures import RequestFailed
 from swimnomad.nomad.jobs.draft import JobDraft
 from swimnomad.nomad.jobs.scaling_policies import with_whole_policies
-from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_flaws
+from swimnomad.nomad.jobs.specs import JOBS_MAX, is_same_spec, job_problems
 
 
 def register(request: JobRegister, draft: JobDraft, reason: str = "job-register") -> str:
@@ -29,8 +29,8 @@ def register(request: JobRegister, draft: JobDraft, reason: str = "job-register"
     job, known = request.job, draft.job
     if job is None:
         raise RequestFailed("missing job for registration")
-    if flaws := list(job_flaws(job)):
-        raise RequestFailed(errors_text(flaws))
+    if problems := list(job_problems(job)):
+        raise RequestFailed(errors_text(problems))
     if request.enforce_index:
         check_index(request.job_modify_index, known)
     if known is None and len(draft.state.work.job_ids()) >= JOBS_MAX:

@@ -16,7 +16,7 @@ from swimnomad.nomad.interfaces.failures import coded
 from swimnomad.nomad.jobs.draft import JobDraft
 from swimnomad.nomad.jobs.registration import check_index
 from swimnomad.nomad.jobs.scaling_policies import policy_of
-from swimnomad.nomad.jobs.specs import job_flaws
+from swimnomad.nomad.jobs.specs import job_problems
 from swimnomad.nomad.state.work import WorkView
 
 EVENTS_KEPT: Final = 20
@@ -72,8 +72,8 @@ def _set_count(draft: JobDraft, job: NomadJob, group: TaskGroup, count: int) -> 
         raise coded(400, "job scaling blocked due to active deployment")
     groups = tuple(replace(one, count=count) if one is group else one for one in job.task_groups)
     scaled = replace(job, task_groups=groups)
-    if flaw := next(job_flaws(scaled), ""):
-        raise coded(400, flaw)
+    if problem := next(job_problems(scaled), ""):
+        raise coded(400, problem)
     draft.add_version(scaled)
     return draft.evaluate_job("job-scaling")
 

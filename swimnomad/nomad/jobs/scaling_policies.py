@@ -66,7 +66,7 @@ def with_whole_policies(job: NomadJob) -> NomadJob:
     return replace(job, task_groups=tuple(groups))
 
 
-def policy_flaws(job: NomadJob, group: TaskGroup) -> Iterator[str]:
+def policy_problems(job: NomadJob, group: TaskGroup) -> Iterator[str]:
     """Yield the validation errors in a task group's scaling policy."""
     policy = policy_of(job, group)
     if policy is None:

@@ -13,8 +13,8 @@ import msgspec
 from swimnomad.base.names import Value
 from swimnomad.nomad.api.job_records import NomadJob, TaskGroup
 from swimnomad.nomad.api.nodes import ALL_POOL, DEFAULT_POOL
-from swimnomad.nomad.jobs.cron import periodic_flaws
-from swimnomad.nomad.jobs.scaling_policies import policy_flaws
+from swimnomad.nomad.jobs.cron import periodic_problems
+from swimnomad.nomad.jobs.scaling_policies import policy_problems
 
 JOBS_MAX: Final = 1_000
 TASKS_MAX: Final = 200
@@ -98,7 +98,7 @@ def is_same_spec(one: NomadJob, other: NomadJob) -> bool:
     return msgspec.structs.replace(one, **{n: getattr(other, n) for n in names.split()}) == other
 
 
-def job_flaws(job: NomadJob) -> Iterator[str]:
+def job_problems(job: NomadJob) -> Iterator[str]:
     """Yield a job's validation errors, in Nomad's wording where Nomad also rejects it."""
     for what, value in (("ID", job.id), ("name", job.name), ("task groups", job.task_groups)):
         if not value:
@@ -117,11 +117,11 @@ def job_flaws(job: NomadJob) -> Iterator[str]:
         if limit := _limit_passed(job):
             yield f"{LIMIT_PREFIX} {limit}"
             return
-        yield from periodic_flaws(job)
-        yield from _name_flaws("Job task group", [group.name for group in job.task_groups])
+        yield from periodic_problems(job)
+        yield from _name_problems("Job task group", [group.name for group in job.task_groups])
         for group in job.task_groups:
-            for flaw in _group_flaws(job, group):
-                yield f"Task group {group.name} validation failed: {flaw}"
+            for problem in _group_problems(job, group):
+                yield f"Task group {group.name} validation failed: {problem}"
     except (msgspec.ValidationError, UnicodeError) as error:
         yield f"Failed to decode job: {error}"
 
@@ -136,15 +136,15 @@ def _limit_passed(job: NomadJob) -> str:
     names += [task.name for group in groups for task in tasks_of(group)]
     if job.id.startswith("/") or any(len(name.encode()) > NAME_BYTES_MAX for name in names):
         return f"an ID that starts with a slash, or names of more than {NAME_BYTES_MAX} bytes"
-    room = NAME_BYTES_MAX - len(child_id("", "1234567890"))
-    if job.periodic is not None and len(job.id.encode()) > room:
-        return f"an ID of more than {room} bytes if they are periodic"
+    limit = NAME_BYTES_MAX - len(child_id("", "1234567890"))
+    if job.periodic is not None and len(job.id.encode()) > limit:
+        return f"an ID of more than {limit} bytes if they are periodic"
     if (job.parameterized_job, job.multiregion) != (None, None):
         return "a parameterized or multiregion block"
     return "canaries" if any(group.update and group.update.canary for group in groups) else ""
 
 
-def _group_flaws(job: NomadJob, group: TaskGroup) -> Iterator[str]:
+def _group_problems(job: NomadJob, group: TaskGroup) -> Iterator[str]:
     if group.count < 0:
         yield "Task group count can't be negative"
     if job.type == "system" and group.count > 1:
@@ -155,14 +155,14 @@ def _group_flaws(job: NomadJob, group: TaskGroup) -> Iterator[str]:
         yield "Max parallel and progress deadline can not be less than zero"
     if not all(0 <= amount < 2**63 for amount in resources_of(group)["resources"].values()):
         yield "Resources are out of range"
-    yield from (f"Scaling policy invalid: {flaw}" for flaw in policy_flaws(job, group))
+    yield from (f"Scaling policy invalid: {problem}" for problem in policy_problems(job, group))
     tasks = tasks_of(group)
-    yield from _name_flaws("Task", [task.name for task in tasks])
+    yield from _name_problems("Task", [task.name for task in tasks])
     if not all(task.driver for task in tasks):
         yield "Missing task driver"
 
 
-def _name_flaws(what: str, names: list[str]) -> Iterator[str]:
+def _name_problems(what: str, names: list[str]) -> Iterator[str]:
     for place, name in enumerate(names):
         if not name:
             yield f"{what} {place + 1} missing name"

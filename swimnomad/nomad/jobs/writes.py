@@ -54,7 +54,7 @@ from swimnomad.nomad.jobs.periodic import launch
 from swimnomad.nomad.jobs.plans import plan
 from swimnomad.nomad.jobs.reads import look_up
 from swimnomad.nomad.jobs.registration import register
-from swimnomad.nomad.jobs.specs import LIMIT_PREFIX, job_flaws
+from swimnomad.nomad.jobs.specs import LIMIT_PREFIX, job_problems
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.routing.forwarding import Forwarding
 from swimnomad.nomad.routing.replicated import Replicated
@@ -116,14 +116,14 @@ class JobWrites:
         """Validate a job. If fake jobs are disabled, also return a warning."""
 
         async def answer() -> JobValidated:
-            flaws = tuple(job_flaws(request.job or NomadJob()))
+            problems = tuple(job_problems(request.job or NomadJob()))
             if not self._fakes_jobs:
-                flaws = tuple(flaw for flaw in flaws if not flaw.startswith(LIMIT_PREFIX))
+                problems = tuple(problem for problem in problems if not problem.startswith(LIMIT_PREFIX))
             return JobValidated(
                 # Nomad always sets this; the `nomad` command reads false as "no connection".
                 driver_config_validated=True,
-                validation_errors=flaws or None,
-                error=errors_text(flaws) if flaws else "",
+                validation_errors=problems or None,
+                error=errors_text(problems) if problems else "",
                 warnings="" if self._fakes_jobs else NO_JOBS,
             )
 

@@ -25,9 +25,9 @@ class HostMeter:
         directory: The node's data directory.
     """
 
-    def __init__(self, services: Services, folder: str) -> None:
+    def __init__(self, services: Services, directory: str) -> None:
         self._services = services
-        self._folder = folder
+        self._directory = directory
         self._latest: tuple[float, HostReading] | None = None
         self._answer: HostStats | None = None
 
@@ -35,13 +35,13 @@ class HostMeter:
         """Return the host's resource usage. Takes `SPAN_MIN` seconds without a recent reading."""
         services = self._services
         if self._latest is None or services.now() - self._latest[0] > SPAN_MAX:
-            earlier = await services.host_reading(self._folder)
+            earlier = await services.host_reading(self._directory)
             await services.sleep(SPAN_MIN)
         else:
             time, earlier = self._latest
             if self._answer is not None and services.now() - time < SPAN_MIN:
                 return self._answer
-        reading = await services.host_reading(self._folder)
+        reading = await services.host_reading(self._directory)
         self._latest = services.now(), reading
         self._answer = compare(earlier, reading)
         return self._answer

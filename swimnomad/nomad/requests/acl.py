@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, TypeVar
 import msgspec
 
 from swimnomad.base.incremental import Incremental, collect
-from swimnomad.nomad.acl.policies import PARSE_COST, rules_flaw
-from swimnomad.nomad.acl.token_expiry import expiry_update_flaws, lifetime_flaws, with_expiry
+from swimnomad.nomad.acl.policies import PARSE_COST, rules_problem
+from swimnomad.nomad.acl.token_expiry import expiry_update_problems, lifetime_problems, with_expiry
 from swimnomad.nomad.api.acl import (
     ACLBootstrap,
     ACLDeletePolicies,
@@ -47,7 +47,7 @@ from swimnomad.nomad.api.acl import (
 from swimnomad.nomad.api.operations import Answered, Read, Write
 from swimnomad.nomad.interfaces.failures import RequestFailed, coded, permission_denied
 from swimnomad.nomad.interfaces.handlers import Handlers
-from swimnomad.nomad.interfaces.identifiers import key_of, prefix_flaw, uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import key_of, prefix_problem, uuid_problem
 from swimnomad.nomad.routing.access import ANONYMOUS
 from swimnomad.nomad.state.commands import (
     BootstrapAcl,
@@ -58,7 +58,7 @@ from swimnomad.nomad.state.commands import (
     UpsertTokens,
     upsert_tokens,
 )
-from swimnomad.nomad.state.limits import policy_flaws, token_flaws
+from swimnomad.nomad.state.limits import policy_problems, token_problems
 from swimnomad.nomad.state.outcomes import Written
 from swimnomad.nomad.state.records import MANAGEMENT, RULES_BYTES_MAX
 from swimnomad.nomad.state.store import NANOSECONDS
@@ -129,9 +129,9 @@ class ACLRequests:
                     400,
                     f"Invalid bootstrap reset index (specified {reset}, reset index: {done})",
                 )
-        token = self._drawn(Token(name="Bootstrap Token", type=MANAGEMENT, is_global=True))
+        token = self._with_new_ids(Token(name="Bootstrap Token", type=MANAGEMENT, is_global=True))
         if secret_id:
-            if uuid_flaw(secret_id):
+            if uuid_problem(secret_id):
                 raise coded(400, "invalid acl token: BootstrapSecret must be a UUID")
             token = msgspec.structs.replace(token, secret_id=secret_id)
         return await self._write_tokens(BootstrapAcl(token, reset))
@@ -173,19 +173,19 @@ class ACLRequests:
 
     def _checked(self, number: int, token: Token) -> Token:
         """Validate a token and fill in the fields that the server controls."""
-        _check_token(number, token_flaws(token))
+        _check_token(number, token_problems(token))
         if not token.accessor_id:
-            token = with_expiry(self._drawn(token))
-            _check_token(number, lifetime_flaws(token, self._config))
+            token = with_expiry(self._with_new_ids(token))
+            _check_token(number, lifetime_problems(token, self._config))
             return token
-        if flaw := uuid_flaw(token.accessor_id):
-            raise coded(400, f"token lookup failed: acl token lookup failed: index error: {flaw}")
+        if problem := uuid_problem(token.accessor_id):
+            raise coded(400, f"token lookup failed: acl token lookup failed: index error: {problem}")
         known = self._state.token(token.accessor_id)
         if known is None:
             raise coded(404, f"cannot find token {token.accessor_id}")
         if known.is_global != token.is_global:
             raise coded(400, f"cannot toggle global mode of {token.accessor_id}")
-        _check_token(number, expiry_update_flaws(token, known))
+        _check_token(number, expiry_update_problems(token, known))
         return msgspec.structs.replace(
             token,
             secret_id=known.secret_id,
@@ -194,7 +194,7 @@ class ACLRequests:
             expiration_ttl=known.expiration_ttl,
         )
 
-    def _drawn(self, token: Token) -> Token:
+    def _with_new_ids(self, token: Token) -> Token:
         return msgspec.structs.replace(
             token,
             accessor_id=self._replicated.new_id(),
@@ -214,9 +214,9 @@ class ACLRequests:
         self, request: ACLDeleteTokens, accessors: tuple[str, ...]
     ) -> WrittenAt:
         for accessor_id in accessors:
-            if flaw := uuid_flaw(accessor_id):
+            if problem := uuid_problem(accessor_id):
                 raise coded(
-                    400, f"token lookup failed: acl token lookup failed: index error: {flaw}"
+                    400, f"token lookup failed: acl token lookup failed: index error: {problem}"
                 )
         tokens = {each: self._state.token(each) for each in accessors}
         unknown = [accessor_id for accessor_id, token in tokens.items() if token is None]
@@ -227,7 +227,7 @@ class ACLRequests:
             raise coded(400, "Cannot delete mixed global and non-global tokens")
         command = DeleteTokens(accessors)
         if are_global == {True}:  # A local delete would be undone by replication.
-            return await self._at_leader(self._meant_for_all(request), lambda: self._write(command))
+            return await self._at_leader(self._for_authority(request), lambda: self._write(command))
         return await self._write(command)
 
     async def _write(self, command: Command) -> WrittenAt:
@@ -344,8 +344,8 @@ class ACLRequests:
         return await self._read(request, Table.TOKENS, look)
 
     def _look_up(self, uuid: str, find: Callable[[str], Token | None]) -> Token | None:
-        if flaw := uuid_flaw(uuid):
-            raise RequestFailed(f"acl token lookup failed: index error: {flaw}")
+        if problem := uuid_problem(uuid):
+            raise RequestFailed(f"acl token lookup failed: index error: {problem}")
         return find(uuid)
 
     def _found(self, uuid: str, find: Callable[[str], Token | None]) -> TokenFound:
@@ -363,8 +363,8 @@ class ACLRequests:
             return msgspec.convert(token, ListedToken, from_attributes=True)
 
         def look() -> Incremental[TokensListed]:
-            if request.prefix and (flaw := prefix_flaw(request.prefix)):
-                raise RequestFailed(f"acl token lookup failed: index error: {flaw}")
+            if request.prefix and (problem := prefix_problem(request.prefix)):
+                raise RequestFailed(f"acl token lookup failed: index error: {problem}")
             about = self._about(Table.TOKENS)
             tokens = yield from collect(self._state.tokens(request.prefix), listed)
             return TokensListed(tokens=tokens, **about)
@@ -389,9 +389,9 @@ class ACLRequests:
             # Two regions that consider each other authoritative would forward this forever.
             text = f"region {request.region} is not authoritative: its authoritative region is"
             raise coded(400, f"{text} {self._authority}")
-        return await self._at_leader(self._meant_for_all(request), answer)
+        return await self._at_leader(self._for_authority(request), answer)
 
-    def _meant_for_all(self, request: Change) -> Change:
+    def _for_authority(self, request: Change) -> Change:
         return msgspec.structs.replace(request, region=self._authority)
 
     async def _at_leader(
@@ -407,23 +407,23 @@ class ACLRequests:
             raise coded(400, "ACL support disabled")
 
 
-def _check_token(number: int, flaws: Sequence[str]) -> None:
-    if flaws:
-        raise coded(400, f"token {number} invalid: {errors_text(flaws)}")
+def _check_token(number: int, problems: Sequence[str]) -> None:
+    if problems:
+        raise coded(400, f"token {number} invalid: {errors_text(problems)}")
 
 
-def errors_text(flaws: Sequence[str]) -> str:
+def errors_text(problems: Sequence[str]) -> str:
     """Format several errors as one message in the style of go-multierror."""
-    count = "1 error" if len(flaws) == 1 else f"{len(flaws)} errors"
-    lines = "".join(f"\t* {flaw}\n" for flaw in flaws)
+    count = "1 error" if len(problems) == 1 else f"{len(problems)} errors"
+    lines = "".join(f"\t* {problem}\n" for problem in problems)
     return f"{count} occurred:\n{lines}\n"
 
 
 def _check_policies(policies: Sequence[Policy]) -> None:
     for number, policy in enumerate(policies):
-        flaws = policy_flaws(policy)
+        problems = policy_problems(policy)
         # Parsing rules far beyond the limit would take minutes.
-        if len(policy.rules) <= RULES_BYTES_MAX and (flaw := rules_flaw(policy.rules)):
-            flaws.append(f"failed to parse rules: {flaw}")
-        if flaws:
-            raise coded(404, f"policy {number} invalid: {errors_text(flaws)}")
+        if len(policy.rules) <= RULES_BYTES_MAX and (problem := rules_problem(policy.rules)):
+            problems.append(f"failed to parse rules: {problem}")
+        if problems:
+            raise coded(404, f"policy {number} invalid: {errors_text(problems)}")

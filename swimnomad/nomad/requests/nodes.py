@@ -36,10 +36,10 @@ from swimnomad.nomad.api.nodes import (
 )
 from swimnomad.nomad.api.operations import Done
 from swimnomad.nomad.api.operators import SystemGarbageCollect
-from swimnomad.nomad.duties.garbage import expired_tokens, forgetting
+from swimnomad.nomad.duties.garbage import expired_tokens, expired_nodes
 from swimnomad.nomad.interfaces.failures import RequestFailed, coded
 from swimnomad.nomad.interfaces.handlers import Handlers, LinkHandlers
-from swimnomad.nomad.interfaces.identifiers import prefix_flaw, uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import prefix_problem, uuid_problem
 from swimnomad.nomad.jobs.writes import JobWrites
 from swimnomad.nomad.requests.copied_nodes import CopiedNodes
 from swimnomad.nomad.state.commands import (
@@ -277,7 +277,7 @@ class NodeRequests:
         return await self._forwarding.at_leader(request, self._collect_garbage)
 
     async def _collect_garbage(self) -> Done:
-        for command in forgetting(self._state):
+        for command in expired_nodes(self._state):
             # Skip nodes that were removed concurrently: one unknown node fails the whole command.
             left = tuple(filter(self._state.node, command.node_ids))
             if left:
@@ -340,8 +340,8 @@ class NodeRequests:
         )
 
     def _list(self, request: NodeList) -> Incremental[NodesFound]:
-        if request.prefix and (flaw := prefix_flaw(request.prefix)):
-            raise RequestFailed(f"node lookup failed: index error: {flaw}")
+        if request.prefix and (problem := prefix_problem(request.prefix)):
+            raise RequestFailed(f"node lookup failed: index error: {problem}")
         about = self._replicated.about(self._state.index_of(Table.NODES))
         nodes = self._state.nodes(request.prefix)
         stubs = yield from collect(
@@ -374,8 +374,8 @@ class NodeRequests:
         return ClientAllocs(allocs={}, migrate_tokens={}, **about)
 
     def _look_up(self, node_id: str) -> Node | None:
-        if flaw := uuid_flaw(node_id):
-            raise RequestFailed(f"node lookup failed: index error: {flaw}")
+        if problem := uuid_problem(node_id):
+            raise RequestFailed(f"node lookup failed: index error: {problem}")
         return self._state.node(node_id)
 
     def _note(self, node_id: str, link: NodeLink | None, *, forwarded: bool) -> None:

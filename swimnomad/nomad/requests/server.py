@@ -31,7 +31,7 @@ from swimnomad.nomad.interfaces.failures import (
 )
 from swimnomad.nomad.interfaces.handlers import Handlers
 from swimnomad.nomad.interfaces.host import describe_host
-from swimnomad.nomad.interfaces.identifiers import uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import uuid_problem
 from swimnomad.nomad.interfaces.node_links import NodeLink
 from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
 from swimnomad.nomad.jobs.reads import JobReads
@@ -248,7 +248,7 @@ class ServerRequests:
 
     async def _who_knows_node(self, node_id: str) -> Server | None:
         """Return the server to ask about a node, or None if the local state is sufficient."""
-        if uuid_flaw(node_id) or self._state.node(node_id) is not None:
+        if uuid_problem(node_id) or self._state.node(node_id) is not None:
             return None
         return await self._catch_up.who_knows()
 

@@ -92,16 +92,16 @@ class StatusRequests:
     async def leader(self, request: StatusLeader) -> str:
         """Return the leader's Raft address, or an empty string if there is no leader."""
         return await self._forwarding.to_leader(
-            self._at_home(request), lambda: str(self._raft.leader or "")
+            self._with_region(request), lambda: str(self._raft.leader or "")
         )
 
     async def peers(self, request: StatusPeers) -> tuple[str, ...]:
         """Return the Raft addresses of the voters."""
         return await self._forwarding.to_leader(
-            self._at_home(request), lambda: tuple(map(str, voters_of(self._raft.configuration)))
+            self._with_region(request), lambda: tuple(map(str, voters_of(self._raft.configuration)))
         )
 
-    def _at_home(self, request: Asked) -> Asked:
+    def _with_region(self, request: Asked) -> Asked:
         """Default the request's region to the local one."""
         if request.region:
             return request

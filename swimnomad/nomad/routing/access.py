@@ -49,7 +49,7 @@ from swimnomad.nomad.interfaces.failures import (
     token_expired,
     token_not_found,
 )
-from swimnomad.nomad.interfaces.identifiers import key_of, uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import key_of, uuid_problem
 from swimnomad.nomad.process.services import Services
 from swimnomad.nomad.routing.catch_up import CatchUp
 from swimnomad.nomad.state.records import CLIENT, MANAGEMENT, NAME_BYTES_MAX
@@ -175,8 +175,8 @@ class ServerTokens:
 
     async def token(self, secret_id: str) -> TokenFound:
         """Look up a token by its secret."""
-        if flaw := uuid_flaw(secret_id):
-            raise RequestFailed(f"acl token lookup failed: index error: {flaw}")
+        if problem := uuid_problem(secret_id):
+            raise RequestFailed(f"acl token lookup failed: index error: {problem}")
         is_known = self._state.token_of_secret(secret_id) is not None
         server = await self._who_knows(has_all=is_known)
         if server is None:
@@ -223,8 +223,8 @@ class ClientTokens:
         """
         self._ask = ask
         self._region = region
-        self._tokens: _Memory[TokenFound] = _Memory(clock, config.token_ttl)
-        self._policies: _Memory[Policy | None] = _Memory(clock, config.policy_ttl)
+        self._tokens: _Cache[TokenFound] = _Cache(clock, config.token_ttl)
+        self._policies: _Cache[Policy | None] = _Cache(clock, config.policy_ttl)
 
     async def token(self, secret_id: str) -> TokenFound:
         """Look up a token by its secret, in the cache or at a server."""
@@ -270,7 +270,7 @@ class ClientTokens:
         return self._policies.is_fresh(name) and self._policies.value(name) is not None
 
 
-class _Memory(Generic[Kept]):
+class _Cache(Generic[Kept]):
     """A bounded cache that keeps entries after their TTL has expired."""
 
     def __init__(self, clock: Callable[[], float], ttl: float) -> None:

@@ -20,7 +20,7 @@ from swimnomad.nomad.api.status import StatusHasNodeConn
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.nomad.interfaces.failures import coded, node_failure
-from swimnomad.nomad.interfaces.identifiers import uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import uuid_problem
 from swimnomad.nomad.interfaces.node_links import NodeLink
 from swimnomad.nomad.interfaces.remote import Pieces, RemoteStreamFailed
 from swimnomad.nomad.routing.forwarding import Forwarding
@@ -80,7 +80,7 @@ class NodeReach:
 
     def _known(self, node_id: str) -> Node:
         """Look up a node and check that its Nomad version supports RPC."""
-        node = None if uuid_flaw(node_id) else self._replicated.state.node(node_id)
+        node = None if uuid_problem(node_id) else self._replicated.state.node(node_id)
         if node is None:
             raise node_failure(node_id)
         version = _VERSION.match((node.attributes or {}).get("nomad.version", ""))

@@ -195,7 +195,7 @@ class EffectStream:
         finally:
             self._is_running = False
 
-    def _go_on(self, error: str | None = None) -> None:
+    def _proceed(self, error: str | None = None) -> None:
         """Resume after the blocking operation has finished, or stop if it failed."""
         if self._has_ended:
             return
@@ -215,11 +215,11 @@ class EffectStream:
     def _persist(self, first: Change) -> None:
         """Write this change together with all changes queued behind it."""
         self._is_waiting = True
-        self._storage.write(take_changes(first, self._queue), self._go_on)
+        self._storage.write(take_changes(first, self._queue), self._proceed)
 
     def _persist_snapshot(self, effect: PersistSnapshot) -> None:
         self._is_waiting = True
-        self._storage.keep(effect.ticket, effect.snapshot, self._go_on)
+        self._storage.keep(effect.ticket, effect.snapshot, self._proceed)
 
     def _take_snapshot(self, effect: TakeSnapshot) -> None:
         if self._applier.is_restoring:
@@ -292,10 +292,10 @@ class EffectStream:
 
         def adopt(found: tuple[int, Any] | Exception) -> None:
             if isinstance(found, Exception):
-                self._go_on(str(found))
+                self._proceed(str(found))
             elif not self._has_ended:
                 self._applier.adopt(found, snapshot)
-                self._go_on()
+                self._proceed()
 
         self._is_waiting = True
         self._storage.work(read, adopt)

@@ -13,7 +13,7 @@ import msgspec
 
 from swimnomad.nomad.api.acl import Policy, Token
 from swimnomad.nomad.api.nodes import Node
-from swimnomad.nomad.interfaces.identifiers import uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import uuid_problem
 from swimnomad.nomad.state.records import (
     CLIENT,
     DESCRIPTION_BYTES_MAX,
@@ -31,13 +31,13 @@ POLICY_NAME: Final = re.compile(r"[a-zA-Z0-9-]{1,128}")
 _encode: Final = msgspec.msgpack.Encoder().encode
 
 
-def node_flaw(node: Node) -> str:
+def node_problem(node: Node) -> str:
     """Return the validation error for a node, or an empty string if it is valid."""
-    if flaw := uuid_flaw(node.id):
-        return f"node lookup failed: index error: {flaw}"
-    if flaw := uuid_flaw(node.secret_id):
+    if problem := uuid_problem(node.id):
+        return f"node lookup failed: index error: {problem}"
+    if problem := uuid_problem(node.secret_id):
         # Nomad's index silently drops such a node.
-        return f"node secret ID cannot be used: index error: {flaw}"
+        return f"node secret ID cannot be used: index error: {problem}"
     if node.status not in NODE_STATUSES:
         return "invalid status for node"
     if len(node.events or ()) > EVENTS_MAX:
@@ -47,50 +47,50 @@ def node_flaw(node: Node) -> str:
     return ""
 
 
-def policy_flaws(policy: Policy) -> list[str]:
+def policy_problems(policy: Policy) -> list[str]:
     """Return Nomad's validation errors for a policy, without parsing its rules."""
-    flaws = []
+    problems = []
     if not POLICY_NAME.fullmatch(policy.name):
-        flaws.append(f"invalid name '{policy.name}'")
+        problems.append(f"invalid name '{policy.name}'")
     if len(policy.rules.encode("utf-8", "replace")) > RULES_BYTES_MAX:
-        flaws.append(f"rules longer than {RULES_BYTES_MAX}")
+        problems.append(f"rules longer than {RULES_BYTES_MAX}")
     if len(policy.description.encode("utf-8", "replace")) > DESCRIPTION_BYTES_MAX:
-        flaws.append(f"description longer than {DESCRIPTION_BYTES_MAX}")
-    return flaws
+        problems.append(f"description longer than {DESCRIPTION_BYTES_MAX}")
+    return problems
 
 
-def policy_flaw(policy: Policy) -> str:
+def policy_problem(policy: Policy) -> str:
     """Return a policy's first validation error, or an empty string if it is valid."""
-    return next(iter(policy_flaws(policy)), "")
+    return next(iter(policy_problems(policy)), "")
 
 
-def token_flaws(token: Token) -> list[str]:
+def token_problems(token: Token) -> list[str]:
     """Return Nomad's validation errors for the fields of a token that a caller can set."""
-    flaws = []
+    problems = []
     if len(token.name.encode("utf-8", "replace")) > NAME_BYTES_MAX:
-        flaws.append("token name too long")
+        problems.append("token name too long")
     policies = token.policies or ()
     if token.type == CLIENT:
         if not policies:
-            flaws.append("client token missing policies")
+            problems.append("client token missing policies")
     elif token.type == MANAGEMENT:
         if policies:
-            flaws.append("management token cannot be associated with policies")
+            problems.append("management token cannot be associated with policies")
     else:
-        flaws.append("token type must be client or management")
+        problems.append("token type must be client or management")
     if len(policies) > TOKEN_POLICIES_MAX or any(
         len(name.encode("utf-8", "replace")) > NAME_BYTES_MAX for name in policies
     ):
-        flaws.append(
+        problems.append(
             f"a token can have at most {TOKEN_POLICIES_MAX} policies, "
             f"with names of at most {NAME_BYTES_MAX} bytes"
         )
-    return flaws
+    return problems
 
 
-def token_flaw(token: Token) -> str:
+def token_problem(token: Token) -> str:
     """Return a token's first validation error, or an empty string if it is valid."""
     for name, text in (("accessor", token.accessor_id), ("secret", token.secret_id)):
-        if flaw := uuid_flaw(text):
-            return f"token {name} cannot be used: index error: {flaw}"
-    return next(iter(token_flaws(token)), "")
+        if problem := uuid_problem(text):
+            return f"token {name} cannot be used: index error: {problem}"
+    return next(iter(token_problems(token)), "")

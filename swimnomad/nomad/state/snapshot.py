@@ -25,7 +25,7 @@ from swimnomad.nomad.api.fields import Index
 from swimnomad.nomad.api.nodes import Node
 from swimnomad.nomad.api.operators import AutopilotConfig, SchedulerConfig
 from swimnomad.nomad.interfaces.identifiers import key_of
-from swimnomad.nomad.state.limits import node_flaw, policy_flaw, token_flaw
+from swimnomad.nomad.state.limits import node_problem, policy_problem, token_problem
 from swimnomad.nomad.state.records import (
     NODES_MAX,
     POLICIES_MAX,
@@ -196,8 +196,8 @@ def read_image(data: bytes) -> Image:
         RecursionError,
     ) as error:
         raise _damaged(str(error)) from None
-    if flaw := _flaw(image):
-        raise _damaged(flaw)
+    if problem := _problem(image):
+        raise _damaged(problem)
     return image
 
 
@@ -253,7 +253,7 @@ def _digest(body: memoryview) -> bytes:
     return hashlib.blake2b(body, digest_size=_DIGEST_BYTES).digest()
 
 
-def _flaw(image: Image) -> str:
+def _problem(image: Image) -> str:
     """Return the first validation error in an image, or an empty string if it is valid."""
     for name, index in image.all_indexes.items():
         if name not in _TABLES or index > image.last_index:
@@ -262,25 +262,25 @@ def _flaw(image: Image) -> str:
                 f"the last index {image.last_index}"
             )
     for node in image.nodes:
-        if flaw := node_flaw(node):
-            return f"node {node.id!r}: {flaw}"
+        if problem := node_problem(node):
+            return f"node {node.id!r}: {problem}"
         if not is_plain(node.details):
             return f"node {node.id!r}: unsupported type in details"
     for policy in image.policies:
-        if flaw := policy_flaw(policy):
-            return f"policy {policy.name!r}: {flaw}"
+        if problem := policy_problem(policy):
+            return f"policy {policy.name!r}: {problem}"
     for token in image.all_tokens:
-        if flaw := token_flaw(token):
-            return f"token {token.accessor_id!r}: {flaw}"
+        if problem := token_problem(token):
+            return f"token {token.accessor_id!r}: {problem}"
     return (
-        _count_flaw("nodes", (key_of(node.id) for node in image.nodes), NODES_MAX)
-        or _count_flaw("policies", (policy.name for policy in image.policies), POLICIES_MAX)
-        or _count_flaw("tokens", (key_of(t.accessor_id) for t in image.all_tokens), TOKENS_MAX)
-        or _count_flaw("secrets", (key_of(t.secret_id) for t in image.all_tokens), TOKENS_MAX)
+        _count_problem("nodes", (key_of(node.id) for node in image.nodes), NODES_MAX)
+        or _count_problem("policies", (policy.name for policy in image.policies), POLICIES_MAX)
+        or _count_problem("tokens", (key_of(t.accessor_id) for t in image.all_tokens), TOKENS_MAX)
+        or _count_problem("secrets", (key_of(t.secret_id) for t in image.all_tokens), TOKENS_MAX)
     )
 
 
-def _count_flaw(what: str, keys: Iterable[str], most: int) -> str:
+def _count_problem(what: str, keys: Iterable[str], most: int) -> str:
     found = list(keys)
     if len(found) > most:
         return f"expected at most {most} {what}, got {len(found)}"

@@ -16,7 +16,7 @@ import msgspec
 from swimnomad.nomad.api.acl import Policy, Token
 from swimnomad.nomad.api.nodes import Node, NodeEvent
 from swimnomad.nomad.api.operators import AutopilotConfig, PreemptionConfig, SchedulerConfig
-from swimnomad.nomad.interfaces.identifiers import key_of, uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import key_of, uuid_problem
 from swimnomad.nomad.state.changes import RecentChanges
 from swimnomad.nomad.state.commands import (
     BootstrapAcl,
@@ -38,7 +38,7 @@ from swimnomad.nomad.state.commands import (
     UpsertTokens,
     decode_command,
 )
-from swimnomad.nomad.state.limits import node_flaw, policy_flaw, token_flaw
+from swimnomad.nomad.state.limits import node_problem, policy_problem, token_problem
 from swimnomad.nomad.state.outcomes import Outcome, Refused, Unchanged, Written
 from swimnomad.nomad.state.records import (
     DOWN,
@@ -138,7 +138,7 @@ class StateStore:
             changed, self._changed = tuple(self._changed), []
             for table in changed:
                 self._indexes[table] = index
-            self._tell(changed)
+            self._notify(changed)
         return outcome
 
     def snapshot(self) -> bytes:
@@ -202,7 +202,7 @@ class StateStore:
         self.work = loaded.work
         self.changes.reset(image.last_index)
         self._last_index = image.last_index
-        self._tell(tuple(Table))
+        self._notify(tuple(Table))
 
     def subscribe(self, listener: Listener) -> Callable[[], None]:
         """Call `listener` after every change; return a function that unsubscribes it."""
@@ -214,7 +214,7 @@ class StateStore:
 
         return unsubscribe
 
-    def _tell(self, tables: tuple[Table, ...]) -> None:
+    def _notify(self, tables: tuple[Table, ...]) -> None:
         for listener in tuple(self._listeners):
             listener(tables)
 
@@ -291,8 +291,8 @@ class StateStore:
 
     def _register_node(self, command: RegisterNode, index: int) -> Outcome:
         node = command.node
-        if flaw := node_flaw(node):
-            return Refused(flaw)
+        if problem := node_problem(node):
+            return Refused(problem)
         key = key_of(node.id)
         known = self._nodes.get(key)
         time = NodeEvent("Node registered", node.status_updated_at * NANOSECONDS)
@@ -383,8 +383,8 @@ class StateStore:
     def _upsert_policies(self, command: UpsertPolicies, index: int) -> Outcome:
         policies = {policy.name: policy for policy in command.policies}
         for policy in policies.values():
-            if flaw := policy_flaw(policy):
-                return Refused(flaw, 400)
+            if problem := policy_problem(policy):
+                return Refused(problem, 400)
         new = sum(name not in self._policies for name in policies)
         if len(self._policies) + new > POLICIES_MAX:
             return Refused(f"no more than {POLICIES_MAX} policies are allowed", 400)
@@ -406,8 +406,8 @@ class StateStore:
         tokens = {key_of(token.accessor_id): token for token in command.tokens}
         secrets: dict[str, str] = {}
         for key, token in tokens.items():
-            if flaw := token_flaw(token):
-                return Refused(flaw, 400)
+            if problem := token_problem(token):
+                return Refused(problem, 400)
             secret = key_of(self._kept(key, token).secret_id)
             # Secrets must be unique, or one token would shadow another.
             if self._accessors.get(secret, key) != key or secrets.setdefault(secret, key) != key:
@@ -502,8 +502,8 @@ class StateStore:
     def _set_cluster(self, command: SetClusterId, index: int) -> Outcome:
         if self._cluster is not None:
             return Unchanged()
-        if flaw := uuid_flaw(command.cluster.id):
-            return Refused(f"invalid cluster ID: {flaw}")
+        if problem := uuid_problem(command.cluster.id):
+            return Refused(f"invalid cluster ID: {problem}")
         self._cluster = command.cluster
         return self._write(index, Table.CLUSTER)
 

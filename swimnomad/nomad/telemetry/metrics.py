@@ -102,8 +102,8 @@ class Recent:
         """Return the `QUANTILES` of the recent samples, or NaN if there are none."""
         values = sorted(value for at, value in self._samples if now - at <= INTERVAL)
         return {
-            share: values[math.ceil(share * len(values)) - 1] if values else math.nan
-            for share in QUANTILES
+            quantile: values[math.ceil(quantile * len(values)) - 1] if values else math.nan
+            for quantile in QUANTILES
         }
 
 

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from swimnomad.errors import UsageError
-from swimnomad.nomad.acl.policies import rules_flaw
+from swimnomad.nomad.acl.policies import rules_problem
 from swimnomad.nomad.agent import Agent
 from swimnomad.nomad.api.acl import ACLBootstrap, ACLUpsertPolicies, ACLUpsertTokens, Policy, Token
-from swimnomad.nomad.state.limits import policy_flaw
+from swimnomad.nomad.state.limits import policy_problem
 from swimnomad.nomad.state.records import CLIENT
 
 
@@ -19,7 +19,7 @@ def check_policies(policies: Mapping[str, str]) -> None:
         UsageError: If a policy is invalid.
     """
     for name, rules in policies.items():
-        if problem := policy_flaw(Policy(name=name, rules=rules)) or rules_flaw(rules):
+        if problem := policy_problem(Policy(name=name, rules=rules)) or rules_problem(rules):
             raise UsageError(f"policy {name!r}: {problem}")
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swimnomad.nomad.acl.policies import rules_flaw
+from swimnomad.nomad.acl.policies import rules_problem
 from swimnomad.nomad.api.acl import (
     ACLBootstrap,
     ACLDeletePolicies,
@@ -267,8 +267,8 @@ async def test_impossible_policies_are_refused(policies: tuple[Policy, ...], tex
     ],
 )
 def test_rules_have_a_form(rules: str, flaw: str) -> None:
-    assert rules_flaw(rules) == flaw
+    assert rules_problem(rules) == flaw
 
 
 def test_deep_rules_are_refused() -> None:
-    assert rules_flaw("a = " + "[" * 10_000).startswith("Failed to parse ACL Policy: ")
+    assert rules_problem("a = " + "[" * 10_000).startswith("Failed to parse ACL Policy: ")

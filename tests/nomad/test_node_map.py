@@ -12,7 +12,7 @@ from swimnomad.nomad.client.node_map import NodeFacts, NodeIdentity, make_node
 from swimnomad.nomad.config.agent import AgentConfig
 from swimnomad.nomad.duties.heartbeats import HeartbeatSettings
 from swimnomad.nomad.duties.settings import autopilot_config, heartbeat_settings
-from swimnomad.nomad.state.limits import node_flaw
+from swimnomad.nomad.state.limits import node_problem
 from swimnomad.nomad.state.records import is_plain
 from tests.nomad.state.state_support import uuid
 
@@ -38,7 +38,7 @@ FACTS = NodeFacts(
 
 def test_it_says_what_the_host_says_and_nothing_else() -> None:
     node = make_node(IDENTITY, FACTS)
-    assert not node_flaw(node)
+    assert not node_problem(node)
     assert node.attributes == {
         "nomad.version": "1.0.4",
         "nomad.advertise.address": "127.0.61.11:4646",

@@ -13,7 +13,7 @@ from swimnomad.base.durations import parse_duration
 from swimnomad.base.names import Redacted, Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.interfaces.failures import ACL_REFUSALS, RequestFailed
-from swimnomad.nomad.interfaces.identifiers import uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import uuid_problem
 
 QUERY_FIELDS_MAX = 1000
 """Parameters in one query; further ones are ignored."""
@@ -38,7 +38,7 @@ def token_of(headers: Mapping[str, str]) -> str:
     """Return the ACL secret from `X-Nomad-Token`, or else from `Authorization: Bearer`."""
     scheme, _, secret = headers.get("authorization", "").partition(" ")
     # A proxy in front of the agent may pass on its own credentials, which are not UUIDs.
-    is_ours = scheme.lower() == "bearer" and not uuid_flaw(secret.strip())
+    is_ours = scheme.lower() == "bearer" and not uuid_problem(secret.strip())
     return headers.get("x-nomad-token") or (secret.strip() if is_ours else "")
 
 

@@ -225,9 +225,7 @@ class Admission:
         if found is None:
             return f"it did not respond to RPC: {error}"
         if found.program == NOMAD.program:
-            return (
-                "it is a real Nomad server, which cannot share a Raft log with swimnomad"
-            )
+            return "it is a real Nomad server, which cannot share a Raft log with swimnomad"
         if (found.program, found.raft_format) != (PROGRAM, RAFT_FORMAT):
             return (
                 f"incompatible Raft log: expected {PROGRAM} format {RAFT_FORMAT}, "

@@ -39,7 +39,9 @@ def clean_up(view: ServerView, config: AutopilotConfig) -> CleanUp:
     servers, peers = view.servers, view.peers
     failed = [server for server in servers.values() if server.status is Status.FAILED]
     stale = tuple(
-        peer for peer in peers if not any(matches_server(peer, server) for server in servers.values())
+        peer
+        for peer in peers
+        if not any(matches_server(peer, server) for server in servers.values())
     )
     # Non-voters, including servers that never became peers, are always safe to remove.
     nonvoters = {

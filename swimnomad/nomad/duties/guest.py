@@ -92,10 +92,7 @@ class Guest:
             return []
         self.stands_aside = False
         region = self._view.region
-        text = (
-            f"region {region} no longer has any real Nomad servers: "
-            "rejoining the region"
-        )
+        text = f"region {region} no longer has any real Nomad servers: rejoining the region"
         return [Log("info", text), GossipAs(region)]
 
     def _has_other_peers(self) -> bool:

@@ -31,8 +31,8 @@ from swimnomad.nomad.duties.garbage import (
     COLLECTION_INTERVAL,
     NODE_THRESHOLD,
     TOKEN_THRESHOLD,
-    expired_tokens,
     expired_nodes,
+    expired_tokens,
 )
 from swimnomad.nomad.duties.heartbeats import TICK_INTERVAL, HeartbeatDeadlines
 from swimnomad.nomad.duties.messages import (

@@ -18,7 +18,7 @@ from typing import Final, Literal, NamedTuple
 from swimnomad.base.names import Address
 from swimnomad.nomad.config.tags import Server
 from swimnomad.nomad.duties.messages import Log
-from swimnomad.nomad.duties.view import Moment, peer_of, matches_server, uses_uuids
+from swimnomad.nomad.duties.view import Moment, matches_server, peer_of, uses_uuids
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 

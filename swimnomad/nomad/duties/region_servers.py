@@ -37,8 +37,8 @@ from swimnomad.nomad.duties.view import (
     Moment,
     ServerView,
     alive,
-    moved_peer,
     matches_server,
+    moved_peer,
 )
 from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.raft.servers import split_address

@@ -118,7 +118,9 @@ class JobWrites:
         async def answer() -> JobValidated:
             problems = tuple(job_problems(request.job or NomadJob()))
             if not self._fakes_jobs:
-                problems = tuple(problem for problem in problems if not problem.startswith(LIMIT_PREFIX))
+                problems = tuple(
+                    problem for problem in problems if not problem.startswith(LIMIT_PREFIX)
+                )
             return JobValidated(
                 # Nomad always sets this; the `nomad` command reads false as "no connection".
                 driver_config_validated=True,

@@ -179,7 +179,9 @@ class ACLRequests:
             _check_token(number, lifetime_problems(token, self._config))
             return token
         if problem := uuid_problem(token.accessor_id):
-            raise coded(400, f"token lookup failed: acl token lookup failed: index error: {problem}")
+            raise coded(
+                400, f"token lookup failed: acl token lookup failed: index error: {problem}"
+            )
         known = self._state.token(token.accessor_id)
         if known is None:
             raise coded(404, f"cannot find token {token.accessor_id}")

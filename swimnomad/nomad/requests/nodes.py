@@ -36,7 +36,7 @@ from swimnomad.nomad.api.nodes import (
 )
 from swimnomad.nomad.api.operations import Done
 from swimnomad.nomad.api.operators import SystemGarbageCollect
-from swimnomad.nomad.duties.garbage import expired_tokens, expired_nodes
+from swimnomad.nomad.duties.garbage import expired_nodes, expired_tokens
 from swimnomad.nomad.interfaces.failures import RequestFailed, coded
 from swimnomad.nomad.interfaces.handlers import Handlers, LinkHandlers
 from swimnomad.nomad.interfaces.identifiers import prefix_problem, uuid_problem

@@ -7,7 +7,7 @@ from functools import partial
 import pytest
 
 from swimnomad.live.http.calls import QueryParameters
-from swimnomad.nomad.acl.policies import rules_flaw
+from swimnomad.nomad.acl.policies import rules_problem
 from swimnomad.nomad.interfaces.failures import NO_JOBS
 from tests.live.http.job_support import JobSite, job
 from tests.live.http.test_state_endpoints import refused, site
@@ -164,7 +164,7 @@ async def test_a_job_that_is_read_and_sent_back_is_unchanged():
 async def test_a_policy_grants_node_pools_by_name():
     one = JobSite(acl=True)
     rules = 'node_pool "*" { policy = "read" } node_pool "all" { policy = "deny" }'
-    assert not rules_flaw(rules)
+    assert not rules_problem(rules)
     get = partial(one.ask, "GET", X_Nomad_Token=one.token_for(rules))
     assert [pool["Name"] for pool in (await get("/v1/node/pools")).json] == ["default"]
     paths = ("default", "all", "default/nodes", "default/jobs")
@@ -173,9 +173,11 @@ async def test_a_policy_grants_node_pools_by_name():
 
 
 def test_a_later_capability_is_accepted_only_if_it_needs_no_enforcement():
-    assert not rules_flaw('namespace "default" { capabilities = ["parse-job"] }')
-    assert "'register-job'" in rules_flaw('namespace "*" { capabilities = ["register-job"] }')
-    assert '"capabilities"' in rules_flaw('operator { policy = "write" capabilities = ["deny"] }')
+    assert not rules_problem('namespace "default" { capabilities = ["parse-job"] }')
+    assert "'register-job'" in rules_problem('namespace "*" { capabilities = ["register-job"] }')
+    assert '"capabilities"' in rules_problem(
+        'operator { policy = "write" capabilities = ["deny"] }'
+    )
 
 
 async def test_validation_works_without_fake_jobs():

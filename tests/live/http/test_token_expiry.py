@@ -5,7 +5,7 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from swimnomad.nomad.acl.token_expiry import lifetime_flaws, with_expiry
+from swimnomad.nomad.acl.token_expiry import lifetime_problems, with_expiry
 from swimnomad.nomad.api.acl import ACLResolveToken, ACLUpsertTokens, Token, TokenFound
 from swimnomad.nomad.api.fields import NANOSECONDS, codec_of, parse_time, time_text
 from swimnomad.nomad.config.load import load_config
@@ -98,7 +98,7 @@ def test_the_bounds_of_the_lifetime_are_configurable(tmp_path):
     loaded = load_config([str(path)], dev=True)
     for seconds, errors in ((4, 1), (5, 0), (720 * 3600, 0), (720 * 3600 + 1, 1)):
         made = with_expiry(token(1, expiration_ttl=float(seconds)))
-        assert len(lifetime_flaws(made, loaded.config.acl)) == errors
+        assert len(lifetime_problems(made, loaded.config.acl)) == errors
     assert not loaded.config.foreign
 
 

@@ -38,7 +38,7 @@ from swimnomad.nomad.api.status import (
     Version,
 )
 from swimnomad.nomad.config.agent import AgentConfig
-from swimnomad.nomad.interfaces.identifiers import uuid_flaw
+from swimnomad.nomad.interfaces.identifiers import uuid_problem
 from swimnomad.protocol.serf.events import Member, Status
 from tests.agent_world import PEER, AgentWorld, FakeRaft
 from tests.live.http.http_support import server
@@ -150,7 +150,7 @@ async def test_a_server_says_who_it_is() -> None:
     first = await call("Swimnomad.Identity", {}, methods)
     assert isinstance(first, dict)
     assert first.pop("Instance")
-    assert uuid_flaw(first.pop("NodeID")) == ""
+    assert uuid_problem(first.pop("NodeID")) == ""
     assert first == {
         "ClusterID": "",
         "Name": "s1.global",

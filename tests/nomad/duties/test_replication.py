@@ -34,7 +34,7 @@ from swimnomad.nomad.duties.messages import (
     SetTimer,
     StopAsking,
 )
-from swimnomad.nomad.duties.replication import BATCH_MAX, CIRCLE_MIN, PAUSE_MAX
+from swimnomad.nomad.duties.replication import BATCH_MAX, CYCLE_MIN, PAUSE_MAX
 from swimnomad.nomad.state.commands import (
     COMMAND_BYTES_MAX,
     Command,
@@ -91,7 +91,7 @@ class Regions:
             for ask in asked:
                 if self._is_answered(ask):
                     self.leader.feed(await self._answer(ask))
-            self.leader.pass_time(CIRCLE_MIN)
+            self.leader.pass_time(CYCLE_MIN)
         return new
 
     async def change(self, *commands: Command) -> None:
@@ -218,7 +218,7 @@ def test_listings_come_no_faster_than_ten_a_second() -> None:
         while not only(AskRegion, found.pass_time(0.01)):
             pass
         found.effects = [e for e in found.effects if not is_about_policies(e)]
-    assert found.now - 100.0 == pytest.approx(29 * CIRCLE_MIN)
+    assert found.now - 100.0 == pytest.approx(29 * CYCLE_MIN)
 
 
 def is_about_policies(effect: DutyEffect) -> bool:
@@ -234,7 +234,7 @@ def test_errors_are_followed_by_longer_and_longer_pauses() -> None:
         found.pass_time(pauses[-1])
     assert pauses == [1, 2, 4, 8, 16, PAUSE_MAX, PAUSE_MAX, PAUSE_MAX]
     answer(found, TokensListed(index=1))
-    found.pass_time(CIRCLE_MIN)
+    found.pass_time(CYCLE_MIN)
     (tokens,) = (ask for ask in only(AskRegion, found.effects)[-1:])
     found.feed(RegionAnswered(tokens.number, None, "EOF"))
     assert found.timers[DutyTimer.COPY_TOKENS] - found.now == 1

@@ -6,7 +6,7 @@ import pytest
 import trio
 import trio.testing
 
-from swimnomad.nomad.acl.policies import rules_flaw
+from swimnomad.nomad.acl.policies import rules_problem
 from swimnomad.nomad.state.commands import RegisterNode
 from tests.live.http.http_support import alone, server
 from tests.live.http.job_support import JobSite, job
@@ -117,13 +117,15 @@ async def test_rights_in_another_namespace_show_no_job():
 
 
 def test_a_policy_with_an_unknown_capability_is_refused():
-    assert rules_flaw('namespace "default" { capabilities = ["fly"] }') == (
+    assert rules_problem('namespace "default" { capabilities = ["fly"] }') == (
         "Invalid namespace capability 'fly': "
         '&acl.NamespacePolicy{Name:"default", Policy:"", Capabilities:[]string{"fly"}}'
     )
-    assert rules_flaw('host_volume "a" { policy = "all" }').startswith("Invalid host volume policy")
-    assert rules_flaw('namespace "a b" { policy = "read" }').startswith("Invalid namespace name")
-    assert rules_flaw('plugin { policy = "write" }').startswith("Invalid plugin policy")
+    assert rules_problem('host_volume "a" { policy = "all" }').startswith(
+        "Invalid host volume policy"
+    )
+    assert rules_problem('namespace "a b" { policy = "read" }').startswith("Invalid namespace name")
+    assert rules_problem('plugin { policy = "write" }').startswith("Invalid plugin policy")
 
 
 async def test_nodes_in_a_list_have_resources_only_if_these_are_asked_for():

@@ -70,7 +70,7 @@ def test_without_a_name_it_is_called_as_nomad_does(
     [
         (answer("sha-256=x"), "checksum mismatch"),
         (answer(""), "no Digest header"),
-        (Reply(200, b"hi", "", {"Digest": digest_of(b"hi")}), "this is no snapshot"),
+        (Reply(200, b"hi", "", {"Digest": digest_of(b"hi")}), "not a snapshot"),
         (Reply(403, b"Permission denied"), "Permission denied"),
     ],
 )
@@ -96,7 +96,7 @@ def test_a_file_is_inspected_without_an_agent(swimnomad: CommandLine, tmp_path: 
     file.write_bytes(ARCHIVE[:-9])
     outcome = swimnomad(*GROUP, "inspect", str(file))
     assert outcome.status == 1
-    outcome.assert_refusal(str(file), "cut off")
+    outcome.assert_refusal(str(file), "truncated")
     swimnomad(*GROUP, "inspect", str(tmp_path)).assert_usage_error("is not a regular file")
     swimnomad(*GROUP, "inspect", str(tmp_path / "x")).assert_usage_error("cannot be read")
 
@@ -108,7 +108,7 @@ def test_a_file_is_restored_if_it_is_whole(swimnomad: CommandLine, tmp_path: Pat
         words = (*GROUP, "restore", str(file), "--address", agent.address)
         assert swimnomad(*words).out == "Snapshot restored\n"
         file.write_bytes(ARCHIVE[:-9])
-        swimnomad(*words).assert_refusal("cut off")
+        swimnomad(*words).assert_refusal("truncated")
     assert [request.body for request in agent.requests] == [ARCHIVE]
 
 

@@ -67,6 +67,6 @@ async def test_every_call_gives_what_the_library_promises(ask_in_go: Ask) -> Non
         backup = unpack(base64.b64decode(value["snapshot"]))
         assert {node.name for node in read_image(backup.state).nodes} == {"s1", "s2"}
         assert value["restore"]["LastIndex"] > backup.description.index
-        assert "this is no snapshot" in errors.pop("restore nonsense")
+        assert "not a snapshot" in errors.pop("restore nonsense")
         assert errors.pop("invalid profile").startswith("Unexpected response code: 404")
         assert not errors

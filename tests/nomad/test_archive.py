@@ -103,24 +103,24 @@ def test_what_is_no_backup_is_told_so() -> None:
     }
     for packed, words in (
         (b"", "the snapshot is empty"),
-        (b"PK\x03\x04", "not compressed with gzip"),
-        (PACKED[:-3], "cut off"),
+        (b"PK\x03\x04", "expected a gzip-compressed archive"),
+        (PACKED[:-3], "truncated"),
         (gzip.compress(b"hello"), "damaged"),
         (made_of(of_nomad), "not made by swimnomad"),
         (made_of({"meta.json": meta}), "state.bin is missing"),
-        (made_of({**files, "notes.txt": b""}), "'notes.txt', which belongs to no snapshot"),
-        (made_of(files, tarfile.SYMTYPE), "which belongs to no snapshot"),
+        (made_of({**files, "notes.txt": b""}), "unexpected file 'notes.txt'"),
+        (made_of(files, tarfile.SYMTYPE), "unexpected file"),
         (made_of({**files, "SHA256SUMS": sums.replace(b"a", b"b")}), "does not match"),
-        (made_of({**files, "SHA256SUMS": b"?\n"}), "a line that is no checksum"),
+        (made_of({**files, "SHA256SUMS": b"?\n"}), "malformed line"),
         (made_of({"meta.json": b"{", "state.bin": state}), "meta.json cannot be read"),
-        (made_of({"meta.json": meta, "state.bin": state + b"x"}), "are described"),
+        (made_of({"meta.json": meta, "state.bin": state + b"x"}), "bytes in state.bin, got"),
     ):
         assert words in refusal(packed)
 
 
 def test_what_is_too_large_is_refused_at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    assert "more in it than its files" in refusal(gzip.compress(bytes(1 << 26)))
-    assert "meta.json has" in refusal(made_of({"meta.json": bytes(2 << 20)}))
+    assert "too much data outside its files" in refusal(gzip.compress(bytes(1 << 26)))
+    assert "meta.json is too large" in refusal(made_of({"meta.json": bytes(2 << 20)}))
     monkeypatch.setattr(archive, "ARCHIVE_BYTES_MAX", len(PACKED) - 1)
     assert refusal(PACKED) == f"a snapshot must not exceed {len(PACKED) - 1} bytes"
     with pytest.raises(BadArchive, match="must not exceed"):

@@ -120,5 +120,5 @@ async def test_a_token_of_this_region_has_no_say_in_the_other_one() -> None:
 
 async def test_two_regions_that_point_at_each_other_say_so() -> None:
     found = await pair(of_global="eu")
-    with pytest.raises(OperationError, match="region global does not decide for others"):
+    with pytest.raises(OperationError, match="region global is not authoritative"):
         await found.ask(ACLBootstrap(), "")

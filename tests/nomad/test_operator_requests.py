@@ -187,4 +187,4 @@ async def test_a_server_answers_every_operation_but_the_streams() -> None:
         except OperationError as error:
             refusals.append(str(error))
     assert refusals
-    assert not [text for text in refusals if text.startswith("no server answers")]
+    assert not [text for text in refusals if text.startswith("servers do not handle")]

@@ -51,8 +51,8 @@ async def test_what_cannot_be_restored_changes_nothing() -> None:
     before = found.state.snapshot()
     damaged = pack(SavedSnapshot(1, 1, (), before[:-1]), 0.0)
     for archive, words in (
-        (b"hello", "failed to restore from snapshot: this is no snapshot"),
-        (damaged, "its checksum does not fit its contents"),
+        (b"hello", "failed to restore from snapshot: not a snapshot"),
+        (damaged, "checksum mismatch"),
     ):
         request = msgspec.structs.replace(RESTORE, archive=archive)
         assert words in await found.refusal(request)

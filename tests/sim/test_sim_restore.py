@@ -60,5 +60,5 @@ def test_what_is_no_saved_state_is_refused() -> None:
     region = Region(1)
     outcomes: list[OperationError | None] = []
     region.leader().core.restore(b"nonsense", 5.0, outcomes.append)
-    assert "no snapshot" in str(refusal(outcomes))
+    assert "not a swimnomad state snapshot" in str(refusal(outcomes))
     assert not refusal(outcomes).may_have_happened

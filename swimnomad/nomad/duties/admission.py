@@ -281,7 +281,7 @@ class Admission:
                 # An unnamed address is just stale, but a known peer may be down temporarily.
                 if name and is_peer:
                     return (
-                        f"it has the same node ID as {name} ({address}), which is not responding; "
+                        f"it has the same node ID as {name} ({address}), which is unreachable; "
                         "it can take over once that server has left or been removed with force-leave"
                     )
                 continue

@@ -10,7 +10,7 @@ All chunks of a restore must be in the same term. If the leader is deposed, the 
 later term discards them. No Raft snapshot is taken between chunks, since it would not include them.
 
 The index that clients see must never decrease, even if the snapshot comes from a region with a
-higher index. Raft indexes cannot have gaps, so after such a restore the state's index is `ahead` of
+higher index. Raft indexes cannot have gaps, so such a restore leaves the state's index `ahead` of
 the log's by a fixed offset, which is stored in snapshots.
 """
 

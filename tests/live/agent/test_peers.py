@@ -47,7 +47,7 @@ def skipped(one: Logged) -> list[str]:
 
 
 def copied(one: Logged) -> list[str]:
-    return [text for text in one.texts("nomad") if "runs with the node ID of this server" in text]
+    return [text for text in one.texts("nomad") if "has the same node ID as this server" in text]
 
 
 async def test_programs_are_told_apart_by_what_they_answer() -> None:

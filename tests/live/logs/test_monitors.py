@@ -128,8 +128,8 @@ async def test_only_so_many_logs_are_shown_whoever_asks() -> None:
         assert s1.endpoint is not None
         assert (await s2.facade.join([str(s1.endpoint.address)])).joined == 1
         refusal = re.escape(
-            b"s1.global serves 2 monitors already, as many as limits.monitors_max allows: "
-            b"try again when one of them has ended"
+            b"s1.global already has 2 open monitors, the maximum set by limits.monitors_max; "
+            b"close one and try again"
         )
         with trio.fail_after(PATIENCE):
             async with reading(s1, "") as own:

@@ -52,7 +52,7 @@ def test_a_server_that_was_only_announced_is_no_peer_and_named_once() -> None:
     effects = found.announce(MemberJoined(member(9)))
     assert skipped(effects) == [
         "skipping Raft peer: server=s9.global address=10.0.0.9:4647: "
-        "it does not answer over RPC: connection refused"
+        "it did not respond to RPC: connection refused"
     ]
     later = found.pass_time(3600.0)
     assert not changes(later)
@@ -90,13 +90,13 @@ def test_a_thousand_made_up_servers_are_not_gone_through_for_each_of_them() -> N
 @pytest.mark.parametrize(
     ("who", "reason"),
     [
-        (NOMAD, "it is a server of HashiCorp's Nomad"),
-        (identity("s4.global", "id-4", cluster_id="other"), "has the cluster ID other, not ours"),
-        (identity("s4.global", "id-4", region="eu"), "has the region eu, not global"),
-        (identity("s5.global", "id-4"), "has the name s5.global, not s4.global"),
-        (identity("s4.global", "id-5"), "has the node ID id-5, not id-4"),
-        (ServerIdentity("swimnomad", 2, "s4.global"), "entries of swimnomad, format 2"),
-        (ServerIdentity("other", 1, "s4.global"), "entries of other, format 1"),
+        (NOMAD, "it is a real Nomad server"),
+        (identity("s4.global", "id-4", cluster_id="other"), "expected cluster ID ours, got other"),
+        (identity("s4.global", "id-4", region="eu"), "expected region global, got eu"),
+        (identity("s5.global", "id-4"), "expected name s4.global, got s5.global"),
+        (identity("s4.global", "id-5"), "expected node ID id-4, got id-5"),
+        (ServerIdentity("swimnomad", 2, "s4.global"), "got swimnomad format 2"),
+        (ServerIdentity("other", 1, "s4.global"), "got other format 1"),
     ],
 )
 def test_who_is_not_of_this_cluster_is_no_peer(who: ServerIdentity, reason: str) -> None:
@@ -188,7 +188,7 @@ def test_a_copy_of_a_servers_disk_does_not_take_its_place(tags: dict[str, str]) 
     for original in (1, 2):
         effects = found.announce(MemberJoined(clone(9, original, **tags)))
         (text,) = skipped(effects)
-        assert "s9.global address=10.0.0.9:4647: it has a copy of the node ID of" in text
+        assert "s9.global address=10.0.0.9:4647: it has the same node ID as" in text
         assert f"s{original}.global (10.0.0.{original}:4647)" in text
         assert not changes(effects)
     assert not changes(found.pass_time(3 * SWEEP_INTERVAL))
@@ -201,7 +201,7 @@ def test_a_copy_takes_over_when_the_original_is_gone_for_good() -> None:
     effects = found.announce(MemberFailed(member(2, Status.FAILED, raft_vsn="3")))
     effects += found.pass_time(5.0)
     assert not changes(effects)
-    assert "s2.global (10.0.0.2:4647), which does not answer" in skipped(effects)[0]
+    assert "s2.global (10.0.0.2:4647), which is unreachable" in skipped(effects)[0]
     effects = found.announce(MemberLeft(member(2, Status.LEFT, raft_vsn="3")))
     effects += found.pass_time(SWEEP_INTERVAL)
     # Its log may be older than what the original had acknowledged: it begins without a vote.
@@ -292,7 +292,7 @@ def test_a_second_process_at_the_old_address_is_not_pushed_out() -> None:
     found.answers[address(22)] = identity("s2.global", "id-2", instance="the second")
     effects = found.announce(MemberJoined(at(2, 22, raft_vsn="3")))
     assert not changes(effects)
-    assert "it has a copy of the node ID of s2.global (10.0.0.2:4647)" in skipped(effects)[0]
+    assert "it has the same node ID as s2.global (10.0.0.2:4647)" in skipped(effects)[0]
 
 
 def test_two_addresses_of_one_process_are_no_copies() -> None:

@@ -184,10 +184,10 @@ def test_a_copied_disk_takes_no_part_in_a_first_configuration() -> None:
         effects = found.feed(Started())
         assert not only(AskPeers, effects)
         (log,) = only(Log, effects)
-        assert "s3.global address=10.0.0.3:4647: it has a copy of the node ID of s2" in log.message
+        assert "s3.global address=10.0.0.3:4647: it has the same node ID as s2" in log.message
     copy = world(*members, own_name="s3.global")
     (log,) = only(Log, copy.feed(Started()))
-    assert log.message.startswith("this server has a copy of the node ID of s2.global")
+    assert log.message.startswith("this server has the same node ID as s2.global")
     assert not only(AskPeers, copy.announce(MemberJoined(member(4))))
     found.announce(MemberJoined(member(4)))
     assert [each.name for each in only(AskPeers, found.effects)[0].servers] == [

@@ -218,7 +218,7 @@ def test_a_change_that_failed_is_made_up_for_by_the_sweep() -> None:
     found = world(*three(), peers=VOTERS, leads=True)
     found.changes_fail = "busy"
     logs = only(Log, found.announce(MemberJoined(member(4))))
-    assert logs[-1].message == "failed to change Raft's peers: busy"
+    assert logs[-1].message == "failed to change Raft configuration: busy"
     found.changes_fail = ""
     assert not changes(found.pass_time(SWEEP_INTERVAL - 1))
     assert changes(found.pass_time(2.0)) == [("add", peer(4))]
@@ -538,7 +538,7 @@ def test_a_status_that_could_not_be_written_is_written_later() -> None:
     (ask,) = only(ConfirmLead, found.pass_time(301.0))
     (proposal,) = only(Propose, found.node.handle(Finished(ask.number), found.now))
     logs = only(Log, found.feed(Finished(proposal.number, "timed out")))
-    assert logs[0].message == "failed to set a node down: timed out"
+    assert logs[0].message == "failed to mark node as down: timed out"
     assert statuses(found) == {"ready"}
     confirm(found, found.pass_time(12.0))
     assert statuses(found) == {"down"}

@@ -47,7 +47,7 @@ def test_it_says_so_and_gossips_as_a_server_of_another_region(expect: int) -> No
     assert only(GossipAs, effects) == [GossipAs("global.swimnomad")]
     (log,) = only(Log, effects)
     assert log.level == "error"
-    assert log.message.startswith("region global belongs to servers of HashiCorp's Nomad")
+    assert log.message.startswith("region global is run by real Nomad servers")
     found.view.put(member(4), member(5))
     assert not only(BootstrapRaft, found.pass_time(600.0))
     assert not only(GossipAs, found.effects)[1:]
@@ -91,7 +91,7 @@ def test_it_goes_back_when_the_real_servers_have_left() -> None:
     effects = found.announce(MemberLeft(member(3, Status.LEFT)))
     assert back(effects)
     (log,) = only(Log, effects)
-    assert "has no servers of HashiCorp's Nomad any more" in log.message
+    assert "no longer has any real Nomad servers" in log.message
     assert not only(BootstrapRaft, effects)  # before the others know
     assert only(BootstrapRaft, found.announce(MemberUpdated(member(1))))
 

@@ -51,8 +51,8 @@ def test_a_copy_stands_aside_and_says_so_once() -> None:
     unsure, aside = only(StandAside, effects)
     assert (unsure.is_copy, aside.is_copy) == (False, True)
     (text,) = told(effects)
-    assert "s9.global (10.0.0.9:4647) runs with the node ID of this server" in text
-    assert "move the folder `server` out of its data directory" in text
+    assert "s9.global (10.0.0.9:4647) has the same node ID as this server" in text
+    assert "move `server` out of its data directory" in text
     later = found.pass_time(100.0)
     asked = [each for each in only(AskIdentity, later) if each.address == address(9)]
     assert len(asked) == 100.0 / INTERVAL

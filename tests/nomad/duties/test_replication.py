@@ -161,7 +161,9 @@ async def test_who_may_not_see_everything_there_deletes_nothing_here(
     apply(found.there.state, UpsertTokens((token(1),)))
     effects = await found.settle()
     assert {type(ask.request) for ask in only(AskRegion, effects)} == {ACLListTokens}
-    assert errors(effects) == [f"failed to copy global ACL tokens from region global: {reason}"]
+    assert errors(effects) == [
+        f"failed to replicate global ACL tokens from region global: {reason}"
+    ]
     assert names(found.leader.view.state) == (["kept"], ["token 8"])
 
 
@@ -206,7 +208,7 @@ def test_a_record_that_cannot_be_kept_holds_up_no_other() -> None:
     answer(found, PoliciesListed(policies=(odd, good), index=3))
     effects = answer(found, PoliciesFound(policies={"not good": odd, "good": good}, index=3))
     assert errors(effects) == [
-        "skipped one of the ACL policies of region global: invalid name 'not good'"
+        "skipped one of the ACL policies from region global: invalid name 'not good'"
     ]
     assert names(found.view.state) == (["good"], [])
 
@@ -243,7 +245,7 @@ def test_errors_are_followed_by_longer_and_longer_pauses() -> None:
 def test_without_a_server_there_it_is_tried_again() -> None:
     found = world(member(1, region="eu"), region="eu", source=CopySource("global"), leads=True)
     assert errors(found.effects) == [
-        "failed to copy global ACL tokens from region global: No path to region"
+        "failed to replicate global ACL tokens from region global: No path to region"
     ]
     found.view.put(member(4))
     assert only(AskRegion, found.pass_time(1.0))

@@ -43,7 +43,7 @@ def test_the_kinds_are_nomads_numbers() -> None:
 
 def test_an_unknown_kind_is_skipped_if_it_may_be() -> None:
     assert decode_command(bytes((100 | IGNORABLE, 1)) + b"anything") is None
-    with pytest.raises(BadCommand, match="kind 100, version 1, is unknown to this program"):
+    with pytest.raises(BadCommand, match="unknown command kind 100, version 1"):
         decode_command(bytes((100, 1)) + b"\x80")
 
 
@@ -114,5 +114,5 @@ def test_any_bytes_are_a_command_or_refused(data: bytes) -> None:
 
 
 def test_too_long_a_command_is_refused_unread() -> None:
-    with pytest.raises(BadCommand, match="too long"):
+    with pytest.raises(BadCommand, match="too large"):
         decode_command(bytes((20, 1)) + bytes(COMMAND_BYTES_MAX))

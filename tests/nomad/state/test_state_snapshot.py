@@ -63,15 +63,15 @@ def test_every_damaged_byte_is_noticed() -> None:
 def test_what_is_wrong_is_said_in_one_sentence() -> None:
     data = filled().state.snapshot()
     for wrong, text in (
-        (b"", "this is no snapshot of a swimnomad server's state"),
-        (MAGIC, "the snapshot of the state is damaged: it has 16 bytes"),
+        (b"", "not a swimnomad state snapshot"),
+        (MAGIC, "the state snapshot is damaged: invalid size of 16 bytes"),
         (
             data[:16] + b"\x09" + data[17:],
-            "the snapshot of the state has version 9, and this program reads 1",
+            "unsupported state snapshot version: expected 1, got 9",
         ),
         (
             data[:-1] + b"\xc1",
-            "the snapshot of the state is damaged: its checksum does not fit its contents",
+            "the state snapshot is damaged: checksum mismatch",
         ),
     ):
         with pytest.raises(DamagedSnapshot) as caught:
@@ -99,7 +99,7 @@ IMPOSSIBLE = {
 
 @pytest.mark.parametrize("image", IMPOSSIBLE.values(), ids=IMPOSSIBLE)
 def test_what_no_server_writes_is_refused(image: Image) -> None:
-    with pytest.raises(DamagedSnapshot, match="the snapshot of the state is damaged"):
+    with pytest.raises(DamagedSnapshot, match="the state snapshot is damaged"):
         StateStore().restore(write_image(image))
 
 

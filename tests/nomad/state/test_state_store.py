@@ -74,7 +74,7 @@ def test_another_secret_does_not_replace_a_node() -> None:
         (node(secret_id=""), "node secret ID cannot be used: index error: UUID must be"),
         (node(status="odd"), "invalid status for node"),
         (node(name="x" * NODE_BYTES_MAX), "node is too large: no more than"),
-        (node(events=(NodeEvent("x", 1),) * (EVENTS_MAX + 1)), "a node has 10 events at most"),
+        (node(events=(NodeEvent("x", 1),) * (EVENTS_MAX + 1)), "a node can have at most 10 events"),
     ],
     ids=["id", "secret", "status", "size", "events"],
 )
@@ -164,7 +164,7 @@ def test_a_token_keeps_its_secret_and_time() -> None:
 def test_one_secret_stands_for_one_token() -> None:
     replica = Replica()
     replica.apply(UpsertTokens((token(1),)))
-    text = "the secret of a token is that of another one"
+    text = "the secret ID is already used by another token"
     thief = token(2, secret_id=token(1).secret_id)
     assert replica.apply(UpsertTokens((thief,))) == Refused(text, 400)
     twins = (token(3, secret_id=uuid(5)), token(4, secret_id=uuid(5)))

@@ -197,7 +197,7 @@ async def test_periodic_and_other_jobs_do_not_mix():
         (periodic(""), "Must specify a spec"),
         (periodic("61 * * * *"), "Invalid cron spec"),
         (periodic("* * *"), "Invalid cron spec"),
-        (periodic("* * * * * 2030"), "the year of a fake job must be *"),
+        (periodic("* * * * * 2030"), "fake jobs only support * in the year field"),
         (periodic("1," * 200 + "1 * * * *"), "more than 256 characters"),
         (periodic(SpecType="other"), "Unknown periodic specification type"),
         (periodic(TimeZone="Nowhere/Town"), "Invalid time zone"),

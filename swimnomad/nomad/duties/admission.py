@@ -281,8 +281,8 @@ class Admission:
                 # An unnamed address is just stale, but a known peer may be down temporarily.
                 if name and is_peer:
                     return (
-                        f"it has the same node ID as {name} ({address}), which is unreachable; "
-                        "it can take over once that server has left or been removed with force-leave"
+                        f"it shares its node ID with {name} ({address}), which is unreachable; "
+                        "it can take over once that server leaves or is removed with force-leave"
                     )
                 continue
             if other.node_id != server.id and (other.node_id or not name):

@@ -78,8 +78,8 @@ class OpenMonitors:
         """
         if self._monitors_max and self._open >= self._monitors_max:
             text = (
-                f"{self._agent} already has {self._open} open monitors, the maximum set by "
-                "limits.monitors_max; close one and try again"
+                f"{self._agent} has too many open monitors "
+                f"(limits.monitors_max is {self._monitors_max}); close one and try again"
             )
             raise RemoteStreamFailed(text, code=429)
         self._open += 1

@@ -35,7 +35,7 @@ async def test_a_guest_of_real_nomad_servers_never_says_that_it_is_of_their_regi
             assert (await guest.agent.facade.join([seed])).joined == 1
             await until(lambda: "s1.global" in host.core.serf.members)
             assert host.core.serf.members["s1.global"].tags["region"] == GUEST_REGION
-            (text,) = [each for each in guest.texts("nomad") if "belongs to servers" in each]
+            (text,) = [each for each in guest.texts("nomad") if "is run by real" in each]
             assert "region global is run by real Nomad servers" in text
 
 

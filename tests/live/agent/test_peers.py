@@ -79,7 +79,7 @@ async def test_strangers_take_no_leader_away_and_older_servers_of_ours_are_peers
                 announce(leader, f"invented-{number}", Address(fresh_host(), 4647))
             announce(leader, "real", nomad)
             await until(lambda: len(skipped(leader)) == 4)
-            assert any("real.global" in text and "HashiCorp" in text for text in skipped(leader))
+            assert any("real.global" in text and "real Nomad" in text for text in skipped(leader))
             assert peers_of(agent) == {agent.config.bind("rpc")}
             await write_policy(agent, "readers")
             announce(leader, "older", released)

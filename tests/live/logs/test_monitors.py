@@ -128,7 +128,7 @@ async def test_only_so_many_logs_are_shown_whoever_asks() -> None:
         assert s1.endpoint is not None
         assert (await s2.facade.join([str(s1.endpoint.address)])).joined == 1
         refusal = re.escape(
-            b"s1.global already has 2 open monitors, the maximum set by limits.monitors_max; "
+            b"s1.global has too many open monitors (limits.monitors_max is 2); "
             b"close one and try again"
         )
         with trio.fail_after(PATIENCE):
@@ -163,7 +163,7 @@ async def test_a_client_node_has_a_limit_of_its_own() -> None:
                     for agent in (s1, c1):
                         async with reading(agent, query) as refused:
                             await text_until(
-                                refused, b"HTTP/1.1 429 [^{]*c1.global serves 1 monitor"
+                                refused, b"HTTP/1.1 429 [^{]*c1.global has too many open monitors"
                             )
 
 

@@ -49,5 +49,5 @@ def test_every_table_counts_as_written_and_the_first_token_keeps_its_number() ->
 
 def test_a_state_whose_index_leaves_no_room_is_refused() -> None:
     data = write_image(Image(last_index=INDEX_MAX + 1, indexes={}))
-    with pytest.raises(DamagedSnapshot, match="last index .* is too large"):
+    with pytest.raises(DamagedSnapshot, match=r"last index .* is too large"):
         replacement(Replica().state, data, 1)

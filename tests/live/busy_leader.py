@@ -46,7 +46,7 @@ LISTS = (
     "acl/policies",
     "allocations",
     "allocations?per_page=10&pretty",
-    "allocations?filter=JobID==job-1",
+    "allocations?filter=JobID==%22job-1%22",
     f"evaluations?filter={LONG_FILTER}",
     f"node/{uuid(1)}/allocations",
     "job/job-1/allocations",

@@ -201,6 +201,10 @@ def scenarios(draw, nodes_max):
     schedule = Schedule(draw, zones)
     for _ in range(draw(st.sampled_from(range(1, STEPS_MAX + 1)))):
         schedule.add_step(draw(st.sampled_from(FAULTS)))
+    # Packets to a receiver that the sender has not looked up carry no checksum. Without encryption,
+    # a bit flipped in one can change a member's tags until that member hears of it by chance.
+    if any("corrupt" in step for step in schedule.steps):
+        cluster["encrypt"] = True
     # The last step marks the end of the faults.
     rest = max(schedule.end - schedule.now, 0) + 1
     return {

@@ -21,7 +21,8 @@ from swimnomad.scenario.runtime.facts import Facts
 from tests.properties.random_scenarios import DELAY_MAX, scenarios
 
 DEEP_NODES_MAX = 30
-IS_DEEP = settings.get_current_profile_name() == "deep"
+# --hypothesis-verbosity appends to the name of the profile.
+IS_DEEP = settings.get_current_profile_name().startswith("deep")
 seeds = st.integers(1, 1000)
 
 

@@ -19,7 +19,7 @@ from swimnomad.scenario.runtime.observer import (
     ApiListening,
     CheckDecided,
     ErrorOccurred,
-    LeaderChanged,
+    LeadershipChanged,
     LifeChanged,
     RunClosed,
     RunStarted,
@@ -118,7 +118,7 @@ def test_on_a_terminal_a_table_shows_who_sees_whom_as_what(width: int) -> None:
         teller(LifeChanged(0.0, f"s{number}", "global", "running"))
         teller(ApiListening(f"s{number}", f"http://127.0.0.{number}:4646"))
     teller(ViewChanged(1.0, "s1", "s2", "suspect"))
-    teller(LeaderChanged(1.0, "s1", 2, "global"))
+    teller(LeadershipChanged(1.0, "s1", 2, "global"))
     teller(ViewChanged(2.0, "s1", "s2", "failed"))
     teller(RunClosed())
     lines = re.sub(r"\x1b\[[0-9;?]*[A-Za-z]", "", drawn.getvalue()).splitlines()

@@ -24,7 +24,7 @@ from swimnomad.scenario.runtime.observer import (
     ErrorOccurred,
     FaultEnded,
     IsolationChanged,
-    LeaderChanged,
+    LeadershipChanged,
     Life,
     LifeChanged,
     NetworkStalled,
@@ -143,7 +143,7 @@ class Narrator:
             case ClaimRefuted(time=now, node=node, claim=claim, incarnation=incarnation):
                 what = "an outdated claim" if claim == "alive" else f"that it is {claim}"
                 self._print(now, f"{node} refutes {what} (incarnation {incarnation})")
-            case LeaderChanged(time=now, node=leader, region=region):
+            case LeadershipChanged(time=now, node=leader, region=region):
                 self._leaders[region] = leader
                 text = f"{leader} is the leader" if leader else "no leader"
                 self._print(now, f"{text} in {region}" if len(self._regions) > 1 else text)

@@ -201,7 +201,7 @@ class HealthScoreChanged(RunEvent, frozen=True):
     score: int
 
 
-class LeaderChanged(RunEvent, frozen=True):
+class LeadershipChanged(RunEvent, frozen=True):
     """A region elected a new leader, or lost its leader if `node` is None."""
 
     time: float

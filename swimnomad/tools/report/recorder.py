@@ -22,7 +22,7 @@ from swimnomad.scenario.runtime.observer import (
     FaultEnded,
     HealthScoreChanged,
     IsolationChanged,
-    LeaderChanged,
+    LeadershipChanged,
     Life,
     LifeChanged,
     NetworkLossSet,
@@ -134,7 +134,7 @@ class LineMaker:
                 self._write_life(now, node, region, life)
             case IsolationChanged(now, isolated):
                 self._write_isolation(now, isolated)
-            case LeaderChanged(now, leader, term, region):
+            case LeadershipChanged(now, leader, term, region):
                 self._write_leader(now, leader, term, region)
             case StepDone():
                 self._write_step(event)

@@ -9,7 +9,7 @@ from swimnomad.scenario.backends.agents.events import (
     SentByKind,
 )
 from swimnomad.scenario.runtime.observer import (
-    LeaderChanged,
+    LeadershipChanged,
     ViewChanged,
     fan_out,
     ignore,
@@ -28,9 +28,9 @@ def test_a_leader_that_stands_still_leads_until_another_one_does() -> None:
     leaders.named(3.6, "c", "global", "b", 2)
     leaders.named(9.0, "a", "global", "a", 1)  # it wakes, and knows nothing of that
     assert events == [
-        LeaderChanged(0.0, "a", 1, "global"),
-        LeaderChanged(3.1, None, 1, "global"),
-        LeaderChanged(3.5, "b", 2, "global"),
+        LeadershipChanged(0.0, "a", 1, "global"),
+        LeadershipChanged(3.1, None, 1, "global"),
+        LeadershipChanged(3.5, "b", 2, "global"),
     ]
 
 
@@ -41,9 +41,9 @@ def test_each_region_has_its_leader() -> None:
     leaders.named(0.1, "b", "south", "b", 7)
     leaders.gone(1.0, "a")
     assert events == [
-        LeaderChanged(0.0, "a", 1, "north"),
-        LeaderChanged(0.1, "b", 7, "south"),
-        LeaderChanged(1.0, None, 1, "north"),
+        LeadershipChanged(0.0, "a", 1, "north"),
+        LeadershipChanged(0.1, "b", 7, "south"),
+        LeadershipChanged(1.0, None, 1, "north"),
     ]
 
 

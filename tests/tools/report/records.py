@@ -7,7 +7,7 @@ from pathlib import Path
 from swimnomad.protocol.swim.remarks import SuspicionEnded
 from swimnomad.scenario.runtime.observer import (
     ClaimRefuted,
-    LeaderChanged,
+    LeadershipChanged,
     LifeChanged,
     PacketsCaptured,
     StartedConverged,
@@ -29,7 +29,7 @@ def write_frozen_leader(path: Path, name: str = "frozen", *, is_whole: bool = Tr
     for node in NODES:
         recorder(LifeChanged(0, node, "global", "running"))
     recorder(StartedConverged(0, NODES))
-    recorder(LeaderChanged(1, "node-1", 2, "global"))
+    recorder(LeadershipChanged(1, "node-1", 2, "global"))
     recorder(StepDone(5, "freeze", "pause", "freeze node-1 for 3 s", ["node-1"], 8))
     recorder(LifeChanged(5, "node-1", "global", "paused"))
     recorder(PacketsCaptured([(5.5, "node-3", "node-1", "udp", 5.501, ("ping node-1 #17",))]))
@@ -41,8 +41,8 @@ def write_frozen_leader(path: Path, name: str = "frozen", *, is_whole: bool = Tr
     recorder(PacketsCaptured([(5.95, "node-4", "node-5", "udp", 5.951, ("ping node-5 #9",))]))
     for delay, observer in enumerate(["node-3", "node-2", "node-4", "node-5"]):
         recorder(ViewChanged(6 + delay / 10, observer, "node-1", "suspect", 1, "node-3"))
-    recorder(LeaderChanged(6.2, None, 2, "global"))  # Real agents report the election, too.
-    recorder(LeaderChanged(6.5, "node-5", 3, "global"))
+    recorder(LeadershipChanged(6.2, None, 2, "global"))  # Real agents report the election, too.
+    recorder(LeadershipChanged(6.5, "node-5", 3, "global"))
     recorder(LifeChanged(8, "node-1", "global", "running"))
     recorder(ClaimRefuted(8, "node-1", "suspect", "node-3", 2))
     for number, observer in enumerate(NODES[1:]):

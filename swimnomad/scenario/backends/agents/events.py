@@ -16,7 +16,7 @@ from swimnomad.scenario.runtime.observer import (
     ClaimRefuted,
     ErrorOccurred,
     HealthScoreChanged,
-    LeaderChanged,
+    LeadershipChanged,
     RunObserver,
     SuspicionResolved,
     ViewChanged,
@@ -91,7 +91,7 @@ class Leaders:
         term = max([term, *(term for term, _ in said)]) if leader is None else max(named)[0]
         if leader != before or (leader is not None and term != self._published[region][1]):
             self._published[region] = leader, term
-            self._observer(LeaderChanged(now, leader, term, region))
+            self._observer(LeadershipChanged(now, leader, term, region))
 
 
 class SentByKind:

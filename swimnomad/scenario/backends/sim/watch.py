@@ -19,7 +19,7 @@ from swimnomad.scenario.backends.sim.messages import SimMessages
 from swimnomad.scenario.runtime.observer import (
     ClaimRefuted,
     HealthScoreChanged,
-    LeaderChanged,
+    LeadershipChanged,
     RunObserver,
     TrafficSampled,
     ViewChanged,
@@ -128,10 +128,10 @@ class SimWatch:
             region = self._world.hosts[node].region
             if isinstance(event, BecameLeader):
                 self._leaders[region] = node
-                self._observer(LeaderChanged(now, node, event.term, region))
+                self._observer(LeadershipChanged(now, node, event.term, region))
             elif self._leaders.get(region) == node:
                 del self._leaders[region]
-                self._observer(LeaderChanged(now, None, event.term, region))
+                self._observer(LeadershipChanged(now, None, event.term, region))
 
     def _short(self, name: str) -> str:
         return self._names.get(name, name)

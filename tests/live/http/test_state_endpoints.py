@@ -648,7 +648,7 @@ async def test_a_backup_comes_with_its_checksum_and_goes_back() -> None:
     assert len((await found.get("/v1/nodes")).json) == 1
     assert await refused(found, "DELETE", "/v1/operator/snapshot") == (405, "Invalid method")
     status, text = await refused(found, "PUT", "/v1/operator/snapshot", b"hello")
-    assert (status, text[:43]) == (400, "failed to restore from snapshot: this is no")
+    assert (status, text[:47]) == (400, "failed to restore from snapshot: not a snapshot")
 
 
 async def test_only_uploads_may_be_long(monkeypatch: pytest.MonkeyPatch) -> None:

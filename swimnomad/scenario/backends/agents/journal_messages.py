@@ -10,7 +10,7 @@ from __future__ import annotations
 import math
 from bisect import bisect_right
 from collections import deque
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -23,7 +23,13 @@ from swimnomad.journal.recipe import Recipe, make_core
 from swimnomad.journal.types import read_struct
 from swimnomad.nomad.gossip.core import NomadCore
 from swimnomad.protocol.swim.node import SwimNode
-from swimnomad.scenario.backends.shared.message_texts import describe_message, describe_raw
+from swimnomad.scenario.backends.shared.packets import (
+    AFTER,
+    BEFORE_REFUTATION,
+    BEFORE_SUSPICION,
+    SMALL,
+    PacketDescriber,
+)
 from swimnomad.scenario.runtime.observer import ErrorOccurred, PacketsCaptured, RunObserver
 
 BYTES_MAX = 512 * 1024 * 1024
@@ -31,8 +37,6 @@ BYTES_MAX = 512 * 1024 * 1024
 MESSAGES_MAX = 2_000
 """Maximum number of packets reported per window."""
 WINDOWS_MAX = 25
-SMALL = 12
-"""Largest cluster for which the packets of all nodes are shown."""
 LATE_MAX = 60.0
 """Seconds after a window in which its packets may still arrive, since a paused agent reads late."""
 CLOCK_ERROR = 0.002
@@ -168,10 +172,10 @@ def _find_windows(journals: Sequence[_Journal], kept: KeptJournals, end: float) 
     for time, is_refuted, name, accuser, interval in sorted(moments):
         if not 0 <= time <= end or (not is_refuted and name in suspected):
             continue
-        before = 0.3 if is_refuted else 1.2
+        before = BEFORE_REFUTATION if is_refuted else BEFORE_SUSPICION
         all_nodes = frozenset(kept.nodes.values())
         nodes = all_nodes if len(all_nodes) <= SMALL else frozenset((name, accuser))
-        windows.append(_Window(time - before * interval, time + 0.5 * interval, nodes))
+        windows.append(_Window(time - before * interval, time + AFTER * interval, nodes))
         if is_refuted:
             suspected.discard(name)
         else:
@@ -188,10 +192,7 @@ def _publish_windows(
     sent, received = _read_packets(journals, windows, kept)
     swims = {journal.node: journal.swim for journal in journals}
     left = dict.fromkeys(range(len(windows)), MESSAGES_MAX)
-
-    def shorten(name: str) -> str:
-        return kept.members.get(name, name)
-
+    describe = PacketDescriber(swims, kept.members)
     for packet in sorted(sent, key=lambda one: one.time):
         arrived = received.find(packet)
         number = next((n for n, one in enumerate(windows) if _shows(one, packet)), None)
@@ -200,12 +201,13 @@ def _publish_windows(
             continue
         left[number] -= 1
         way: Transport = "tcp" if packet.is_stream else "udp"
-        texts = _read(swims[packet.source], packet, shorten)
-        observer(
-            PacketsCaptured(
-                [(packet.time, packet.source, packet.target, way, arrived, tuple(texts))]
-            )
-        )
+        data = bytes.fromhex(packet.data)
+        if packet.is_stream:
+            texts = describe.tcp(packet.source, data, is_answer=packet.is_answer)
+        else:
+            texts = describe.udp(packet.source, data)
+        shown = packet.time, packet.source, packet.target, way, arrived, texts
+        observer(PacketsCaptured([shown]))
 
 
 class _Received:
@@ -276,18 +278,6 @@ def _read_packets(
 def _shows(window: _Window, packet: _Sent) -> bool:
     is_near = packet.source in window.nodes or packet.target in window.nodes
     return is_near and window.start <= packet.time <= window.end
-
-
-def _read(swim: SwimNode | None, packet: _Sent, shorten: Callable[[str], str]) -> list[str]:
-    """Decode a packet and describe each message in it."""
-    data = bytes.fromhex(packet.data)
-    texts: list[str] = []
-    if swim is not None and packet.is_stream:
-        message = swim.read_stream(data, is_answer=packet.is_answer)
-        texts = [] if message is None else [describe_message(message, shorten)]
-    elif swim is not None:
-        texts = [describe_raw(one, shorten) for one in swim.open_datagram(data)]
-    return texts or [f"{len(data)} bytes that cannot be read"]
 
 
 def _gossip_of(boot: Mapping[str, Any]) -> SwimNode | None:

@@ -11,13 +11,17 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from swimnomad.base.names import Address, Value
 from swimnomad.protocol.swim.node import SwimNode
-from swimnomad.scenario.backends.shared.message_texts import describe_message, describe_raw
+from swimnomad.scenario.backends.shared.packets import (
+    AFTER,
+    BEFORE_REFUTATION,
+    BEFORE_SUSPICION,
+    SMALL,
+    PacketDescriber,
+)
 from swimnomad.scenario.runtime.observer import PacketsCaptured, RunObserver, ShownPacket
 from swimnomad.sim.packet_log import PacketLog, Way
 from swimnomad.sim.world import World
 
-SMALL = 12
-"""Largest cluster for which the packets of all nodes are shown."""
 WHOLE_MAX = 1
 """Maximum number of windows that show the packets of all nodes."""
 PACKETS_MAX = 2_000
@@ -28,8 +32,6 @@ STATE_BYTES_MAX = 2_000
 """Largest push/pull to decode, in bytes. Larger ones would dominate the cost of recording."""
 WINDOWS_MAX = 20
 """Maximum number of open windows. When many nodes are suspected at once, a sample is enough."""
-TEXTS_MAX = 1_000
-"""Size of the cache of packet descriptions. Gossip sends the same packets repeatedly."""
 KEPT = 3.0
 """Retention time of logged packets, in probe intervals."""
 
@@ -71,33 +73,28 @@ class SimMessages:
         self.interval = 1.0
         self._world = world
         self._observer = observer
-        self._names = names
-        self._nodes = nodes
+        self._describe = PacketDescriber(nodes, names)
         self._log = world.network.log = PacketLog()
         self._windows: list[_Window] = []
         self._whole = 0
         """Number of windows so far that show the packets of all nodes."""
         self._addresses: dict[Address, str] = {}
-        self._texts: dict[bytes, tuple[str, ...]] = {}
-        """Cached descriptions, by UDP packet."""
-        self._parts: dict[bytes, str] = {}
-        """Cached descriptions, by individual message."""
 
     def explain_suspicion(self, now: float, accused: str, accuser: str, health: int) -> None:
         """Capture the packets around a suspicion. `health` is the accuser's health score."""
         # A probe takes one interval, or longer if the accuser's health score is raised.
-        self._open_window(now, min(1.2 + health, KEPT), accused, accuser)
+        self._open_window(now, min(BEFORE_SUSPICION + health, KEPT), accused, accuser)
 
     def explain_refutation(self, now: float, accused: str, accuser: str) -> None:
         """Capture the packets in which a node learns of an accusation and refutes it."""
-        self._open_window(now, 0.3, accused, accuser)
+        self._open_window(now, BEFORE_REFUTATION, accused, accuser)
 
     def _open_window(self, now: float, before: float, accused: str, accuser: str) -> None:
         if len(self._windows) >= WINDOWS_MAX and self._windows[-WINDOWS_MAX].settled > now:
             return
         is_whole = self._whole < WHOLE_MAX and len(self._world.hosts) <= SMALL
         self._whole += is_whole
-        start, end = now - before * self.interval, now + 0.5 * self.interval
+        start, end = now - before * self.interval, now + AFTER * self.interval
         settled = end + 0.5 * self.interval
         self._windows.append(_Window(start, end, settled, accused, None if is_whole else accuser))
 
@@ -121,8 +118,7 @@ class SimMessages:
         names = self._know_addresses()
         for number, sent, source, to, data, at, way in self._log.between(start, self._world.now):
             if number > after and to in names and (node := names.get(source)):
-                words = self._texts.get(data) or self._read(node, data, way)
-                yield number, sent, at, node, names[to], words
+                yield number, sent, at, node, names[to], self._read(node, data, way)
 
     def _know_addresses(self) -> Mapping[Address, str]:
         """Return node names by address, including addresses that nodes had earlier."""
@@ -130,7 +126,7 @@ class SimMessages:
         return self._addresses
 
     def _publish_windows(self, windows: Sequence[_Window]) -> None:
-        names, texts = self._know_addresses(), self._texts
+        names = self._know_addresses()
         found: list[ShownPacket] = []
         for window in windows:
             is_whole, pair = window.accuser is None, (window.accused, window.accuser)
@@ -141,7 +137,7 @@ class SimMessages:
                 if node is None or target is None:  # outside the cluster
                     continue
                 if way == "datagram":
-                    words = texts.get(data) or self._read_datagram(node, data)
+                    words = self._describe.udp(node, data)
                     found.append((sent, node, target, "udp", arrived, words))
                 else:
                     has_time = is_whole and window.accused in (node, target)
@@ -149,35 +145,11 @@ class SimMessages:
                     found.append((sent, node, target, "tcp", arrived, words))
         self._observer(PacketsCaptured(found))
 
-    # --- reading ----------------------------------------------------------------------------------
-
     def _read(
         self, node: str, data: bytes, way: Way, *, is_state_read: bool = False
     ) -> tuple[str, ...]:
         if way == "datagram":
-            return self._read_datagram(node, data)
+            return self._describe.udp(node, data)
         if len(data) > (STATE_BYTES_MAX if is_state_read else PING_BYTES_MAX):
             return (f"push-pull of {len(data)} bytes",)
-        swim = self._nodes.get(node)
-        found = None if swim is None else swim.read_stream(data, is_answer=way == "answer")
-        return _unreadable(data) if found is None else (describe_message(found, self._short),)
-
-    def _read_datagram(self, node: str, data: bytes) -> tuple[str, ...]:
-        swim, known = self._nodes.get(node), self._parts
-        if len(self._texts) >= TEXTS_MAX:
-            self._texts.clear()
-            known.clear()
-        words: list[str] = []
-        for message in () if swim is None else swim.open_datagram(data):
-            if message not in known:
-                known[message] = describe_raw(message, self._short)
-            words.append(known[message])
-        texts = self._texts[data] = tuple(words) or _unreadable(data)
-        return texts
-
-    def _short(self, name: str) -> str:
-        return self._names.get(name, name)
-
-
-def _unreadable(data: bytes) -> tuple[str]:
-    return (f"{len(data)} bytes that cannot be read",)
+        return self._describe.tcp(node, data, is_answer=way == "answer")

@@ -28,12 +28,12 @@ from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.sweep.runs import RunRequest, run_all
 from swimnomad.tools.sweep.store import RunStore, default_folder
 from swimnomad.tools.tune.advice import Option, advice_of
-from swimnomad.tools.tune.causes import VerdictCause
+from swimnomad.tools.tune.causes import FalsePositiveCause
 from swimnomad.tools.tune.saving import demonstration
 from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.showing import settings_text
 from swimnomad.tools.tune.trials import Evidence, Purpose, Trials, nearest_rank
-from swimnomad.tools.tune.wishes import Wishes, read_wishes
+from swimnomad.tools.tune.targets import Targets, read_targets
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "how-to" / "tuning.md"
 BEGIN, END = "<!-- tuned -->", "<!-- end -->"
@@ -45,7 +45,7 @@ CASES = {
     "three-regions": {"members": "30", "detect-within": "20s", "bandwidth": "1kB"},
     "stalling-mesh": {"members": "30", "detect-within": "40s", "false-verdicts": "1/month"},
 }
-"""Shipped description of a network to the wishes."""
+"""Shipped description of a network to the targets."""
 WITH_SERF = "data-centre"
 """Where real Serf agents run the profile's settings, too."""
 SIM_RUNS = 40
@@ -87,9 +87,9 @@ def main(arguments: Sequence[str]) -> int:
     rows = [HEADING]
     with open_engine(given.jobs) as engine, RunStore(given.keep) as store:
         for network, wanted in CASES.items():
-            wishes = read_wishes(None, {"network": network, **wanted})
+            targets = read_targets(None, {"network": network, **wanted})
             for one in outcomes(
-                engine, store, network, wishes, is_quick=given.quick, hosts=given.hosts
+                engine, store, network, targets, is_quick=given.quick, hosts=given.hosts
             ):
                 rows.append(row(one))
                 print(rows[-1], flush=True)
@@ -105,7 +105,7 @@ def outcomes(
     engine: Engine,
     store: RunStore,
     network: str,
-    wishes: Wishes,
+    targets: Targets,
     *,
     is_quick: bool,
     hosts: bool,
@@ -113,10 +113,10 @@ def outcomes(
     """The recommended settings and those of the profile, each with fresh seeds."""
     start = time.monotonic()
     search = SettingsSearch(
-        wishes,
+        targets,
         engine,
         store,
-        effort=QUICK if is_quick else FEWER if wishes.network.stalls else EFFORT,
+        effort=QUICK if is_quick else FEWER if targets.network.stalls else EFFORT,
         used=lambda: (time.monotonic() - start) / SEARCH_SECONDS,
     )
     search.run()
@@ -125,9 +125,9 @@ def outcomes(
     for option in advice.options:
         if not option.name.startswith(("recommended", "profile")):
             continue
-        plan, evidence = Trials(wishes, option.timings), Evidence()
-        causes = [VerdictCause("", 1 / spec.every, spec) for spec in wishes.network.stalls]
-        counts: list[tuple[Purpose | VerdictCause, int]] = [("crashes", 40), ("quiet", 2)]
+        plan, evidence = Trials(targets, option.timings), Evidence()
+        causes = [FalsePositiveCause("", 1 / spec.every, spec) for spec in targets.network.stalls]
+        counts: list[tuple[Purpose | FalsePositiveCause, int]] = [("crashes", 40), ("quiet", 2)]
         counts += [(cause, STALLS) for cause in causes]
         for purpose, count in counts:
             seeds = range(SEEDS_FROM, SEEDS_FROM + (2 if is_quick else count))
@@ -136,20 +136,20 @@ def outcomes(
                 evidence.add(purpose, result)
         episodes = [one for found in evidence.episodes.values() for one in found]
         failures = sum(one.happened for one in episodes)
-        real = on_hosts(engine, store, wishes, option) if hosts else "not run"
+        real = on_hosts(engine, store, targets, option) if hosts else "not run"
         if hosts and network == WITH_SERF and option.name.startswith("profile"):
-            real += f". Serf: {on_hosts(engine, store, wishes, option, is_serf=True)}"
+            real += f". Serf: {on_hosts(engine, store, targets, option, is_serf=True)}"
         yield Outcome(network, option.name, option, evidence, len(episodes), failures, real)
 
 
 def on_hosts(
-    engine: Engine, store: RunStore, wishes: Wishes, option: Option, *, is_serf: bool = False
+    engine: Engine, store: RunStore, targets: Targets, option: Option, *, is_serf: bool = False
 ) -> str:
     """What one run on real agents measured, and what the simulator has for the same scenario.
 
     Real Serf agents know nothing but their profile. One agent is ours, as a scenario needs.
     """
-    scenario = demonstration(option.name, wishes, option.timings)
+    scenario = demonstration(option.name, targets, option.timings)
     if is_serf:
         names = tuple(scenario.cluster.node_regions)[1:]
         cluster = msgspec.structs.replace(scenario.cluster, overrides={})

@@ -36,7 +36,7 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
     "file", metavar="[FILE]", required=False, type=click.Path(path_type=Path, dir_okay=False)
 )
 @_input("members", "N", "Cluster size.")
-@_input("latency", "TIME", "One-way latency, such as 80ms or {normal: [80ms, 5ms]}.")
+@_input("latency", "TIME", "One-latency latency, such as 80ms or {normal: [80ms, 5ms]}.")
 @_input("loss", "RATE", "Packet loss rate, such as 1%.")
 @_input("stalls", "FOR/EVERY", "Duration and interval of total network stalls, such as 5s/10m.")
 @_input("network", "FILE", "Network description, instead of --latency, --loss and --stalls.")
@@ -135,16 +135,16 @@ def command(
     from swimnomad.tools.tune.advice import advice_of
     from swimnomad.tools.tune.limits import check_possible
     from swimnomad.tools.tune.search import SettingsSearch
-    from swimnomad.tools.tune.wishes import read_wishes
+    from swimnomad.tools.tune.targets import read_targets
 
     given = {name.replace("_", "-"): text for name, text in options.items() if text is not None}
     with files_read(file) as inputs:
-        wishes = read_wishes(file, given)
-    for name in ("recommended", f"profile {wishes.profile}"):
+        targets = read_targets(file, given)
+    for name in ("recommended", f"profile {targets.profile}"):
         check_outputs(inputs, {"--json": json_path, "--save": save and saved_path(save, name)})
-    check_possible(wishes)
+    check_possible(targets)
     if check is not None:
-        check_real(wishes, check)
+        check_real(targets, check)
     if save is not None:
         make_directory(save)
     start = monotonic()
@@ -153,13 +153,13 @@ def command(
     try:
         with opened_engine(jobs, cluster) as engine, _progress(limit) as show:
             search = SettingsSearch(
-                wishes,
+                targets,
                 engine,
                 store,
                 seed=seed,
                 on=on,
                 used=lambda: (monotonic() - start) / limit,
-                tell=lambda progress: show(search, progress),
+                on_progress=lambda progress: show(search, progress),
             )
             try:
                 search.run()

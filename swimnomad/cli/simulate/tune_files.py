@@ -14,13 +14,13 @@ from swimnomad.cli.common.failures import writing
 
 if TYPE_CHECKING:
     from swimnomad.tools.tune.advice import Advice
-    from swimnomad.tools.tune.wishes import Wishes
+    from swimnomad.tools.tune.targets import Targets
 
 SIM_RUNS = 100
 """Number of simulated runs to compare a real run with."""
 
 
-def check_real(wishes: Wishes, backend: str) -> None:
+def check_real(targets: Targets, backend: str) -> None:
     """Check before the search that `backend` can run the resulting scenarios.
 
     Raises:
@@ -32,7 +32,7 @@ def check_real(wishes: Wishes, backend: str) -> None:
     from swimnomad.tools.tune.timings import timings_of
 
     check_machine(backend)
-    check_scenario(demonstration("--check", wishes, timings_of(wishes.profile)), backend)
+    check_scenario(demonstration("--check", targets, timings_of(targets.profile)), backend)
 
 
 def make_directory(directory: Path) -> None:
@@ -63,7 +63,7 @@ def saved(advice: Advice, directory: Path | None) -> Iterator[Sequence[Path]]:
     with TemporaryDirectory() as other:
         files = [saved_path(directory or Path(other), one.name) for one in shown]
         for file, one in zip(files, shown, strict=True):
-            scenario = demonstration(file.stem, advice.wishes, one.timings)
+            scenario = demonstration(file.stem, advice.targets, one.timings)
             with writing(file):
                 file.write_text(
                     to_yaml(scenario, f"Gossip settings: {one.name}."), encoding="utf-8"

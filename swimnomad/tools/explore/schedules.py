@@ -1,12 +1,11 @@
-"""Random fault schedules: a cluster's own scenario with trouble of every kind added to it.
+"""Generate random fault schedules on top of a base scenario.
 
-Each run draws a *subset* of the vocabulary and how severe its faults are, and only then its steps
-(swarm testing: Groce et al., ISSTA 2012). Drawing every step from the whole vocabulary would make
-all runs alike: a little of everything, and never the long quiet stretch, or the hail of one fault,
-that many bugs need.
+Each run first samples a *subset* of the fault types and a severity, and then its steps (swarm
+testing: Groce et al., ISSTA 2012). Sampling every step from all types would make the runs alike,
+without the long quiet periods or repeated faults of one type that many bugs need.
 
-The schedule ends by taking back what it did to links, clocks and slow or paused nodes; dead nodes
-stay dead. So the promise of agreement is due after it.
+A schedule ends by healing links, clocks, and slow or paused nodes; dead nodes stay dead. The
+cluster is then expected to converge.
 """
 
 from __future__ import annotations
@@ -27,90 +26,90 @@ from swimnomad.scenario.spec.cluster import DiskCrash, ScenarioCluster, Targets
 from swimnomad.scenario.steps import links, machines, nodes, requests
 
 STEPS_MAX = 10
-"""Steps of trouble in one schedule; more only drown each other, and cost time to shrink."""
+"""Maximum number of faults per schedule; more would mask each other and slow down shrinking."""
 DRAWS_MAX = 4
-"""Words drawn for a step until one is possible."""
+"""Maximum number of attempts to sample a step that is currently possible."""
 WINDOW = (5.0, 60.0)
-"""Shortest and longest time (seconds, times the cluster's scale) in which the trouble happens."""
+"""Range of the fault period's duration in seconds, before the cluster's time scale is applied."""
 ANNOUNCED_MAX = 6
-"""Servers that do not exist in one announcement: more than any cluster here has."""
+"""Maximum number of fake servers per announcement, more than any generated cluster has."""
 STARTED_MAX = 2
-"""Nodes added to the cluster by one schedule."""
+"""Maximum number of nodes that a schedule adds to the cluster."""
 DELAY_MAX = 20.0
-"""Longest delay (seconds, times scale) that a schedule puts on a link: past a suspicion's end."""
+"""Maximum link delay in seconds, before scaling; longer than a suspicion timeout."""
 FLOOD_RATE_MAX = 100
-"""Junk datagrams a second: enough to meet every state of a node, few enough to stay fast."""
+"""Maximum junk packets per second: enough to hit every node state without slowing the run."""
 FLOOD_SECONDS = 5.0
 WRITE_RATE_MAX = 20
-"""Accesses to tokens a second."""
+"""Maximum token operations per second."""
 
 Life = Literal["running", "paused", "dead"]
 Lives = dict[str, Life]
 
 
 class ScheduleDraft:
-    """A schedule in the making: what it has done to nodes so far, and how severe its faults are."""
+    """The state of a schedule being generated: each node's status and the fault severity."""
 
     def __init__(self, rng: random.Random, lives: Lives, cluster: ScenarioCluster) -> None:
         self.rng = rng
         self.lives = lives
         self.scale = cluster.scale
         self.region = next(iter(cluster.groups))
-        """Of the nodes that are started."""
+        """The region in which new nodes start."""
         self.severity = rng.random()
-        """Upper limit of shares, and of delays relative to `DELAY_MAX`."""
+        """Upper limit for fault rates, and for delays as a fraction of `DELAY_MAX`."""
         self.started = 0
 
     def names(self, *lives: str) -> list[str]:
-        """Nodes in one of these states, in order of appearance."""
+        """Return the nodes in any of these states, in order of creation."""
         return [name for name, life in self.lives.items() if life in lives]
 
     def expendable(self) -> list[str]:
-        """Running nodes of which one may stop: one always goes on, or nobody could join."""
+        """Return the running nodes that may be stopped. One must remain for others to join."""
         running = self.names("running")
         return running if len(running) > 1 else []
 
     def pick(self, names: list[str]) -> Targets:
-        """One of them; nobody if there is none."""
+        """Pick one of the names at random, or return no targets if the list is empty."""
         return (self.rng.choice(names),) if names else ()
 
     def share(self) -> float:
-        """A probability, 1 … 100 %."""
+        """Sample a probability between 1% and 100%."""
         return round(max(self.rng.random() * self.severity, 0.01), 2)
 
     def delay(self) -> float:
-        """Seconds, small ones as likely as large ones."""
+        """Sample a delay in seconds, giving each order of magnitude equal weight."""
         magnitude = math.exp(self.rng.uniform(math.log(0.001), 0.0))
         return round(max(magnitude * self.severity * DELAY_MAX * self.scale, 0.001), 3)
 
     def some(self) -> Targets:
-        """Everybody, or a few."""
+        """Pick either all nodes or a small random subset."""
         names = list(self.lives)
         if self.rng.random() < 0.5:
             return ("*",)
         return tuple(self.rng.sample(names, self.rng.randint(1, len(names))))
 
     def direction(self) -> Literal["in", "out", "both"]:
-        """Both ways as often as one way."""
+        """Pick a direction, with two-way and one-way faults equally likely."""
         return self.rng.choice(("both", "both", "in", "out"))
 
     def where(self) -> tuple[Targets, Targets, Literal["in", "out", "both"]]:
-        """The links that a step makes worse: their ends, and the direction."""
+        """Pick the endpoints and direction of the links to degrade."""
         return self.some(), self.some(), self.direction()
 
     def transport(self) -> Literal["udp", "tcp", "both"]:
-        """What of the traffic."""
+        """Pick the transport that a fault affects."""
         return self.rng.choice(("both", "udp", "tcp"))
 
 
 Draw = Callable[[ScheduleDraft], StepKind | None]
-"""Draws the arguments of a step; None if it is not possible as things stand."""
+"""A generator of random step arguments; it returns None if the step is currently impossible."""
 
 
 def _become(
     life: Life, kind: type[NodeStep], candidates: Callable[[ScheduleDraft], list[str]]
 ) -> Draw:
-    """Steps after which one of the candidates is something else."""
+    """Return a generator of steps that change the state of one candidate node."""
 
     def draw(draft: ScheduleDraft) -> StepKind | None:
         target = draft.pick(candidates(draft))
@@ -121,7 +120,7 @@ def _become(
 
 
 def _at_running(make: Callable[[ScheduleDraft, Targets], StepKind]) -> Draw:
-    """Steps about a running node."""
+    """Return a generator of steps that target a running node."""
 
     def draw(draft: ScheduleDraft) -> StepKind | None:
         target = draft.pick(draft.names("running"))
@@ -131,7 +130,7 @@ def _at_running(make: Callable[[ScheduleDraft, Targets], StepKind]) -> Draw:
 
 
 def _on_links(kind: type[links.ShareStep]) -> Draw:
-    """Steps that do something to a share of datagrams."""
+    """Return a generator of steps that affect a fraction of UDP packets."""
     return lambda draft: kind(*draft.where(), share=draft.share())
 
 
@@ -156,7 +155,7 @@ def _start(draft: ScheduleDraft) -> nodes.StartStep | None:
 
 
 def _copy(draft: ScheduleDraft) -> StepKind | None:
-    """A server begins with a copy of another one's disk."""
+    """Generate a step that starts a server from a copy of another server's disk."""
     started = _start(draft)
     if started is None:
         return None
@@ -182,7 +181,7 @@ def _partition(draft: ScheduleDraft) -> StepKind | None:
     if not cut:
         return None
     others = names[cut:]
-    # Now and then only a part of the others: the rest sees both sides.
+    # Sometimes cut off only some of the other nodes, so that the rest can reach both sides.
     against = ("*",) if draft.rng.random() < 0.7 else (others[0],)
     return links.PartitionStep(tuple(names[:cut]), against, one_way=draft.rng.random() < 0.3)
 
@@ -215,8 +214,8 @@ def _flood(draft: ScheduleDraft, target: Targets) -> StepKind:
 
 
 def _disk(draft: ScheduleDraft) -> StepKind | None:
-    # A torn write that was acknowledged keeps a server from starting, a full disk ends it: both are
-    # right, and both end the run when the next step wants the node.
+    # A torn acknowledged write prevents a server from starting, and a full disk stops it. Both
+    # are correct behaviour, but would abort the run at the next step that needs the node.
     crashes: tuple[DiskCrash, ...] = ("keep", "lose", "lose", "lose", "tear")
     crash = draft.rng.choice(crashes)
     is_full = draft.rng.random() < 0.1
@@ -261,10 +260,10 @@ TROUBLE: Mapping[str, Draw] = MappingProxyType(
         "flood": _at_running(_flood),
     }
 )
-"""Word to what draws its arguments.
+"""The argument generator for each step type.
 
-`join` is missing: nodes join when they start, and a join that reaches nobody is a failed step.
-`churn` and `repeat` only say shortly what these say one by one.
+`join` is omitted: nodes join on startup, and a join that reaches no node is a failed step.
+`churn` and `repeat` are only shorthand for sequences of these steps.
 """
 
 RAFT_TROUBLE: Mapping[str, Draw] = MappingProxyType(
@@ -278,21 +277,21 @@ RAFT_TROUBLE: Mapping[str, Draw] = MappingProxyType(
         "copy": _copy,
     }
 )
-"""The same for servers that elect a leader; `copy` is a `start` with another's disk."""
+"""Additional generators for Raft clusters; `copy` is a `start` from another server's disk."""
 
 NEEDS: Mapping[str, str] = MappingProxyType({"restart": "kill", "resume": "pause"})
-"""A word that means nothing in a run without another: it brings that one along."""
+"""Step types that are only useful together with another, which is then enabled too."""
 
 
 def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenario:
-    """The base with trouble added: its steps first, then those drawn from `rng`.
+    """Return the base scenario with random faults appended to its steps.
 
-    The expectations of the base are replaced: they speak of its own steps.
+    The base's expectations are replaced, because they only apply to its own steps.
 
     Args:
-        base: Cluster, network, and steps that come before.
-        rng: Decides everything.
-        settle: Seconds the run goes on at least after the last step.
+        base: The cluster, network and initial steps.
+        rng: The source of all randomness.
+        settle: Minimum number of seconds to keep running after the last step.
     """
     cluster = base.cluster
     if cluster.raft:
@@ -330,11 +329,11 @@ def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenar
 
 
 def _vocabulary(rng: random.Random, trouble: Mapping[str, Draw]) -> tuple[list[str], list[float]]:
-    """The words of one run, few or many, and how often each comes up."""
+    """Sample the step types for one run, and their weights."""
     share = rng.uniform(0.1, 0.6)
     words = [word for word in trouble if rng.random() < share] or [rng.choice(("kill", "leave"))]
     words += [need for word, need in NEEDS.items() if word in words and need not in words]
-    # Nodes that are gone may come back: half of all faults with members occur then.
+    # Let stopped nodes return: half of all membership bugs occur when they do.
     if ("kill" in words or "leave" in words) and "restart" not in words and rng.random() < 0.5:
         words.append("restart")
     return words, [rng.uniform(0.1, 1.0) for _ in words]
@@ -343,14 +342,14 @@ def _vocabulary(rng: random.Random, trouble: Mapping[str, Draw]) -> tuple[list[s
 INVARIANTS_HOLD = (Expectation(InvariantsCheck(), always=True),)
 EXPECTED = (
     *INVARIANTS_HOLD,
-    # Whether nodes that lost each other's addresses need not agree is for the invariant to say;
-    # this one ends a run as soon as all is well.
+    # The invariant decides whether nodes that lost each other's addresses must converge. This check
+    # only ends the run as soon as the cluster has converged.
     Expectation(ConvergedCheck(), within="bound"),
 )
 
 
 def length_of(steps: list[TimedStep] | tuple[TimedStep, ...]) -> float:
-    """Seconds until the last step begins, were all of them done in no time."""
+    """Return the start time of the last step in seconds, assuming that steps take no time."""
     total = 0.0
     for step in steps:
         if isinstance(step.after, float):
@@ -361,10 +360,10 @@ def length_of(steps: list[TimedStep] | tuple[TimedStep, ...]) -> float:
 
 
 def _live_through(lives: Lives, steps: tuple[TimedStep, ...]) -> None:
-    """Update the lives of nodes that the base's own steps name.
+    """Update the states of the nodes named in the base scenario's steps.
 
-    Globs and chance are not followed: a step of trouble that turns out to be impossible ends its
-    run, which is counted.
+    Globs and random targets are ignored. If a generated step turns out to be impossible as a
+    result, its run ends early and is counted as cut short.
     """
     becomes: Mapping[str, Literal["running", "paused", "dead"]] = {
         "kill": "dead",

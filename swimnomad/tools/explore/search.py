@@ -1,11 +1,10 @@
-"""The search: many runs over all cores, in one order whatever their number; what fails is shrunk.
+"""Run random fault schedules in parallel and shrink the ones that fail.
 
-Run number n of a search with seed S draws its schedule from `S/n` and is simulated with seed n, so
-a run depends on nothing but these two numbers. Results are taken in the order of the runs.
+Run n of a search with seed S generates its schedule from `S/n` and is simulated with seed n.
+Results are processed in run order, so the outcome does not depend on the number of workers.
 
-A bug breaks the same promise in many runs. Only the first run of each broken promise is shrunk, the
-others are counted. Findings are in the order of the invariants: what must never happen comes before
-an agreement that does not come about.
+One bug usually violates the same invariant in many runs, so only the first of them is shrunk and
+the rest are counted. Safety violations are listed before failures to converge.
 """
 
 from __future__ import annotations
@@ -25,13 +24,13 @@ from swimnomad.tools.explore.shrink import Shrinker, Shrunk
 from swimnomad.tools.explore.trial import TrialOutcome, run_trial
 
 OnProgress = Callable[[int], None]
-"""Called with the number of runs that are done."""
+"""A callback that receives the number of completed runs."""
 OnShrink = Callable[[str, int], None]
-"""Called with the failure that is being shrunk, and the runs that this has cost so far."""
+"""A callback that receives the failure being shrunk and the number of runs spent on it."""
 
 
 class Found(Value, frozen=True):
-    """A promise that was broken: in which runs, and the first of these made short."""
+    """An invariant violation: the runs in which it occurred, and the first of them shrunk."""
 
     invariant: str
     runs: tuple[int, ...]
@@ -39,10 +38,11 @@ class Found(Value, frozen=True):
 
 
 class SearchReport(Value, frozen=True):
-    """What a search has found.
+    """The findings of a search.
 
-    `runs`: how many were done, all unless it `was_interrupted`. `cut_short`: runs that ended early
-    because a step failed.
+    Attributes:
+        runs: Number of completed runs; fewer than requested only if `was_interrupted`.
+        cut_short: The runs that ended early because a step failed.
     """
 
     runs: int
@@ -53,15 +53,15 @@ class SearchReport(Value, frozen=True):
 
 
 def schedule_of(base: Scenario, seed: int, number: int) -> Scenario:
-    """The scenario of run `number` of a search with `seed`."""
+    """Return the scenario for run `number` of the search with this seed."""
     rng = random.Random(f"{seed}/{number}")
     return random_scenario(base, rng, settle_time(base.cluster))
 
 
 def settle_time(cluster: ScenarioCluster) -> float:
-    """Seconds a run goes on after all is repaired, even if all is well: one push/pull each.
+    """Return the minimum number of seconds to keep running after all faults are healed.
 
-    By then what was held back has arrived, and every node has sent its whole state to another one.
+    This is long enough for delayed packets to arrive and for every node to do one push/pull.
     """
     return cluster.bound(sum(cluster.sizes.values())).push_pull
 
@@ -74,18 +74,17 @@ def search(
     on_progress: OnProgress = lambda done: None,
     on_shrink: OnShrink = lambda invariant, runs: None,
 ) -> SearchReport:
-    """Try random schedules on the base's cluster.
+    """Run random fault schedules on the base scenario's cluster.
 
-    Ctrl-C ends the runs or the shrinking: what was found by then is in the report, as short as it
-    got.
+    Ctrl-C stops the search or the shrinking; the report then contains the findings so far.
 
     Args:
-        base: Cluster, network and first steps.
-        runs: How many, numbered from 1.
-        seed: Of the search.
-        engine: Where the runs happen. What fails is shrunk in this process.
-        on_progress: Called after each run.
-        on_shrink: Called after each run of shrinking.
+        base: The cluster, network and initial steps.
+        runs: Number of runs, which are numbered from 1.
+        seed: Random seed.
+        engine: Executes the runs. Shrinking always happens in the current process.
+        on_progress: Called after each search run.
+        on_shrink: Called after each shrinking run.
 
     Raises:
         OperationError: If a cluster could not be started.
@@ -129,7 +128,7 @@ def search(
 
 
 def _weight(invariant: str) -> int:
-    """Bugs first, then what must never happen, last what must happen some day."""
+    """Return a sort key: internal errors first, then safety violations, then liveness."""
     return INVARIANTS.index(invariant) if invariant in INVARIANTS else -1
 
 

@@ -1,13 +1,11 @@
-"""Makes a failing schedule short: whatever it does not need to fail is taken away.
+"""Shrink a failing schedule by removing everything that the failure does not depend on.
 
-Four passes, in the order in which a reader gains most: steps are dropped, then whole nodes, then
-what is left is made plain (arguments as usual, times round), then the cluster's settings. The
-passes repeat until a round changes nothing or the budget of runs is spent. A candidate counts if
-it breaks the same promise with the same seed, all of its steps can be done, and the loader of
-scenario files would take it.
+There are four passes, most useful first: drop steps, drop nodes, simplify arguments and times, and
+reset cluster settings. They repeat until nothing changes or the run budget is spent. A candidate is
+accepted if it is a valid scenario, all its steps succeed, and it violates the same invariant with
+the same seed.
 
-Dropping halves before quarters before single steps is delta debugging (Zeller and Hildebrandt,
-TSE 2002).
+Steps are dropped by delta debugging (Zeller and Hildebrandt, TSE 2002).
 """
 
 from __future__ import annotations
@@ -29,10 +27,10 @@ from swimnomad.tools.explore.schedules import INVARIANTS_HOLD
 from swimnomad.tools.explore.trial import BrokenInvariant, run_trial
 
 RUNS_MAX = 400
-"""Runs that one failure may cost."""
+"""Maximum number of runs spent on shrinking one failure."""
 SHARES = (1.0, 0.5, 0.1)
 TIMES = (1.0, 2.0, 5.0, 10.0, 20.0, 30.0, 60.0, 90.0, 120.0, 180.0, 300.0)
-"""Seconds that are easy to read."""
+"""Round durations in seconds, which the shrinker prefers."""
 PLAIN_SEED = 1
 """The default seed of `run`."""
 
@@ -40,7 +38,7 @@ replace = msgspec.structs.replace
 
 
 class Shrunk(Value, frozen=True):
-    """A failing scenario as short as it got, how it fails, and how many runs that took."""
+    """A shrunk scenario, its failure, and the number of runs spent on shrinking it."""
 
     scenario: Scenario
     seed: int
@@ -49,14 +47,14 @@ class Shrunk(Value, frozen=True):
 
 
 class Shrinker:
-    """Shrinks one failure.
+    """A shrinker for one failure.
 
     Args:
-        scenario: Fails with this seed if it lasts `seconds`.
-        seed: The seed.
-        failure: How it fails.
-        seconds: How long the failing run lasted.
-        on_run: Called with the number of runs after each.
+        scenario: A scenario that fails with `seed` when run for `seconds`.
+        seed: Random seed.
+        failure: The violation to preserve.
+        seconds: Duration of the failing run.
+        on_run: Called after each run with the number of runs so far.
     """
 
     def __init__(
@@ -67,7 +65,7 @@ class Shrinker:
         seconds: float,
         on_run: Callable[[int], None] | None = None,
     ) -> None:
-        # The length is fixed, for nothing else ends a run that expects only the invariants.
+        # Fix the duration: nothing else ends a run that only checks invariants.
         self._best = replace(scenario, expect=INVARIANTS_HOLD, duration=float(math.ceil(seconds)))
         self._seed = seed
         self._failure = failure
@@ -76,7 +74,7 @@ class Shrinker:
         self._tried: dict[bytes, None] = {}
 
     def shrink(self) -> Shrunk:
-        """The shortest scenario found."""
+        """Run all passes and return the smallest failing scenario found."""
         while self._runs < RUNS_MAX:
             before = self._best
             self._drop_steps()
@@ -90,16 +88,16 @@ class Shrinker:
 
     @property
     def shrunk(self) -> Shrunk:
-        """The shortest scenario found so far; at first the failing one itself."""
+        """The smallest failing scenario found so far, initially the original."""
         return Shrunk(self._best, self._seed, self._failure, self._runs)
 
     def _attempt(self, candidate: Scenario, seed: int | None = None) -> bool:
-        """Run a candidate unless that was done before; keep it if it fails in the same way."""
+        """Run a candidate unless it was already tried, and keep it if it fails in the same way."""
         key = msgspec.json.encode((candidate, seed or self._seed))
         if key in self._tried or self._runs >= RUNS_MAX:
             return False
-        # What the loader would refuse would be a file that repeats nothing, though it may fail here
-        # in the same way: a step that does nothing, or the heal of a step that is gone.
+        # Skip candidates that the loader would reject, such as healing a removed step. They might
+        # fail in the same way here, but the saved file could not reproduce the failure.
         if any(problems(candidate, "sim")):
             return False
         self._tried[key] = None
@@ -108,7 +106,7 @@ class Shrinker:
             self._on_run(self._runs)
         try:
             outcome = run_trial(candidate, seed or self._seed)
-        except SwimnomadError:  # What is left makes no sense as a scenario.
+        except SwimnomadError:  # The reduced scenario is invalid.
             return False
         failure = outcome.failure
         if failure is None or failure.invariant != self._failure.invariant or outcome.cut_short:
@@ -126,13 +124,13 @@ class Shrinker:
             size //= 2
 
     def _descend(self, candidates: Callable[[Scenario], Iterator[Scenario]]) -> None:
-        """Take the first candidate that still fails, and look for candidates anew."""
+        """Repeatedly accept the first candidate that still fails, until none does."""
         while any(self._attempt(one) for one in candidates(self._best)):
             pass
 
 
 def _without_steps(scenario: Scenario, start: int, end: int) -> Scenario:
-    """Without some of its steps; the others keep their times."""
+    """Remove a range of steps while preserving the times of the others."""
     steps = list(scenario.steps)
     gone = sum(step.after for step in steps[start:end] if isinstance(step.after, float))
     if gone and end < len(steps):
@@ -146,7 +144,7 @@ def _without_steps(scenario: Scenario, start: int, end: int) -> Scenario:
 
 
 def _fewer_nodes(scenario: Scenario) -> Iterator[Scenario]:
-    """One node less: each in turn is the one that goes, and the others take its number."""
+    """Yield the scenario with each node removed in turn and the rest renumbered."""
     cluster = scenario.cluster
     if len(cluster.node_regions) < 2:
         return
@@ -175,7 +173,7 @@ def _fewer_nodes(scenario: Scenario) -> Iterator[Scenario]:
 
 
 def _renamed(args: Value, victim: str, renamed: dict[str, str]) -> Value | None:
-    """Arguments without a node and with new names for the others; None if nobody is left."""
+    """Remove a node from step arguments and rename the rest; return None if no target remains."""
     changes: dict[str, Any] = {}
     for field in NODE_FIELDS:
         value = getattr(args, field, None)
@@ -191,7 +189,7 @@ def _renamed(args: Value, victim: str, renamed: dict[str, str]) -> Value | None:
 
 
 NODE_FIELDS = ("target", "peers", "side", "against", "to", "by", "copy_of")
-"""Arguments of steps that name nodes."""
+"""The step arguments that contain node names."""
 
 
 # --- arguments, times, settings -------------------------------------------------------------------
@@ -204,7 +202,7 @@ def _plainer_steps(scenario: Scenario) -> Iterator[Scenario]:
 
 
 def _plainer_args(args: Value) -> Iterator[Value]:
-    """The same with one argument as usual, or easier to read."""
+    """Yield variants of `args` with one argument reset to its default or simplified."""
     for field in msgspec.structs.fields(type(args)):
         value = getattr(args, field.name)
         is_drawn = field.name in ("by", "to") or isinstance(args, EventStep)
@@ -251,9 +249,9 @@ def _rounder_times(scenario: Scenario) -> Iterator[Scenario]:
 
 
 def _rounder(seconds: float) -> Iterator[float]:
-    """Times that are easier to read, short ones first.
+    """Yield rounder durations, shortest first.
 
-    Than one of `TIMES` only a shorter one of them is easier.
+    If `seconds` is already in `TIMES`, only shorter durations count as simpler.
     """
     yield from (time for time in TIMES if time < seconds)
     if seconds not in TIMES:
@@ -263,7 +261,7 @@ def _rounder(seconds: float) -> Iterator[float]:
 
 
 def _plainer_cluster(scenario: Scenario) -> Iterator[Scenario]:
-    """The cluster with one setting as usual."""
+    """Yield variants of the scenario with one cluster setting reset to its default."""
     if scenario.network != NetworkSpec():
         yield replace(scenario, network=NetworkSpec())
     usual = ScenarioCluster()

@@ -1,4 +1,4 @@
-"""One run of one schedule, and what it broke."""
+"""Run one fault schedule and report the first invariant that it violates."""
 
 from __future__ import annotations
 
@@ -16,13 +16,13 @@ from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.linearizability import KeyAccess, judge_registers
 
 LINEARIZABLE = "linearizable"
-"""What a failure is called whose clients saw what no order of their accesses explains."""
+"""Name of the failure in which the history of client operations is not linearizable."""
 BUG = "stopped by a bug"
-"""What a failure is called that ended the run by an exception outside every core."""
+"""Name of the failure in which an exception outside the protocol cores ended the run."""
 
 
 class BrokenInvariant(Value, frozen=True):
-    """The first promise that a run broke: the invariant's name, and a line for people."""
+    """The name of the first invariant that a run violated, and a one-line description."""
 
     invariant: str
     text: str
@@ -33,15 +33,15 @@ class TrialOutcome(Value, frozen=True):
 
     failure: BrokenInvariant | None
     cut_short: str
-    """The step that could not be done, and why; the run ended there. Empty if none."""
+    """The step that failed and ended the run, with the reason; empty if none did."""
     cluster_seconds: float
 
 
 def run_trial(scenario: Scenario, seed: int) -> TrialOutcome:
-    """Run a schedule with the invariants on.
+    """Run a schedule with invariant checking enabled.
 
-    A run ends as soon as all views are true. If they are not when they should be, it goes on until
-    the invariant has judged it, which knows the nodes that no protocol could bring together.
+    The run ends as soon as membership converges. If it does not converge in time, the run continues
+    until the `agreement` invariant can decide, since that allows for nodes that cannot reconnect.
     """
     outcome, rest = _run(scenario, seed)
     if outcome.failure is None and not outcome.cut_short and rest:
@@ -51,8 +51,8 @@ def run_trial(scenario: Scenario, seed: int) -> TrialOutcome:
 
 
 def _run(scenario: Scenario, seed: int) -> tuple[TrialOutcome, float]:
-    """The outcome, and how long the run would have to go on for `agreement` to be judged in it."""
-    facts = Facts(0.0)  # The grace serves a check that no schedule has.
+    """Return the outcome, and the run duration needed to evaluate the `agreement` invariant."""
+    facts = Facts(0.0)  # No generated check uses the grace period.
     backend = SimBackend(facts, seed, has_journal=False, has_invariants=True)
     try:
         result = run_to_end(Runner(scenario, backend, facts, seed).run())
@@ -74,6 +74,6 @@ def _run(scenario: Scenario, seed: int) -> tuple[TrialOutcome, float]:
 
 
 def unexplained(accesses: Iterable[KeyAccess]) -> BrokenInvariant | None:
-    """What clients saw that no order of their accesses explains; None if one does."""
+    """Return a violation if the client operations are not linearizable, otherwise None."""
     found = judge_registers(accesses).counterexamples
     return BrokenInvariant(LINEARIZABLE, str(found[0])) if found else None

@@ -1,1 +1,5 @@
-"""Descriptions of real networks: from agents' coordinates, from pings, from packet captures."""
+"""Derive network descriptions from measurements of a real network.
+
+Start with `finding.py`, the result type. The sources are network coordinates (`agents.py`), `ping`
+output (`ping.py` and `losses.py`) and packet captures (`capture.py`).
+"""

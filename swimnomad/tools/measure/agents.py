@@ -1,7 +1,7 @@
-"""Asks agents for the coordinates of their members: ours over HTTP, Serf's over their own RPC.
+"""Read network coordinates from swimnomad agents (over HTTP) and Serf agents (over RPC).
 
-The distance of two coordinates estimates the round trip between two nodes, also of those that never
-measured each other. It is a usual value: coordinates know neither losses nor how delays vary.
+The distance between two coordinates estimates the typical round-trip time, even for nodes that
+never probed each other. Coordinates carry no information about packet loss or jitter.
 """
 
 from __future__ import annotations
@@ -31,36 +31,36 @@ from swimnomad.tools.report.following import NotThere
 from swimnomad.tools.report.serf_source import SerfSource
 
 NODES_MAX = 100
-"""Nodes whose coordinates are asked for, of each agent; of a larger cluster some are drawn."""
+"""Maximum number of nodes to query per agent; larger clusters are sampled."""
 
 
 class Estimates(Value, frozen=True):
-    """Round trips that an agent can estimate, in seconds; each pair once, the lesser name first."""
+    """An agent's round-trip time estimates in seconds, keyed by sorted pairs of node names."""
 
     trips: Mapping[tuple[str, str], float]
     regions: Mapping[str, str]
-    """Node to its region, if it tells."""
+    """The region of each node that advertises one."""
 
 
 class CoordinateSource(Protocol):
-    """An agent that knows coordinates."""
+    """An agent that provides network coordinates."""
 
     address: str
 
     async def estimate(self) -> Estimates:
-        """Ask it.
+        """Query the agent for its round-trip time estimates.
 
         Raises:
-            NotThere: If it does not answer, or keeps no coordinates.
+            NotThere: If the agent does not respond or has coordinates disabled.
         """
         ...
 
 
 class AgentEstimates(AgentSource):
-    """An agent of ours."""
+    """A swimnomad agent as a source of coordinates."""
 
     async def estimate(self) -> Estimates:
-        """One question for each node."""
+        """Fetch the estimates, with one request per node."""
         first = await self._get("/v1/swimnomad/rtt", RoundTrips)
         names = _some([first.node, *first.rtt_ms])
         trips: dict[tuple[str, str], float] = {}
@@ -75,10 +75,10 @@ class AgentEstimates(AgentSource):
 
 
 class SerfEstimates(SerfSource):
-    """A real Serf agent."""
+    """A Serf agent as a source of coordinates."""
 
     async def estimate(self) -> Estimates:
-        """One question for each living member."""
+        """Fetch the coordinates, with one request per live member."""
         async with self._connected() as connection:
             listed = await connection.ask("members")
             try:
@@ -92,7 +92,7 @@ class SerfEstimates(SerfSource):
                     for name in _some(list(regions))
                 }
             except (TypeError, KeyError, AttributeError, ValueError):
-                raise NotThere("it answers what no Serf agent does") from None
+                raise NotThere("the response is not valid Serf RPC") from None
         known = {name: place for name, place in found.items() if place is not None}
         trips = {
             (one, other): distance(known[one], known[other])
@@ -102,13 +102,13 @@ class SerfEstimates(SerfSource):
 
 
 def _some(names: Sequence[str]) -> list[str]:
-    """These names, or as many of them as are asked about, spread over all."""
+    """Return an evenly spaced sample of at most `NODES_MAX` names."""
     step = max(len(names) / NODES_MAX, 1.0)
     return [names[int(place * step)] for place in range(min(len(names), NODES_MAX))]
 
 
 def _read_coordinate(answer: Any) -> Coordinate | None:  # noqa: ANN401 - whatever the agent says
-    """None if there is none, or it was never moved by a measurement."""
+    """Decode a coordinate; return None if it is missing or was never updated."""
     if not answer[b"Ok"]:
         return None
     place = answer[b"Coord"]
@@ -121,13 +121,13 @@ def _read_coordinate(answer: Any) -> Coordinate | None:  # noqa: ANN401 - whatev
 
 
 def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Finding:
-    """What the estimates of agents say of a network.
+    """Derive a network description from the agents' round-trip time estimates.
 
     Args:
-        found: Address of each agent and its estimates; of a pair that several know, the first.
+        found: Each agent's address and estimates. The first estimate for a pair of nodes wins.
 
     Raises:
-        UsageError: If there are no two nodes whose distance is known.
+        UsageError: If there is no estimate for any pair of nodes.
     """
     trips: dict[tuple[str, str], float] = {}
     regions: dict[str, str] = {}
@@ -137,7 +137,7 @@ def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Finding:
     names = list(dict.fromkeys(name for pair in trips for name in pair))
     agents = ", ".join(address for address, _ in found)
     if not names:
-        text = "knows no two nodes with coordinates; those of new nodes come with the first probes"
+        text = "fewer than two nodes have coordinates; new nodes get them after their first probes"
         raise UsageError(f"{agents}: {text}")
     groups = group_nodes(names, trips)
     sites = dict(zip(_site_names(groups, regions), groups, strict=True))
@@ -154,8 +154,8 @@ def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Finding:
         sites={name: len(group) for name, group in sites.items()} if len(groups) > 1 else {},
     )
     notes = [
-        f"Coordinates of {len(names)} nodes, from {agents}. Latency is half of the round trips.",
-        "They tell the usual delay between two nodes, not how it varies, no losses and no stalls.",
+        f"Coordinates of {len(names)} nodes, from {agents}. Latency is half the round-trip time.",
+        "Coordinates give the typical delay between nodes, but not jitter, loss or stalls.",
     ]
     if len(groups) > 1:
         notes += [
@@ -171,7 +171,7 @@ def _trips(trips: Mapping[tuple[str, str], float], pairs: Iterable[tuple[str, st
 
 
 def _site_names(groups: Sequence[Sequence[str]], regions: Mapping[str, str]) -> list[str]:
-    """The region of a group if all of it, and nobody else, is in that one; else `site-1`."""
+    """Name each group after its region if the two match exactly, otherwise `site-N`."""
     named: list[str] = []
     for number, group in enumerate(groups, 1):
         region, *others = {regions.get(name, "") for name in group}

@@ -1,7 +1,7 @@
-"""Reads what `tshark` tells of the TCP segments in a packet capture.
+"""Derive a network description from `tshark` output for the TCP segments in a capture.
 
-A handshake takes one full round trip, wherever the packets were captured. Segments that were sent
-again tell of losses.
+A handshake takes one full round trip regardless of the capture point, which gives the latency.
+Retransmissions give the loss rate.
 """
 
 from __future__ import annotations
@@ -21,16 +21,16 @@ _SEPARATOR = re.compile(r"[\t,;]")
 
 
 def study_capture(text: str, source: object) -> Finding:
-    """What the segments of a capture say of a network.
+    """Estimate latency and packet loss from a capture.
 
     Raises:
-        UsageError: If it is no such text, or holds no handshake; names `source`.
+        UsageError: If the text is malformed or contains no handshake. The message names `source`.
     """
     head, *lines = text.strip("\n").split("\n")
     names = [name.strip().strip('"') for name in _SEPARATOR.split(head)]
     if missing := [field for field in FIELDS if field not in names]:
-        found = f"found no column {missing[0]}"
-        raise UsageError(f"{source}: {found}; allowed is what `{COMMAND}` prints")
+        found = f"missing column {missing[0]}"
+        raise UsageError(f"{source}: {found}; expected the output of `{COMMAND}`")
     places = [names.index(field) for field in FIELDS]
     trips: dict[str, float] = {}
     segments = again = 0
@@ -46,10 +46,10 @@ def study_capture(text: str, source: object) -> Finding:
                 segments += 1
                 again += repeated not in ("", "0", "False")
         except (ValueError, IndexError):
-            text = f"found {line[:80]!r}; allowed are {len(names)} columns as the first line has"
+            text = f"expected {len(names)} columns matching the header, got {line[:80]!r}"
             raise UsageError(f"{source}:{number}: {text}") from None
     if not trips:
-        text = "found no TCP connection that began in it; capture for longer"
+        text = "no TCP handshake found; capture for longer"
         raise UsageError(f"{source}: {text}")
     share = again / segments if segments else 0.0
     network = NetworkSpec(
@@ -58,8 +58,8 @@ def study_capture(text: str, source: object) -> Finding:
     return Finding(
         network,
         (
-            f"Handshakes of {len(trips)} TCP connections. Latency is half of their round trips.",
-            f"Loss: {write_share(rounded(share))} of {segments} segments were sent again.",
-            "A capture of TCP does not tell of stalls.",
+            f"Handshakes of {len(trips)} TCP connections. Latency is half the round-trip time.",
+            f"Loss: {write_share(rounded(share))} of {segments} segments were retransmitted.",
+            "Stalls cannot be measured from a TCP capture.",
         ),
     )

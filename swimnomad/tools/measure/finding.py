@@ -1,4 +1,4 @@
-"""What sources say of a network, and the description made of it."""
+"""Partial network descriptions from individual sources, and how to merge them."""
 
 from __future__ import annotations
 
@@ -11,21 +11,21 @@ from swimnomad.base.names import Value
 from swimnomad.scenario.spec.cluster import NetworkSpec
 
 SHARES = ((0.0, 1), (0.5, 1), (0.9, 10), (0.99, 100), (99.9 / 100, 1000), (1.0, 1))
-"""Shares of a measured distribution, and how many samples it takes to know each. Each is the number
-that a file's `99.9%` reads as."""
+"""The quantiles to report, each with the minimum number of samples it needs. The values are
+exactly those that percentages such as `99.9%` parse to."""
 DIGITS = 3
-"""Significant digits of what is written."""
+"""Number of significant digits in the output."""
 
 
 class Finding(Value, frozen=True):
-    """What one source says: parts of a description, and where they come from, a line each."""
+    """A partial network description from one source, with notes on how it was measured."""
 
     network: NetworkSpec
     notes: tuple[str, ...]
 
 
 def combine(findings: Sequence[Finding]) -> Finding:
-    """One description of several: each of its keys as the first source has it that knows it."""
+    """Merge findings, taking each key from the first source that provides it."""
     network = NetworkSpec()
     for field in ("latency", "loss", "links", "sites", "stalls"):
         for finding in findings:
@@ -38,7 +38,7 @@ def combine(findings: Sequence[Finding]) -> Finding:
 
 
 def distribution(samples: Sequence[float]) -> Latency:
-    """The distribution of some samples in seconds, at least one: what is worth writing down."""
+    """Summarize one or more samples, in seconds, as a latency distribution."""
     ordered = sorted(samples)
     last = len(ordered) - 1
     known = [share for share, least in SHARES if len(ordered) >= least]
@@ -49,10 +49,10 @@ def distribution(samples: Sequence[float]) -> Latency:
 
 
 def rounded(number: float) -> float:
-    """A number with as many digits as are worth writing down."""
+    """Round a number to `DIGITS` significant digits."""
     return float(f"{number:.{DIGITS}g}")
 
 
 def one_way(loss: float) -> float:
-    """The loss of each way if so many round trips fail, and both ways are alike."""
+    """Convert a round-trip loss rate to a one-way rate, assuming a symmetric path."""
     return rounded(1 - (1 - loss) ** 0.5)

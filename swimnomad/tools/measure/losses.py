@@ -1,7 +1,7 @@
-"""From pings that were answered, late or not at all to delays, losses and stalls.
+"""Estimate latency, packet loss and stalls from ping replies.
 
-A few lost in a row are a burst of losses. If the gap is long, or answers come seconds late and then
-all at once, nothing got through for that time: a stall.
+A few consecutive losses are a burst. A long gap, or replies that arrive seconds late and all at
+once, indicate a stall: a period in which no packets got through.
 """
 
 from __future__ import annotations
@@ -17,39 +17,39 @@ from swimnomad.tools.measure.finding import Finding, distribution, one_way, roun
 from swimnomad.tools.measure.ping import PingRun
 
 STALL_MIN = 1.0
-"""Seconds without an answer that make a stall."""
+"""Minimum duration of a stall, in seconds."""
 STALL_PINGS_MIN = 3
-"""Pings lost in a row that make one: fewer may be chance."""
+"""Minimum number of consecutive lost pings in a stall; fewer may be random loss."""
 LATE_FACTOR = 10
-"""An answer that takes so many times as long as usual was held back."""
+"""A reply slower than this multiple of the typical round-trip time was delayed by a stall."""
 BURST_MIN = 1.5
-"""Mean number of pings lost in a row from which on they are lost in bursts."""
+"""Loss is considered bursty if the mean number of consecutive losses is at least this."""
 BURSTS_MIN = 5
-"""Losses it takes to tell how long they are."""
+"""Minimum number of loss events needed to estimate the burst length."""
 LENGTHS_MIN = 3
-"""Stalls it takes to tell how their lengths vary."""
+"""Minimum number of stalls needed to estimate the distribution of their durations."""
 MISSED_MAX = 3.0
-"""What did not happen in a time happens at most so often in it, with a confidence of 95 %."""
+"""The 95% upper bound on the expected count of an event never observed (the rule of three)."""
 
 
 @dataclass
 class _Record:
-    """What became of pings."""
+    """Round-trip times, losses and stalls accumulated from ping runs."""
 
     trips: list[float] = field(default_factory=list)
-    """Round trips in seconds, those in stalls left out."""
+    """Round-trip times in seconds, excluding stalls."""
     gaps: list[int] = field(default_factory=list)
-    """Pings lost in a row, each time."""
+    """The length of each sequence of consecutive lost pings."""
     stalls: dict[Stalled, list[float]] = field(default_factory=lambda: {"lost": [], "late": []})
-    """Length of each in seconds."""
+    """Stall durations in seconds, by kind of stall."""
 
 
 def study_pings(runs: Sequence[PingRun], interval: float | None = None) -> Finding:
-    """What pings say of a network.
+    """Derive a network description from ping runs.
 
     Args:
-        runs: At least one, each with an answer.
-        interval: Seconds between pings, for runs that do not tell; None: one second, as usual.
+        runs: One or more runs, each with at least one reply.
+        interval: Seconds between pings, for runs that do not state it. Defaults to one second.
     """
     record = _Record()
     usual = median(trip for run in runs for _, trip in run.answers)
@@ -71,20 +71,20 @@ def study_pings(runs: Sequence[PingRun], interval: float | None = None) -> Findi
 
 
 def _follow(run: PingRun, pause: float, late: float, record: _Record) -> None:
-    """Note what became of the pings of one run."""
+    """Add the round-trip times, losses and stalls of one run to the record."""
     expected, held_until = 1, 0.0
     for number, trip in run.answers:
         _note_gap(number - expected, pause, record)
         expected = number + 1
         sent = number * pause
         if sent < held_until:
-            continue  # it waited with the one before it
+            continue  # delayed by the same stall as the previous ping
         if trip >= late:
             held_until = sent + trip
-            record.stalls["late"].append(trip + pause / 2)  # it began since the last ping
+            record.stalls["late"].append(trip + pause / 2)  # the stall started between pings
         else:
             record.trips.append(trip)
-    if (missing := run.sent - expected + 1) > 1:  # one may have been on its way at the end
+    if (missing := run.sent - expected + 1) > 1:  # the last ping may still have been in flight
         _note_gap(missing, pause, record)
 
 
@@ -107,21 +107,21 @@ def _stalls(record: _Record, seconds: float) -> Iterable[StallSpec]:
 def _notes(runs: Sequence[PingRun], record: _Record, share: float, seconds: float) -> Iterable[str]:
     sent, targets = sum(run.sent for run in runs), dict.fromkeys(run.target for run in runs)
     answers = sum(len(run.answers) for run in runs)
-    yield f"{sent} pings of {', '.join(targets)} in {show_time(seconds)}, {answers} answers."
+    yield f"{sent} pings to {', '.join(targets)} in {show_time(seconds)}, {answers} replies."
     if any(run.interval is None for run in runs):
-        yield "The output does not tell how often pings were sent; times of stalls depend on it."
-    yield "Latency is half of the round trips."
+        yield "The output does not state the ping interval, which affects the stall durations."
+    yield "Latency is half the round-trip time."
     each = write_share(one_way(share))
-    yield f"Loss: {write_share(rounded(share))} of round trips, so {each} on each way."
+    yield f"Loss: {write_share(rounded(share))} of round trips, or {each} in each direction."
     count = sum(map(len, record.stalls.values()))
     if count:
-        yield f"Stalls: {count}. That they hit all nodes is assumed: one path does not tell."
+        yield f"Stalls: {count}. Assumed to affect all nodes; a single path cannot confirm this."
     else:
-        yield f"No stalls: they are rarer than one in {show_time(seconds / MISSED_MAX)} (95 %)."
+        yield f"No stalls seen: fewer than one per {show_time(seconds / MISSED_MAX)} (95% confidence)."
 
 
 def show_time(seconds: float) -> str:
-    """A length of time for people, in the largest unit that it fills."""
+    """Format a duration in the largest unit that fits."""
     for unit, name in ((86_400.0, "days"), (3600.0, "h"), (60.0, "min")):
         if seconds >= 2 * unit:
             return f"{seconds / unit:.3g} {name}"

@@ -1,8 +1,8 @@
-"""Reads what `ping` prints: of iputils and busybox on Linux, and of macOS.
+"""Parse the output of `ping` from iputils, BusyBox and macOS.
 
     64 bytes from 10.0.0.2: icmp_seq=1 ttl=64 time=0.045 ms
 
-Lost pings leave gaps between the numbers. One file may hold several runs, also side by side.
+Lost pings appear as gaps in the sequence numbers. A file may contain several runs, even interleaved.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 
 SEQUENCES = 65_536
-"""After so many pings their numbers begin again."""
+"""Sequence numbers wrap around at this value."""
 _REPLY = re.compile(
     r"(?:\[(?P<stamp>\d+\.\d+)\] )?(?P<whence>.*?)[:,]? (?:icmp_)?seq=(?P<number>\d{1,5})\b"
     r".*?[=<](?P<trip>\d+(?:[.,]\d+)?) ?ms"
@@ -28,19 +28,19 @@ class PingRun(Value, frozen=True):
 
     target: str
     answers: tuple[tuple[int, float], ...]
-    """Number of each ping that was answered, from 1 and in order, and its round trip in seconds."""
+    """The sequence number (from 1, ascending) and round-trip time in seconds of each reply."""
     sent: int
     interval: float | None
-    """Seconds between pings; None if the output does not tell."""
+    """Seconds between pings, or None if the output does not show it."""
 
 
 class _Reader:
-    """One run, as far as its lines were read."""
+    """The parser state for one run of `ping`."""
 
     def __init__(self, target: str, *, is_whole: bool) -> None:
         self.target = target
         self.is_whole = is_whole
-        """Whether its first line is there: then pings before the first answer were lost."""
+        """Whether the header line was seen, in which case pings before the first reply were lost."""
         self.trips: dict[int, float] = {}
         self.sent = 0
         self.seconds = 0.0
@@ -48,11 +48,11 @@ class _Reader:
         self._last = 0
 
     def reply(self, number: int, trip: float, stamp: str | None) -> None:
-        # Of all that the number may stand for, the nearest to the one before.
+        # Undo wraparound by choosing the value closest to the previous sequence number.
         if self.trips:
             number += round((self._last - number) / SEQUENCES) * SEQUENCES
         self._last = number
-        self.trips.setdefault(number, trip)  # later ones are duplicates
+        self.trips.setdefault(number, trip)  # ignore duplicate replies
         if stamp:
             self.stamps[number] = float(stamp) - trip
 
@@ -73,10 +73,10 @@ class _Reader:
 
 
 def read_pings(text: str, source: object) -> list[PingRun]:
-    """The runs in an output of `ping`.
+    """Parse the output of `ping` into runs.
 
     Raises:
-        UsageError: If it is none, or nobody answered; names `source`.
+        UsageError: If the text is not ping output or has no replies. The message names `source`.
     """
     done: list[_Reader] = []
     running: dict[str, _Reader] = {}
@@ -101,20 +101,20 @@ def read_pings(text: str, source: object) -> list[PingRun]:
             running[summarized].sent = int(found["sent"])
             running[summarized].seconds = float(found["time"] or 0) / 1000
     if not done:
-        allowed = "`64 bytes from 10.0.0.2: icmp_seq=1 ttl=64 time=0.045 ms`"
-        raise UsageError(f"{source}: found no output of ping; allowed are lines such as {allowed}")
+        example = "`64 bytes from 10.0.0.2: icmp_seq=1 ttl=64 time=0.045 ms`"
+        raise UsageError(f"{source}: no ping output found; expected lines such as {example}")
     runs = [one.run() for one in done if one.trips]
     if not runs:
         sent = sum(one.sent for one in done)
         if any(one.seconds or one.sent for one in done) and _has_answers(text):
-            text = "found only the summary of ping; run it without -q and -f"
+            text = "only the ping summary was found; run ping without -q and -f"
             raise UsageError(f"{source}: {text}")
         hosts = ", ".join(dict.fromkeys(one.target for one in done))
-        raise UsageError(f"{source}: found no answer to {sent} pings of {hosts}; allowed are some")
+        raise UsageError(f"{source}: no ping replies found ({sent} sent to {hosts})")
     return runs
 
 
 def _has_answers(text: str) -> bool:
-    """Whether a summary says that some came back."""
+    """Return whether a ping summary reports at least one reply."""
     found = (_SUMMARY.match(line) for line in text.split("\n"))
     return any(one is not None and int(one["back"]) > 0 for one in found)

@@ -1,4 +1,4 @@
-"""Finds groups of nodes that are near each other, from the round trips between all of them."""
+"""Cluster nodes into sites by their pairwise round-trip times."""
 
 from __future__ import annotations
 
@@ -6,27 +6,27 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 
 FAR_MIN = 0.002
-"""Seconds of a round trip from which on two groups may be apart."""
+"""Minimum round-trip time between separate sites, in seconds."""
 FAR_FACTOR = 3.0
-"""A step between groups is at least so many times as long as the longest one within them."""
+"""Minimum ratio of an edge between sites to the longest edge within a site."""
 NEAR = 0.0001
-"""Shorter round trips count as this long: below it, estimates are noise."""
+"""Floor for round-trip times in seconds; smaller estimates are noise."""
 SITES_MAX = 20
 
 RoundTripTable = Mapping[tuple[str, str], float]
-"""Seconds between two nodes; each pair once, the lesser name first."""
+"""Round-trip times in seconds, keyed by sorted pairs of node names."""
 
 
 def trip_between(trips: RoundTripTable, one: str, other: str) -> float | None:
-    """Seconds between two nodes; None if nobody knows."""
+    """Return the round-trip time between two nodes in seconds, or None if it is unknown."""
     return trips.get((min(one, other), max(one, other)))
 
 
 def group_nodes(names: Sequence[str], trips: RoundTripTable) -> list[list[str]]:
-    """The sites that nodes clearly form, the largest first; one if they form none.
+    """Group nodes into sites, largest first; return a single group if there is no clear split.
 
-    The shortest steps that connect all nodes are short within sites and long between them. Where
-    their lengths jump most, there is the border.
+    Edges of the minimum spanning tree are short within sites and long between them, so the tree is
+    cut at the largest jump in edge length.
     """
     steps = _spanning_steps(names, trips)
     lengths = sorted(length for length, _, _ in steps)
@@ -48,7 +48,7 @@ def group_nodes(names: Sequence[str], trips: RoundTripTable) -> list[list[str]]:
 
 
 def _spanning_steps(names: Sequence[str], trips: RoundTripTable) -> list[tuple[float, str, str]]:
-    """The minimum spanning tree (Prim)."""
+    """Return the edges of the minimum spanning tree, using Prim's algorithm."""
     nearest = {name: (float("inf"), name) for name in names[1:]}
     steps = []
     latest = names[0]

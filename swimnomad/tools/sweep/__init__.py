@@ -1,1 +1,5 @@
-"""Many simulated runs over a grid of settings, and what they say side by side."""
+"""`swimnomad sweep`: simulate a scenario over a grid of settings and compare the results.
+
+Start with `sweep.py`. `grid.py` builds the combinations, `measures.py` defines the statistics,
+`store.py` caches results, and `page.py` renders the report.
+"""

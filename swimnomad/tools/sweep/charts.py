@@ -1,4 +1,4 @@
-"""Pictures of a sweep: a curve for one setting, a heat map for two, several maps for more."""
+"""Charts for a sweep: a line chart for one setting, and heat maps for two or more."""
 
 from __future__ import annotations
 
@@ -22,29 +22,29 @@ from swimnomad.tools.sweep.measures import (
 from swimnomad.tools.sweep.outcomes import Combination
 
 MAPS_MAX = 12
-"""Heat maps of one measure: more would be a wall of colour. The table has all."""
+"""Maximum number of heat maps per measure. The table still lists every combination."""
 CURVES_MAX = 6
-"""Curves in one picture: so many colours can be told apart."""
+"""Maximum number of lines per chart, limited by the number of distinguishable colours."""
 HEAT_MAX = 62
-"""Per cent of colour in the highest cell: text stays readable on it."""
+"""Colour intensity of the highest cell in percent, low enough to keep its text readable."""
 WIDTH, HEIGHT = 460, 250
 LEFT, RIGHT, TOP, BOTTOM = 62, 14, 12, 46
 FLOOR = HEIGHT - BOTTOM
 TICKS_MAX = 5
 LETTER = 6.5
-"""Width of a letter below the axis."""
+"""Approximate width of one character in an axis label."""
 
 
 @dataclass(frozen=True)
 class Picture:
-    """One measure of all combinations.
+    """The chart data for one measure across all combinations.
 
     Attributes:
-        name: Of the measure.
-        settings: Those with more than one value, the one with most values first.
-        headings: Key of each setting to what it is called on the page.
-        combinations: What there is, by the values of `settings`.
-        pages: Values of a combination to the address of its slowest run.
+        name: Name of the measure.
+        settings: The settings that vary, the one with the most values first.
+        headings: Display name of each setting, by key.
+        combinations: The results, keyed by the values of `settings`.
+        pages: URL of each combination's slowest run, keyed by its values.
     """
 
     name: str
@@ -55,18 +55,18 @@ class Picture:
 
     @cached_property
     def span(self) -> tuple[float, float]:
-        """The lowest and the highest value."""
+        """The minimum and maximum value."""
         values = [one.measures[self.name].value for one in self.combinations.values()]
         known = [value for value in values if math.isfinite(value)] or [0.0]
         return min(known), max(known)
 
     def found(self, values: tuple[str, ...]) -> Estimate | None:
-        """What some combination says; None if it has not run."""
+        """Return the estimate for a combination, or None if it has not run."""
         one = self.combinations.get(values)
         return None if one is None else one.measures[self.name]
 
     def text(self, values: tuple[str, ...]) -> str:
-        """What can be read when somebody points at a combination."""
+        """Return the tooltip for a combination."""
         one, quantity = self.combinations[values], MEASURES[self.name].quantity
         found = one.measures[self.name]
         pairs = ", ".join(f"{self.headings[key]} {value}" for key, value in one.settings.items())
@@ -75,7 +75,7 @@ class Picture:
 
 
 def draw(picture: Picture) -> list[Element]:
-    """Everything that shows one measure; at least one setting has several values."""
+    """Return the charts for one measure. At least one setting must vary."""
     if len(picture.settings) == 1:
         return [curves(picture)]
     rows, columns, *others = picture.settings
@@ -90,13 +90,13 @@ def draw(picture: Picture) -> list[Element]:
 def heat_map(
     picture: Picture, rows: Setting, columns: Setting, others: Mapping[str, str]
 ) -> Element:
-    """A table of two settings whose cells are the darker the more they say.
+    """Return a heat map of two settings, in which higher values are darker.
 
     Args:
-        picture: The measure.
-        rows: Its values go down.
-        columns: Its values go across.
-        others: What the other settings are in all cells.
+        picture: The chart data.
+        rows: The setting on the vertical axis.
+        columns: The setting on the horizontal axis.
+        others: Fixed values of the remaining settings.
     """
     across, down = (picture.headings[one.key] for one in (columns, rows))
     head = [
@@ -139,9 +139,9 @@ def _heat_cell(picture: Picture, values: tuple[str, ...]) -> Element:
 
 
 def curves(picture: Picture) -> Element:
-    """The measure over the first setting, one curve for each value of the second, if there is one.
+    """Plot the measure against the first setting, with one line per value of the second.
 
-    Values stand at equal distances: they need not be numbers. Bars are the 95 % intervals.
+    Values are evenly spaced because they need not be numeric. Bars show 95% confidence intervals.
     """
     along, *others = picture.settings
     series = others[0].values if others else ("",)
@@ -197,7 +197,7 @@ def _curve(
 
 
 def _top(picture: Picture) -> float:
-    """The highest value that is drawn; intervals of rare events may reach far beyond it."""
+    """Return the upper limit of the y-axis; intervals for rare events may extend far past it."""
     _, highest = picture.span
     found = [one.measures[picture.name] for one in picture.combinations.values()]
     ends = [end for one in found for end in (one.value, one.high or 0.0)]
@@ -215,14 +215,14 @@ def _levels(picture: Picture, step: float, ceiling: float) -> Iterator[Element]:
 
 
 def _names(values: Sequence[str], room: float) -> Iterator[Element]:
-    """The values below the axis; where they are too long for their room, only some."""
+    """Yield the x-axis labels, skipping some if they would overlap."""
     every = math.ceil((max(map(len, values)) + 1) * LETTER / room)
     for place in range(0, len(values), every):
         yield tag("text", values[place], class_="tick", x=LEFT + room * (place + 0.5), y=FLOOR + 17)
 
 
 def _key(picture: Picture, setting: Setting) -> Element:
-    """Which colour is which value."""
+    """Return the legend of a line chart."""
     parts: list[Element | str] = [f"{picture.headings[setting.key]}: "]
     for number, value in enumerate(setting.values):
         parts += [tag("i", class_=f"series-{number}"), tag("span", value)]

@@ -1,7 +1,7 @@
-"""The combinations of settings that a sweep runs: one scenario file with other values in it.
+"""The grid of a sweep: one scenario file with every combination of overridden values.
 
-Values are put into the file's YAML, which is then read as usual. So they are written as in the
-file, and all checks hold for them.
+Values are substituted into the file's YAML tree before it is loaded, so they have the same syntax
+and validation as values in the file.
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ _KEY = re.compile(r"[^\s.\[\]]+(\[\d{1,6}\])*(\.[^\s.\[\]]+(\[\d{1,6}\])*)*")
 _PART = re.compile(r"\[(\d+)\]|([^.\[\]]+)")
 _OPENING, _CLOSING = "[{", "]}"
 _MARK = yaml.Mark("", 0, -1, 0, None, 0)
-"""Where values of settings stand: line 0, which no file has."""
+"""Source position of substituted values: line 0, which cannot occur in a file."""
 
 
 class Setting(Value, frozen=True):
@@ -46,15 +46,15 @@ class Setting(Value, frozen=True):
 
 
 class Grid:
-    """Every combination of some settings in a scenario file, in order; the last changes fastest.
+    """All combinations of settings for a scenario file. The last setting varies fastest.
 
     Args:
         path: The scenario file.
-        settings: One at least.
-        on: The simulator that combinations are checked for; None: they are only read.
+        settings: The settings to vary; at least one.
+        on: The simulator to validate combinations for, or None to only parse them.
 
     Raises:
-        UsageError: If a setting stands twice or there are too many combinations.
+        UsageError: If a setting is repeated or there are too many combinations.
         ConfigError: If the file cannot be read.
     """
 
@@ -66,30 +66,29 @@ class Grid:
         keys = [setting.key for setting in settings]
         for key in keys:
             if keys.count(key) > 1:
-                raise UsageError(f"--set {key}: found twice; give all its values in one")
+                raise UsageError(f"--set {key}: given twice; list all its values in one --set")
             _check_top(key)
         if len(self) > COMBINATIONS_MAX:
             raise UsageError(
-                f"--set: found {len(self):,} combinations; allowed are {COMBINATIONS_MAX:,}"
+                f"--set: expected at most {COMBINATIONS_MAX:,} combinations, got {len(self):,}"
             )
         self._root = read_tree(path)
-        # What is wrong with the file is not the settings' fault. But settings may replace what the
-        # model does not know.
+        # Load the plain file first, so that its errors are not blamed on the settings. The settings
+        # may, however, replace values that the model does not support.
         load_tree(self._root, path, on if on == "sim" else None)
 
     def __len__(self) -> int:
-        """How many combinations there are."""
         return prod(len(setting.values) for setting in self.settings)
 
     def __iter__(self) -> Iterator[tuple[str, ...]]:
-        """The values of each combination, in the order of the settings."""
+        """Iterate over the combinations, each a tuple of values in the order of the settings."""
         return product(*(setting.values for setting in self.settings))
 
     def scenario(self, values: Sequence[str]) -> Scenario:
-        """The scenario with one combination of values.
+        """Return the scenario for one combination of values.
 
         Raises:
-            UsageError: If the values, or their combination, are refused; says why.
+            UsageError: If a value or the combination is invalid.
         """
         root: yaml.Node = self._root
         for setting, value in zip(self.settings, values, strict=True):
@@ -109,13 +108,13 @@ class Grid:
             raise UsageError(f"with {self.describe(values)}: {first}") from None
 
     def describe(self, values: Sequence[str]) -> str:
-        """A combination as people may type it."""
+        """Format a combination in command-line syntax."""
         pairs = zip(self.settings, values, strict=True)
         return ", ".join(f"{setting.key}={value}" for setting, value in pairs)
 
     @property
     def headings(self) -> tuple[str, ...]:
-        """The keys, each as short as it can be without being that of another."""
+        """The shortest unambiguous form of each key."""
         keys = [setting.key for setting in self.settings]
         shortest = [key.rpartition(".")[2] for key in keys]
         return tuple(
@@ -125,7 +124,7 @@ class Grid:
 
 
 def _check_top(key: str) -> None:
-    """Refuse a key that no file can begin with; for `probe_interval` alone, say where it stands."""
+    """Reject an unknown top-level key, suggesting the full path of a nested one."""
     top = str(_parts(key)[0])
     if top in TOP_KEYS:
         return
@@ -134,14 +133,14 @@ def _check_top(key: str) -> None:
     below |= {name: f"cluster.{name}" for name in fields_of(ScenarioCluster)}
     if top in below:
         raise UsageError(f"--set {key}: unknown key; did you mean {below[top]!r}?")
-    raise UsageError(f"--set {key}: unknown key; allowed are {choices(top, TOP_KEYS)}")
+    raise UsageError(f"--set {key}: unknown key; expected one of {choices(top, TOP_KEYS)}")
 
 
 def parse_setting(text: str) -> Setting:
-    """Read `KEY=VALUE,VALUE,…`; commas in brackets or quotes separate nothing.
+    """Parse `KEY=VALUE,VALUE,…`, ignoring commas inside brackets or quotes.
 
     Raises:
-        UsageError: Naming what was found and what is allowed.
+        UsageError: If the text is malformed.
     """
     key, equals, rest = text.partition("=")
     key = key.strip()
@@ -154,9 +153,9 @@ def parse_setting(text: str) -> Setting:
     _check_decimal_comma(key, parts)
     values = [value.strip() for value in parts]
     if not all(values):
-        raise UsageError(f"{key}: found an empty value in {rest[:80]!r}")
+        raise UsageError(f"{key}: empty value in {rest[:80]!r}")
     if again := next((value for value in values if values.count(value) > 1), None):
-        raise UsageError(f"{key}: found {again[:80]!r} twice")
+        raise UsageError(f"{key}: duplicate value {again[:80]!r}")
     return Setting(key, tuple(values))
 
 
@@ -179,7 +178,7 @@ def _check_decimal_comma(key: str, values: Sequence[str]) -> None:
 
 
 def _split(key: str, text: str) -> Iterator[str]:
-    """The parts between the commas that stand outside of brackets and quotes."""
+    """Split `text` at commas that are outside brackets and quotes."""
     depth, quote, start = 0, "", 0
     for place, letter in enumerate(text):
         if quote:
@@ -194,7 +193,7 @@ def _split(key: str, text: str) -> Iterator[str]:
             yield text[start:place]
             start = place + 1
     if depth or quote:
-        raise UsageError(f"{key}: a bracket or quote is not closed in {text[:80]!r}")
+        raise UsageError(f"{key}: unclosed bracket or quote in {text[:80]!r}")
     yield text[start:]
 
 
@@ -203,7 +202,7 @@ def _parts(key: str) -> list[str | int]:
 
 
 def _value_node(key: str, text: str) -> yaml.Node:
-    """The value as YAML; what has neither brackets nor quotes is text, whatever it begins with."""
+    """Parse a value as YAML if it has brackets or quotes, and as a plain scalar otherwise."""
     if text[0] not in "\"'" + _OPENING:
         return yaml.ScalarNode("tag:yaml.org,2002:str", text, _MARK, _MARK)
     try:
@@ -211,11 +210,11 @@ def _value_node(key: str, text: str) -> yaml.Node:
     except ConfigError as error:
         raise UsageError(f"--set {error}") from None
     _mark(node)
-    return node  # type: ignore[no-any-return]  # types-PyYAML does not know a mapping's values
+    return node  # type: ignore[no-any-return]  # types-PyYAML leaves mapping values untyped
 
 
 def _mark(node: yaml.Node, folder: Path = Path()) -> None:
-    """Say that a value and all in it stand in no file; traces are looked for in a folder."""
+    """Mark a node tree as substituted, and set the directory in which to find trace files."""
     node.start_mark = _MARK
     if isinstance(node, yaml.MappingNode):
         for name, value in node.value:
@@ -231,13 +230,13 @@ def _mark(node: yaml.Node, folder: Path = Path()) -> None:
 def _replaced(
     node: yaml.Node | None, parts: Sequence[str | int], value: yaml.Node, at: str
 ) -> yaml.Node:
-    """A copy of a node with another value at a place below it; the node itself stays as it is.
+    """Return a copy of a YAML node with one nested value replaced.
 
     Args:
-        node: None if the file has nothing there.
-        parts: The way down to the value.
-        value: What shall stand there.
-        at: The dotted name of the node.
+        node: The original node, or None if the file omits it.
+        parts: Path from the node to the value.
+        value: The replacement.
+        at: Dotted name of the node, for error messages.
     """
     if not parts:
         return value
@@ -245,7 +244,9 @@ def _replaced(
     if isinstance(part, int):
         items = _items(node)
         if part >= len(items):
-            raise UsageError(f"--set {at}[{part}]: the file has {len(items)} there, from 0 on")
+            raise UsageError(
+                f"--set {at}[{part}]: index out of range for a list of length {len(items)}"
+            )
         items[part] = _replaced(items[part], rest, value, f"{at}[{part}]")
         return yaml.SequenceNode("tag:yaml.org,2002:seq", items, _mark_of(node), None)
     below = f"{at}.{part}" if at else part
@@ -265,7 +266,7 @@ def _standard(key: str) -> str:
 
 
 def _with_network(root: yaml.Node, folder: Path) -> yaml.Node:
-    """The same scenario with the network in it, if it only names a description."""
+    """Inline the network description if the scenario refers to one by name."""
     for name, named in _pairs(root, "network", ""):
         is_network = isinstance(name, yaml.ScalarNode) and name.value == "network"
         if is_network and isinstance(named, yaml.ScalarNode) and not is_empty(named):
@@ -276,14 +277,14 @@ def _with_network(root: yaml.Node, folder: Path) -> yaml.Node:
 
 
 def _items(node: yaml.Node | None) -> list[yaml.Node]:
-    """The elements of a list; one may stand without its brackets."""
+    """Return the items of a list node, treating any other node as a single item."""
     if isinstance(node, yaml.SequenceNode):
         return list(node.value)
     return [] if node is None or is_empty(node) else [node]
 
 
 def _pairs(node: yaml.Node | None, part: str, at: str) -> list[tuple[yaml.Node, yaml.Node]]:
-    """The keys and values at a node; short forms are spelt out."""
+    """Return the key-value pairs of a node, expanding shorthand forms."""
     if isinstance(node, yaml.MappingNode):
         return list(node.value)
     if node is None or is_empty(node):
@@ -293,7 +294,9 @@ def _pairs(node: yaml.Node | None, part: str, at: str) -> list[tuple[yaml.Node, 
     word = at.rpartition(".")[2]
     kind = STEPS.get(word) or CHECKS.get(word)
     if kind is None or not kind.SHORT:
-        raise UsageError(f"--set {at}.{part}: the file has {show(node)} at {at}; set that instead")
+        raise UsageError(
+            f"--set {at}.{part}: {at} is {show(node)}, not a mapping; set {at} instead"
+        )
     return [(_key_node(kind.SHORT), node)]
 
 

@@ -1,19 +1,18 @@
-"""What a sweep measures of each run, and what many runs of one combination say together.
+"""The measures that a sweep takes from each run, and their statistics across runs.
 
-Each run gives one number of each kind, since what happens within a run is not independent: all
-reports of a crash wait for the same suspicion, and a stall makes several nodes wrong at once.
+Each run contributes one value per measure, because events within a run are correlated: all failure
+events for a crash depend on the same suspicion, and a stall misleads several nodes at once.
 
-Times and rates: the median over runs, between two order statistics (`tools/batch/statistics.py`).
+Times and rates use the median over runs, with an interval between two order statistics.
 
-Counts of rare events: the mean over runs. Its interval is that of a Poisson distribution (Byar's
-approximation of the exact one), for as many independent events as the counts are worth: they are
-divided by their variance over their mean, if that is above 1. So three false positives in one run
-count as about one event. Without any event the upper end is that of no event in so many runs.
+Counts of rare events use the mean over runs, with a Poisson interval (Byar's approximation).
+Overdispersed counts are first divided by their variance-to-mean ratio, so three false positives in
+one run count as about one event. With no events, the upper bound follows from the number of runs.
 
-Comparisons are paired by seed: the exact sign test, on the seeds whose numbers differ.
+Comparisons are paired by seed and use the exact sign test, ignoring ties.
 
 Source: N. E. Breslow, N. E. Day, Statistical Methods in Cancer Research II, §2.3 (Byar);
-P. McCullagh, J. A. Nelder, Generalized Linear Models, §6.2 (counts that vary more than Poisson's).
+P. McCullagh, J. A. Nelder, Generalized Linear Models, §6.2 (overdispersion).
 """
 
 from __future__ import annotations
@@ -29,17 +28,17 @@ from swimnomad.scenario.runtime.result import Result
 from swimnomad.tools.batch.statistics import CONFIDENCE, Z, percentile
 
 NEVER = math.inf
-"""In place of a time, where it never came to that."""
+"""The time recorded for an event that never occurred."""
 
 FLAPS, DETECTION, TRAFFIC = "flaps", "detection_p99_s", "bytes_per_node_second"
 """Names of the measures that the conclusion and the trade-off chart use."""
 
 EXACT_SIGNS_MAX = 1000
-"""Seeds up to which the sign test is exact; above, the normal distribution is as good."""
+"""Maximum number of seeds for the exact sign test; above it, a normal approximation is used."""
 
 
 class Quantity(Enum):
-    """What the numbers of a measure are."""
+    """The kind of value that a measure produces."""
 
     SECONDS = "s"
     COUNT = "in a run"
@@ -49,13 +48,13 @@ class Quantity(Enum):
 
 @dataclass(frozen=True)
 class Measure:
-    """One number of each run.
+    """A metric with one value per run.
 
     Attributes:
-        title: For people.
-        quantity: What it is.
-        about: What it means, in a sentence without an end.
-        read: Takes it from a result.
+        title: Display name.
+        quantity: The kind of value.
+        about: A one-sentence description, without the final period.
+        read: Extracts the value from a result.
     """
 
     title: str
@@ -128,7 +127,7 @@ def display_order(names: Iterable[str]) -> list[str]:
 
 
 class Estimate(Value, frozen=True):
-    """A number with its interval; an end is None where the runs are too few to know it."""
+    """A value with its confidence interval; a bound is None if there are too few runs."""
 
     value: float
     low: float | None
@@ -136,7 +135,7 @@ class Estimate(Value, frozen=True):
 
 
 def show_number(number: float | None, quantity: Quantity) -> str:
-    """A number with its unit; `–` if it is not known."""
+    """Format a number with its unit, or as `–` if it is unknown."""
     if quantity is Quantity.COUNT and number is not None and 0 < number < 100:
         return f"{number:.3g}" if number >= 0.001 else f"{number:.6f}"
     scale, unit = _unit(quantity, number)
@@ -144,13 +143,13 @@ def show_number(number: float | None, quantity: Quantity) -> str:
 
 
 def show_round(number: float, quantity: Quantity) -> str:
-    """A round number with its unit, as axes have them."""
+    """Format a round number with its unit, for an axis label."""
     scale, unit = _unit(quantity, number)
     return f"{number / scale:g}{unit}"
 
 
 def show_interval(found: Estimate, quantity: Quantity) -> str:
-    """Both ends of an interval, the unit once; `–` if neither is known."""
+    """Format an interval with a single unit, or as `–` if both bounds are unknown."""
     if found.low is None and found.high is None:
         return "–"
     scale, unit = _unit(quantity, found.high or found.low)
@@ -158,7 +157,7 @@ def show_interval(found: Estimate, quantity: Quantity) -> str:
 
 
 def _unit(quantity: Quantity, number: float | None) -> tuple[float, str]:
-    """What numbers of this size are divided by, and what stands behind them."""
+    """Return the divisor and unit suffix for a number of this magnitude."""
     if number is None or quantity is Quantity.COUNT or math.isinf(number):
         return 1.0, ""
     if quantity is Quantity.BYTES:
@@ -167,7 +166,7 @@ def _unit(quantity: Quantity, number: float | None) -> tuple[float, str]:
 
 
 def _digits(number: float | None, scale: float) -> str:
-    """Three digits."""
+    """Format a scaled number with three significant digits."""
     if number is None:
         return "–"
     if math.isinf(number):
@@ -179,11 +178,11 @@ def _digits(number: float | None, scale: float) -> str:
 
 
 def estimate(values: Sequence[float], quantity: Quantity) -> Estimate:
-    """What the runs of one combination say: the median, or of counts the mean.
+    """Estimate the median over runs, or the mean if the values are counts.
 
     Args:
-        values: One of each run, at least one; `NEVER` is possible.
-        quantity: What they are.
+        values: One value per run, possibly `NEVER`. Must not be empty.
+        quantity: The kind of value.
     """
     if quantity is Quantity.COUNT:
         return mean_count(values)
@@ -192,13 +191,13 @@ def estimate(values: Sequence[float], quantity: Quantity) -> Estimate:
 
 
 def mean_count(counts: Sequence[float]) -> Estimate:
-    """The mean of counts, one a run, with the interval that the head of this file describes."""
+    """Return the mean count per run, with a Poisson interval corrected for overdispersion."""
     runs, total = len(counts), sum(counts)
     mean = total / runs
     variance = sum((count - mean) ** 2 for count in counts) / max(runs - 1, 1)
     size = max(variance / mean, 1.0) if total else 1.0
     if runs == 1:
-        size = max(total, 1.0)  # they may all be one event
+        size = max(total, 1.0)  # all counts may stem from a single event
     events = total / size
     low = 0.0
     if events:
@@ -209,7 +208,7 @@ def mean_count(counts: Sequence[float]) -> Estimate:
 
 
 def is_changed(before: Sequence[float], after: Sequence[float]) -> int:
-    """Whether runs with the same seeds are surely different: −1 lower, 1 higher, 0 not sure."""
+    """Compare runs paired by seed: return -1 or 1 if significantly lower or higher, else 0."""
     higher = sum(new > old for old, new in zip(before, after, strict=True))
     lower = sum(new < old for old, new in zip(before, after, strict=True))
     if _sign_test(min(higher, lower), higher + lower) > 1 - CONFIDENCE:
@@ -219,7 +218,7 @@ def is_changed(before: Sequence[float], after: Sequence[float]) -> int:
 
 @lru_cache(maxsize=4096)
 def _sign_test(fewer: int, count: int) -> float:
-    """Chance that a fair coin falls at most so often on one of its sides, whichever it is."""
+    """Return the two-sided p-value for at most `fewer` heads in `count` fair coin flips."""
     if count > EXACT_SIGNS_MAX:
         return math.erfc(max(count - 2 * fewer - 1, 0) / math.sqrt(2 * count))
     ways: int = sum(math.comb(count, k) for k in range(fewer + 1))

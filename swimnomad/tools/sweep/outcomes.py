@@ -1,4 +1,4 @@
-"""The results of a sweep while they come in, and the table that sums them up."""
+"""Collect the results of a sweep and summarize them in a table."""
 
 from __future__ import annotations
 
@@ -28,17 +28,20 @@ if TYPE_CHECKING:
     from numpy.typing import NDArray
 
 CellValue = str | int | float | bool | None
-"""What stands in a table for other programs."""
+"""The type of a cell in machine-readable output."""
 
 
 class Combination(Value, frozen=True):
-    """What the runs of one combination of settings say.
+    """Summary statistics for one combination of settings.
 
-    `settings`: key to value; `runs`: how many there are; `passed`: the share of them that held all
-    checks; `measures`: name to the number over all runs, null where most runs never came to it;
-    `changes`: measures that are surely higher (1) or lower (-1) than those of the first combination
-    with the same seeds; `slowest_seed`: the run in which detection took longest, or without
-    detection the one with most flaps, false positives and close calls.
+    Attributes:
+        settings: The value of each setting, by key.
+        runs: Number of runs.
+        passed: Fraction of runs that passed all checks.
+        measures: Estimate of each measure; null if the event did not occur in most runs.
+        changes: Measures significantly higher (1) or lower (-1) than in the first combination.
+        slowest_seed: The run with the slowest detection or, if nothing was detected, with the most
+            flaps, false positives and close calls.
     """
 
     settings: dict[str, str]
@@ -59,10 +62,13 @@ class Combination(Value, frozen=True):
 
 
 class SweepTable(Value, frozen=True):
-    """What a sweep found: the one JSON object that `sweep --json` writes.
+    """The results of a sweep, as written by `sweep --json`.
 
-    `seeds`: the first and the last; `settings`: what was varied; `combinations`: those with at
-    least one run, in order; `backend`: `sim` or `model`.
+    Attributes:
+        seeds: The first and last seed.
+        settings: The settings that were varied.
+        combinations: The combinations with at least one run, in grid order.
+        backend: `sim` or `model`.
     """
 
     scenario: str
@@ -77,16 +83,16 @@ class SweepTable(Value, frozen=True):
         return any(0 < estimate.value < NEVER for estimate in found)
 
     def to_json(self) -> bytes:
-        """The JSON object, fields in this order."""
+        """Encode the table as JSON, with keys in field order."""
         return msgspec.json.encode(self)
 
 
 class Outcomes:
-    """The numbers of each run, by combination and seed.
+    """The measurements of each run, indexed by combination and seed.
 
     Args:
         grid: The combinations.
-        seeds: Each combination runs with all of them.
+        seeds: The seeds, which are the same for every combination.
     """
 
     def __init__(self, grid: Grid, seeds: range) -> None:
@@ -98,29 +104,29 @@ class Outcomes:
         self.scenario_name = ""
         shape = (len(grid), len(seeds), len(MEASURES) + 1)
         self._numbers: NDArray[np.float64] = np.full(shape, np.nan)
-        """Of each run whether it passed, and then its measures; without a run, no numbers."""
+        """For each run, a pass flag followed by its measures; NaN if it has not run."""
 
     def add(self, combination: int, result: Result) -> None:
-        """Take in a run."""
+        """Record the result of a run."""
         found = [measure.read(result) for measure in MEASURES.values()]
         numbers = [float(result.passed), *(NEVER if one is None else one for one in found)]
         self._numbers[combination, result.seed - self.seeds[0]] = numbers
         self.scenario_name = result.scenario
 
     def has(self, combination: int, seed: int) -> bool:
-        """Whether this run is there."""
+        """Return whether this run has been recorded."""
         return not math.isnan(self._numbers[combination, seed - self.seeds[0], 0])
 
     @property
     def measured(self) -> list[str]:
-        """The names of the measures that at least one run has."""
+        """The names of the measures that have a value in at least one run."""
         import numpy as np
 
         numbers = (self._numbers[:, :, _column(name)] for name in MEASURES)
         return [name for name, its in zip(MEASURES, numbers, strict=True) if np.isfinite(its).any()]
 
     def table(self) -> SweepTable:
-        """What is there so far."""
+        """Summarize the runs recorded so far."""
         import numpy as np
 
         names = self.measured
@@ -165,7 +171,7 @@ class Outcomes:
         return int(self.seeds[int(np.lexsort(ranks)[0])])
 
     def rows(self) -> Iterator[Mapping[str, CellValue]]:
-        """Each run as a row for other programs."""
+        """Yield one machine-readable row per run."""
         import numpy as np
 
         names = self.measured
@@ -189,12 +195,12 @@ def _plain(name: str, number: float) -> float | None:
 
 
 def _finite(number: float | None) -> float | None:
-    """A number for other programs: none for what never happened."""
+    """Return the number if it is finite, otherwise None."""
     return number if number is not None and math.isfinite(number) else None
 
 
 def summary_rows(table: SweepTable) -> Iterator[Mapping[str, CellValue]]:
-    """Each combination as a row for other programs."""
+    """Yield one machine-readable row per combination."""
     for one in table.combinations:
         row: dict[str, CellValue] = {**one.settings, "runs": one.runs}
         for name, found in (("passed", one.passed), *one.measures.items()):

@@ -1,7 +1,7 @@
-"""The page of a sweep: `index.html` in the folder of `sweep --report`.
+"""Render `index.html` for `sweep --report`.
 
-One file without a script. It has the conclusion, a trade-off chart, charts of each measure that is
-not always zero, and a table. Each combination links to the page of its slowest run.
+The page is a single file without JavaScript. It contains the conclusion, a trade-off chart, charts
+for each measure that is not always zero, and a table that links to each combination's slowest run.
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ from swimnomad.tools.sweep.outcomes import Combination, SweepTable
 from swimnomad.tools.sweep.tradeoff import tradeoff_chart
 
 ROWS_MAX = 2_000
-"""Combinations in the table: a browser takes long to lay out more."""
+"""Maximum number of table rows; browsers are slow to lay out more."""
 LEGEND = (
     "Times and rates are medians over all seeds, and counts are means per run. Below each value is"
     " its 95% confidence interval (– if there are too few runs). ↓ ↑: significantly lower or higher"
@@ -37,18 +37,16 @@ def sweep_page(
     command: str,
     description: str = "",
 ) -> str:
-    """The page; at least one combination is there.
+    """Render the report for a sweep with at least one combination.
 
     Args:
-        table: What was found.
-        headings: Key of each setting to what it is called.
-        pages: Place of a combination in the table to the address of its slowest run.
-        command: Repeats the sweep.
-        description: What the scenario says of itself.
+        table: The results.
+        headings: Display name of each setting, by key.
+        pages: URL of each combination's slowest run, by table index.
+        command: The command line that reproduces the sweep.
+        description: The scenario's description.
     """
-    by_size = sorted(
-        table.settings, key=lambda one: -len(one.values)
-    )  # equal ones keep their order
+    by_size = sorted(table.settings, key=lambda one: -len(one.values))  # the sort is stable
     varied = [one for one in by_size if len(one.values) > 1]
     keys = [setting.key for setting in varied]
     places = [tuple(one.settings[key] for key in keys) for one in table.combinations]
@@ -85,7 +83,7 @@ def sweep_page(
         tag(
             "dl",
             _pair("Combinations", f"{count:,}"),
-            _pair("Simulator", "model of large clusters" if table.backend == "model" else "exact"),
+            _pair("Simulator", "large-cluster model" if table.backend == "model" else "exact"),
             _pair("Seeds", f"{first} to {last}"),
             _pair("Runs", f"{sum(one.runs for one in table.combinations):,}"),
         ),
@@ -107,7 +105,7 @@ def _left_out(varied: Sequence[Setting]) -> Element | None:
     maps = prod(len(one.values) for one in varied[2:])
     if maps <= MAPS_MAX:
         return None
-    text = f"Of each measure {MAPS_MAX} of {maps:,} heat maps are shown; the table has the rest."
+    text = f"Showing {MAPS_MAX} of {maps:,} heat maps per measure; see the table for the rest."
     return tag("p", text, class_="quiet")
 
 
@@ -130,7 +128,7 @@ def _table(table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, s
     return tag(
         "div",
         tag("table", tag("thead", head), tag("tbody", *rows), class_="all"),
-        tag("p", f"{rest:,} more are left out here: see --csv") if rest else None,
+        tag("p", f"{rest:,} more not shown; use --csv to export all") if rest else None,
         class_="wide",
     )
 

@@ -1,4 +1,4 @@
-"""Simulated runs for `sweep` and `tune`: those that were done before are looked up."""
+"""Execute simulated runs for `sweep` and `tune`, reusing cached results."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ from swimnomad.tools.sweep.store import RunStore
 
 
 class RunRequest(Value, frozen=True):
-    """One run on `sim` or `model`: a checked scenario and its seed."""
+    """A request to run a validated scenario with one seed, on `sim` or `model`."""
 
     scenario: Scenario
     seed: int
@@ -25,18 +25,18 @@ class RunRequest(Value, frozen=True):
 def run_all(
     engine: Engine, requests: Iterable[RunRequest], store: RunStore | None = None
 ) -> Generator[tuple[int, Result]]:
-    """Run what is asked for; yield the number of each request, from 0, and its result.
+    """Execute the requests and yield each one's zero-based index with its result.
 
-    Results arrive in any order. Requests are taken lazily, as `Engine.run` takes jobs.
+    Results arrive in any order. Requests are consumed lazily, as in `Engine.run`.
 
     Args:
-        engine: Where the runs take place.
-        requests: What to run.
-        store: Results in it are not computed again, and new ones are kept there.
+        engine: Executes the runs.
+        requests: The runs to execute.
+        store: Cache that is consulted first and receives new results.
 
     Raises:
-        JobCrashed: If a run was stopped by a mistake of ours; it has the request's number.
-        WorkerDied: If the process that did a run ended; so has that.
+        JobCrashed: If a run hit an internal error. The exception carries the request's index.
+        WorkerDied: If a worker process died. The exception carries the request's index.
     """
     numbered = enumerate(requests)
     for number, request in numbered:
@@ -45,13 +45,13 @@ def run_all(
             break
         yield number, known
     else:
-        return  # no worker has to start
+        return  # everything was cached, so do not start any workers
     waiting: dict[int, tuple[int, RunRequest | Result]] = {}
 
     def jobs() -> Iterator[RunRequest | Result]:
         for job, (place, one) in enumerate(chain([(number, request)], numbered)):
-            # A known result takes the way through the engine as well: the maker of the requests
-            # must see it before the next one is taken.
+            # Send cached results through the engine too: the caller must see each one before the
+            # next request is consumed.
             waiting[job] = place, _find(one, store) or one
             yield waiting[job][1]
 
@@ -72,8 +72,8 @@ def _find(request: RunRequest, store: RunStore | None) -> Result | None:
 
 
 def run_request(request: RunRequest | Result) -> Result:
-    """Do one run; a result that is known already is returned as it is."""
+    """Execute one run, or pass a cached result through unchanged."""
     if isinstance(request, Result):
         return request
-    # Without a journal: hashing it takes a quarter of the time.
+    # Skip the journal: hashing it takes a quarter of the run time.
     return run_scenario(request.scenario, request.seed, on=request.on, has_journal=False)

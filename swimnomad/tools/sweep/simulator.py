@@ -1,4 +1,4 @@
-"""Chooses the simulator of a sweep. All rows get the same one, so that they can be compared."""
+"""Choose one simulator for a whole sweep, so that its rows are comparable."""
 
 from __future__ import annotations
 
@@ -11,15 +11,15 @@ from swimnomad.tools.sweep.grid import Grid, Setting
 
 
 def choose_grid(path: Path, settings: Sequence[Setting], on: str) -> tuple[Grid, str]:
-    """The grid on `sim`, `model` or `auto`, and a line that says which; empty for the usual case.
+    """Return the grid and a note naming its simulator; the note is empty for the default.
 
-    `auto` takes the model if a combination is large and the model knows all their words.
+    `auto` selects the model if any combination is large and the model supports all of them.
 
     Raises:
-        UsageError: If the file or a combination is refused.
+        UsageError: If the file or a combination is invalid.
     """
     if on != "auto":
-        return Grid(path, settings, on), "on the model of large clusters" if on == "model" else ""
+        return Grid(path, settings, on), "using the large-cluster model" if on == "model" else ""
     unchecked = Grid(path, settings, None)
     nodes = max(sum(unchecked.scenario(values).cluster.sizes.values()) for values in unchecked)
     if nodes <= LARGE:
@@ -32,9 +32,11 @@ def choose_grid(path: Path, settings: Sequence[Setting], on: str) -> tuple[Grid,
         except UsageError as error:
             if str(error) == str(refusal):
                 raise
-            raise UsageError(f"sim refuses: {error}\nmodel refuses: {refusal}") from None
-        return grid, f"on the exact simulator, since the model refuses: {refusal}"
-    return grid, f"on the model of large clusters, for up to {nodes:,} nodes; --on sim is exact"
+            raise UsageError(
+                f"cannot run on sim: {error}\ncannot run on model: {refusal}"
+            ) from None
+        return grid, f"using the exact simulator, because the model cannot run this: {refusal}"
+    return grid, f"using the large-cluster model for up to {nodes:,} nodes; --on sim is exact"
 
 
 def _checked(grid: Grid) -> Grid:

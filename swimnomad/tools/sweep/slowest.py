@@ -1,4 +1,4 @@
-"""The slowest run of each combination, done again with a record: the pages below a report."""
+"""Rerun the slowest run of each combination with recording, and write a report for it."""
 
 from __future__ import annotations
 
@@ -19,13 +19,13 @@ from swimnomad.tools.report.recorder import Recorder
 from swimnomad.tools.sweep.store import run_digest
 
 PAGES_MAX = 200
-"""Combinations whose slowest run has a page: one may have 3 MB."""
+"""Maximum number of per-run reports, each of which can be 3 MB."""
 FOLDER, PAGE, SCENARIO = "runs", "report.html", "scenario.yaml"
 _OURS = re.compile(r"[0-9a-f]{16}-\d+")
 
 
 class RecordedRun(Value, frozen=True):
-    """A run that gets a page. `about`: what the scenario file says at its head."""
+    """A run to write a report for. `about` is the header comment of its scenario file."""
 
     scenario: Scenario
     seed: int
@@ -34,31 +34,30 @@ class RecordedRun(Value, frozen=True):
 
 
 class SlowestRuns:
-    """The pages below the folder of a report.
+    """The per-run reports in a sweep's report directory.
 
-    Each run has a folder that is named for what determines it. So a page that is there already is
-    that of this very run, and needs no other.
+    Each run's directory is named after a digest of its inputs, so an existing report can be reused.
 
     Args:
-        report: The folder of the report.
+        report: The sweep's report directory.
     """
 
     def __init__(self, report: Path) -> None:
         self._folder = report / FOLDER
         self.pages: dict[int, str] = {}
-        """Number of each combination to the address of its page, seen from the report."""
+        """URL of each report relative to the sweep's page, by combination index."""
 
     def write(
         self, engine: Engine, runs: Mapping[int, tuple[Scenario, int, str]]
     ) -> Generator[int]:
-        """Make the pages that are missing; yield the number of each combination that has one.
+        """Write the missing reports, yielding each combination's index once its report exists.
 
         Args:
-            engine: Runs on this machine, since pages are written to its disk.
-            runs: Number of each combination to its scenario, the seed, and a text about it.
+            engine: A local engine, since the reports are written to the local disk.
+            runs: The scenario, seed and description, by combination index.
 
         Raises:
-            OperationError: If the folder cannot be written.
+            OperationError: If the directory is not writable.
         """
         names = {
             number: f"{run_digest(scenario, seed).hex()[:16]}-{seed}"
@@ -82,17 +81,17 @@ class SlowestRuns:
                 yield number
 
     def _remove_others(self, names: set[str]) -> None:
-        """Remove what earlier sweeps left here and nothing leads to any more."""
+        """Remove the reports of earlier sweeps that are no longer linked."""
         for folder in self._folder.glob("*-*"):
             if _OURS.fullmatch(folder.name) and folder.name not in names:
                 shutil.rmtree(folder, ignore_errors=True)
 
 
 def write_run(run: RecordedRun) -> None:
-    """Do a run and write its page and its scenario file.
+    """Execute a run and write its report and scenario file.
 
     Raises:
-        OperationError: If they cannot be written.
+        OperationError: If a file cannot be written.
     """
     record, part = run.folder / "record.jsonl", run.folder / f"{PAGE}.part"
     try:
@@ -102,10 +101,10 @@ def write_run(run: RecordedRun) -> None:
         run_scenario(run.scenario, run.seed, has_journal=False, watched_by=recorder)
         if recorder.problem is not None:
             raise recorder.problem
-        # A page that is there is taken for whole.
+        # An existing report is assumed to be complete, so it must appear atomically.
         write_page(record, part, is_trusted=True)
         part.replace(run.folder / PAGE)
         record.unlink()
     except OSError as error:
-        text = f"{run.folder} cannot be written: {error_text(error)}"
+        text = f"cannot write to {run.folder}: {error_text(error)}"
         raise OperationError(text, may_have_happened=False) from None

@@ -1,8 +1,7 @@
-"""Results of simulated runs, kept on disk so that no run is done twice.
+"""An on-disk cache of simulation results.
 
-A result is found by what determines it: the scenario as it was loaded, the seed, and the program's
-simulation code. So a scenario file may be reformatted or renamed without losing anything, and a
-changed program never gets results of the old one.
+The key is a digest of the loaded scenario, the seed and the simulator's source code. Reformatting
+or renaming a scenario file keeps its results valid, while changing the code invalidates them.
 """
 
 from __future__ import annotations
@@ -25,11 +24,11 @@ from swimnomad.tools.engines.simulation_code import simulation_version
 
 FILE_NAME = "runs.sqlite"
 STALE_DAYS = 14
-"""Results of other versions of the program are deleted after so long."""
+"""Age in days at which results from other swimnomad versions are deleted."""
 RESULTS_MAX = 2_000_000
-"""The oldest results make room for new ones; about 2 GB."""
+"""Maximum number of cached results (about 2 GB). The oldest are evicted first."""
 BUSY_SECONDS = 60.0
-"""How long to wait for another process that writes to the same folder."""
+"""Seconds to wait for another process to release the database lock."""
 
 _DISK_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 _DISK_CODES = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR)
@@ -43,7 +42,7 @@ create table if not exists runs (
 
 
 def default_folder() -> Path:
-    """Where results are kept unless told otherwise: the user's folder for caches."""
+    """Return the default cache location, inside the user's cache directory."""
     base = os.environ.get("XDG_CACHE_HOME") or str(Path.home() / ".cache")
     return Path(base) / "swimnomad" / "runs"
 
@@ -81,15 +80,15 @@ class RunStore:
             kind = CacheUnavailable if error.errno in _DISK_ERRNOS else UsageError
             raise kind(f"{folder} cannot keep results: {error_text(error)}") from None
         except sqlite3.Error as error:
-            raise UsageError(f"{self.path} cannot be opened: {error}") from None
+            raise UsageError(f"cannot open {self.path}: {error}") from None
         try:
-            # Each result is in the file at once, but waits for no disk: losing one costs a run.
+            # Commit each result immediately but without fsync: losing one only costs a rerun.
             self._database.execute("pragma journal_mode = wal")
             self._database.execute("pragma synchronous = normal")
             self._database.execute(_SCHEMA)
         except sqlite3.Error as error:
             self._database.close()
-            text = f"{self.path} cannot keep results: {error}"
+            text = f"cannot use {self.path} as a cache: {error}"
             if error.sqlite_errorcode & 0xFF in _DISK_CODES:  # the low byte is the primary code
                 raise CacheUnavailable(text) from None
             raise UsageError(f"{text}; delete it or name another folder") from None
@@ -98,15 +97,13 @@ class RunStore:
             self._delete_old()
 
     def __enter__(self) -> Self:
-        """The open store."""
         return self
 
     def __exit__(self, *_: object) -> None:
-        """Close the file."""
         self.close()
 
     def close(self) -> None:
-        """Close the file."""
+        """Close the database."""
         self._database.close()
 
     def get(self, scenario: Scenario, seed: int, on: str = "sim") -> Result | None:
@@ -126,7 +123,7 @@ class RunStore:
             self._can_read = False
             self._warn(f"cannot read {self.path}: {error}; continuing without cached results")
             return None
-        # Equal scenarios may have different names.
+        # The name is not part of the key, so the cached result may have a different one.
         return msgspec.structs.replace(result, scenario=scenario.name)
 
     def put(self, scenario: Scenario, result: Result) -> None:
@@ -158,15 +155,15 @@ class RunStore:
 
 
 def run_digest(scenario: Scenario, seed: int, on: str = "sim") -> bytes:
-    """SHA-256 of all that determines a run: the scenario, the seed, the simulator and its code."""
+    """Return the SHA-256 digest of a run's scenario, seed, simulator and simulator code."""
     whole = simulation_version() + scenario_digest(scenario) + f"{seed} {on}".encode()
     return hashlib.sha256(whole).digest()
 
 
 def scenario_digest(scenario: Scenario) -> bytes:
-    """SHA-256 of what a scenario makes happen: all but its name and description.
+    """Return the SHA-256 digest of a scenario, excluding its name and description.
 
-    The order of regions counts, since nodes start in it; that of settings does not.
+    The order of regions matters, because nodes start in that order; the order of settings does not.
     """
     overrides = dict(sorted(scenario.cluster.overrides.items()))
     cluster = msgspec.structs.replace(scenario.cluster, overrides=overrides)

@@ -1,4 +1,4 @@
-"""A sweep at work: which runs are still missing, and in which order they are done."""
+"""Schedule and execute the runs of a sweep."""
 
 from __future__ import annotations
 
@@ -17,35 +17,35 @@ RUNS_MAX = 1_000_000
 
 
 class Sweep:
-    """Every combination of a grid with every seed.
+    """A sweep that runs every combination in a grid with every seed.
 
-    All combinations have the same seeds: the same faults at the same nodes, as far as the settings
-    leave them alone. So their differences are those of the settings.
+    Sharing the seeds gives all combinations the same faults on the same nodes, as far as their
+    settings allow, so differences in the results come from the settings.
 
     Args:
         grid: The combinations.
-        seeds: What chance is drawn from.
-        store: Where results are kept; None: nowhere.
+        seeds: Random seeds.
+        store: The result cache, or None to disable caching.
 
     Raises:
-        UsageError: If there are too many runs, or a combination is refused.
+        UsageError: If there are too many runs or a combination is invalid.
     """
 
     def __init__(self, grid: Grid, seeds: range, store: RunStore | None = None) -> None:
         self.total = len(grid) * len(seeds)
         if self.total > RUNS_MAX:
-            text = f"{len(grid):,} combinations with {len(seeds):,} seeds are {self.total:,} runs"
-            raise UsageError(f"{text}; allowed are {RUNS_MAX:,}")
+            text = f"{len(grid):,} combinations with {len(seeds):,} seeds need {self.total:,} runs"
+            raise UsageError(f"{text}; the limit is {RUNS_MAX:,}")
         self.grid = grid
         self.seeds = seeds
         self.scenarios = [grid.scenario(values) for values in grid]
         self.outcomes = Outcomes(grid, seeds)
         self.crashed = ""
-        """The combination and the seed of a run that was stopped by a mistake of ours."""
+        """The combination and seed of the run that hit an internal error, if any."""
         self._store = store
 
     def find_kept(self) -> int:
-        """Take in the results that are in the store; return how many there are."""
+        """Load cached results and return how many were found."""
         found = 0
         if self._store is not None:
             for combination, scenario in enumerate(self.scenarios):
@@ -57,10 +57,9 @@ class Sweep:
         return found
 
     def missing(self) -> Iterator[tuple[int, int]]:
-        """Number of the combination, and seed, of each run that is not there yet.
+        """Yield the combination index and seed of each run that has no result yet.
 
-        The first seed of all combinations comes first: a sweep that ends early has as many runs
-        of each.
+        Runs are ordered by seed, so an interrupted sweep covers all combinations equally.
         """
         for seed in self.seeds:
             for combination in range(len(self.scenarios)):
@@ -68,19 +67,19 @@ class Sweep:
                     yield combination, seed
 
     def time_some(self, engine: Engine) -> float:
-        """Seconds that a run takes, as the first and the last that are missing say."""
+        """Estimate the seconds per run by timing the first and last missing runs."""
         last = deque(self.missing(), maxlen=1)
         tried = dict.fromkeys((next(self.missing()), *last))
         results = list(self._run(engine, iter(tried)))
         return sum(result.wall_seconds for result in results) / len(results)
 
     def run(self, engine: Engine) -> Generator[Result]:
-        """Do what is missing; yield each result once it is taken in."""
+        """Execute the missing runs, yielding each result after recording it."""
         yield from self._run(engine, self.missing())
 
     def _run(self, engine: Engine, places: Iterator[tuple[int, int]]) -> Generator[Result]:
         under_way: dict[int, tuple[int, int]] = {}
-        """Number of each request to that of its combination, and the seed."""
+        """The combination index and seed of each pending request."""
 
         def requests() -> Iterator[RunRequest]:
             for number, (combination, seed) in enumerate(places):

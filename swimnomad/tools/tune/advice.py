@@ -1,4 +1,4 @@
-"""What a search comes to: the recommended settings with the reason, and what cannot be reached."""
+"""The result of a search: the recommended settings, the rationale and any missed targets."""
 
 from __future__ import annotations
 
@@ -9,23 +9,23 @@ from typing import Literal
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.tools.tune.choices import SPARE, Choice, Figures, unmet_wishes
+from swimnomad.tools.tune.choices import SPARE, Choice, Figures, missed_targets
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.search import SettingsSearch
 from swimnomad.tools.tune.timings import Base, Timings
 from swimnomad.tools.tune.trials import FULL_MEMBERS_MAX
-from swimnomad.tools.tune.wishes import MONTH, Wishes
+from swimnomad.tools.tune.targets import MONTH, Targets
 
 
 class Option(Value, frozen=True):
-    """Settings and what they do.
+    """A set of gossip settings and its measured results.
 
     Attributes:
-        name: `recommended`, what they gain over those, or the profile that has them.
+        name: `recommended`, an advantage over the recommended settings, or a profile name.
         timings: The settings.
-        figures: What they do; infinite and unknown figures are null in JSON.
-        unmet: The wishes that they do not fulfil.
-        is_rough: Whether the figures come from the few short runs that compare choices.
+        figures: The results; infinite and unknown values are null in JSON.
+        unmet: Names of the targets that these settings miss.
+        is_rough: Whether the results come only from the short screening runs.
     """
 
     name: str
@@ -36,20 +36,20 @@ class Option(Value, frozen=True):
 
 
 class Advice(Value, frozen=True):
-    """The answer to the question which settings a network needs.
+    """The settings recommended for a network, with alternatives and caveats.
 
     Attributes:
-        profile: What all other settings are taken from.
-        wishes: What was asked for.
-        options: The recommended settings first, those of the profile last.
-        notes: Sentences about wishes that are not fulfilled, and about how sure the figures are.
-        runs: How many simulations there were.
-        state: Whether all was done, or the time was over, or somebody interrupted it.
-        backend: `model` if the model of large clusters was used, else `sim`.
+        profile: Base profile for the settings that are not searched.
+        targets: The user's network and targets.
+        options: The recommended settings first, the base profile's last.
+        notes: Explanations of missed targets and of the uncertainty in the results.
+        runs: Number of simulated runs.
+        state: Whether the search finished, reached its time limit or was interrupted.
+        backend: `model` if the large-cluster model was used, otherwise `sim`.
     """
 
     profile: Base
-    wishes: Wishes
+    targets: Targets = msgspec.field(name="wishes")  # the released JSON key
     options: tuple[Option, ...]
     notes: tuple[str, ...]
     runs: int
@@ -58,25 +58,24 @@ class Advice(Value, frozen=True):
 
     @property
     def recommended(self) -> Option:
-        """The best settings."""
         return self.options[0]
 
     def to_json(self) -> bytes:
-        """The JSON object; msgspec writes what is no number as null."""
+        """Encode the advice as JSON, with NaN and infinity as null."""
         return msgspec.json.encode(self)
 
 
 def advice_of(search: SettingsSearch, *, was_interrupted: bool = False) -> Advice | None:
-    """What a search has found so far; None if nothing was run yet."""
+    """Return the best result so far, or None if no candidate has been evaluated."""
     ranked = search.finalists
     if not ranked:
         return None
-    best, wishes = ranked[0], search.wishes
+    best, targets = ranked[0], search.targets
     shown = [("recommended", best)]
-    shown += _others(best, [one for one in ranked if one is not search.usual], wishes)
+    shown += _others(best, [one for one in ranked if one is not search.usual], targets)
     if search.usual in ranked and search.usual is not best:
-        shown.append((f"profile {wishes.profile}", search.usual))
-    options = tuple(_option(name, one, wishes) for name, one in shown)
+        shown.append((f"profile {targets.profile}", search.usual))
+    options = tuple(_option(name, one, targets) for name, one in shown)
     state: Literal["complete", "time is over", "interrupted"] = "complete"
     if was_interrupted or search.is_cut_short:
         state = "interrupted" if was_interrupted else "time is over"
@@ -86,23 +85,25 @@ def advice_of(search: SettingsSearch, *, was_interrupted: bool = False) -> Advic
         *_about_model(options[0], search),
         *_about_certainty(options[0]),
     )
-    return Advice(wishes.profile, wishes, options, notes, search.runs, state, search.on)
+    return Advice(targets.profile, targets, options, notes, search.runs, state, search.on)
 
 
 BETTER = 0.9
-"""Share of the recommended settings' figure below which another choice is worth showing."""
+"""An alternative is shown if it reduces a metric below this fraction of the recommended value."""
 GAINS: tuple[tuple[str, Callable[[Figures], float]], ...] = (
     ("quicker", lambda figures: figures.detection),
-    ("fewer verdicts", lambda figures: figures.verdicts_most),
+    ("fewer verdicts", lambda figures: figures.false_positives_max),
     ("less traffic", lambda figures: figures.bandwidth),
 )
-"""What a row gains over the recommended one, and the figure that shows it."""
+"""The label of each alternative, and the metric that it improves."""
 
 
-def _others(best: Choice, ranked: Sequence[Choice], wishes: Wishes) -> Iterator[tuple[str, Choice]]:
-    """For each gain the best other choice, if it fulfils the same wishes."""
-    unmet = set(unmet_wishes(wishes, best.figures))
-    fitting = [one for one in ranked if set(unmet_wishes(wishes, one.figures)) <= unmet]
+def _others(
+    best: Choice, ranked: Sequence[Choice], targets: Targets
+) -> Iterator[tuple[str, Choice]]:
+    """Yield the best alternative for each metric, among those that miss no further target."""
+    unmet = set(missed_targets(targets, best.figures))
+    fitting = [one for one in ranked if set(missed_targets(targets, one.figures)) <= unmet]
     shown = [best]
     for name, figure in GAINS:
         found = min(fitting, key=lambda one: figure(one.figures), default=best)
@@ -111,111 +112,111 @@ def _others(best: Choice, ranked: Sequence[Choice], wishes: Wishes) -> Iterator[
             yield name, found
 
 
-def _option(name: str, choice: Choice, wishes: Wishes) -> Option:
-    unmet = unmet_wishes(wishes, choice.figures)
+def _option(name: str, choice: Choice, targets: Targets) -> Option:
+    unmet = missed_targets(targets, choice.figures)
     return Option(name, choice.timings, choice.figures, unmet, choice.is_rough)
 
 
 def _reason(best: Choice, search: SettingsSearch) -> Iterator[str]:
-    """Why these settings, and what makes them differ from the profile's."""
-    wishes, compared = search.wishes, sum(one.is_compared for one in search.choices)
-    judge = search.judge
-    if unmet_wishes(wishes, best.figures):
-        yield f"None of {compared} choices is sure to meet all wishes; the recommended is closest."
-    elif judge.score(best.figures) <= SPARE:
+    """Explain why these settings were chosen and how they differ from the profile."""
+    targets, compared = search.targets, sum(one.is_compared for one in search.choices)
+    ranking = search.ranking
+    candidates = f"{compared} candidate{'' if compared == 1 else 's'}"
+    if missed_targets(targets, best.figures):
+        yield f"Closest of {candidates}. None is certain to meet all targets."
+    elif ranking.score(best.figures) <= SPARE:
         yield (
-            f"Of {compared} choices the recommended one has the longest suspicions among those that"
-            " meet all wishes with something to spare."
+            f"Best of {candidates}. All targets are met with a margin; among such candidates,"
+            " this one has the longest suspicion timeout."
         )
     else:
-        parts = judge.parts(best.figures)
+        parts = ranking.parts(best.figures)
         most = max(parts, key=lambda name: parts[name])
-        text = f"Of {compared} choices the recommended one meets all wishes best"
-        yield f"{text}; {most} leaves the least room."
+        yield f"Best of {candidates}. All targets are met; {most} has the smallest margin."
     if best is not search.usual:
         lasts, usually = (
-            one.timings.suspicion_least(wishes.members) for one in (best, search.usual)
+            one.timings.suspicion_least(targets.members) for one in (best, search.usual)
         )
         yield (
-            f"With it a suspicion lasts {lasts:.1f} s or more, with the profile {usually:.1f} s:"
-            " the time that a living member has to refute."
+            f"The minimum suspicion timeout is {lasts:.1f} s (profile: {usually:.1f} s)."
+            " This is the time a live node has to refute a suspicion."
         )
 
 
 def _about_unmet(best: Option, search: SettingsSearch) -> Iterator[str]:
-    """Which wish stands in the way, and what is possible if the others are kept."""
+    """Explain each missed target and the best value achievable within the other targets."""
     if best.is_rough:
         return
     looked_at = [one for one in search.choices if one.is_compared and not one.is_hopeless]
-    for wish in best.unmet:
+    for target in best.unmet:
         rest = [
             one.likely_figures
             for one in looked_at
-            if not set(unmet_wishes(search.wishes, one.likely_figures)) - {wish}
+            if not set(missed_targets(search.targets, one.likely_figures)) - {target}
         ]
         if rest:
-            possible = min(_value(wish, figures) for figures in rest)
-            if possible > _wanted(wish, search.wishes):
-                text = _possible(wish, possible)
+            possible = min(_value(target, figures) for figures in rest)
+            if possible > _wanted(target, search.targets):
+                text = _possible(target, possible)
                 if search.is_cut_short:
-                    yield f"{wish} is not met so far: with the other wishes {text}."
+                    yield f"{target} is not met yet: within the other targets, {text}."
                 else:
-                    yield f"{wish} stands in the way: with the other wishes {text}."
+                    yield f"{target} cannot be met: within the other targets, {text}."
             else:
-                yield f"{wish} may be possible; more runs (--time) would show it."
+                yield f"{target} may be achievable; increase --time to find out."
         else:
-            yield f"{wish} cannot be met, nor can the others without it."
+            yield f"{target} cannot be met, and dropping it is not enough to meet the other targets."
 
 
-def _value(wish: str, figures: Figures) -> float:
-    match wish:
+def _value(target: str, figures: Figures) -> float:
+    match target:
         case "detect-within":
             return figures.detection
         case "false-verdicts":
-            return figures.verdicts_most
+            return figures.false_positives_max
         case _:
             return figures.bandwidth
 
 
-def _wanted(wish: str, wishes: Wishes) -> float:
-    return float(getattr(wishes, wish.replace("-", "_")))
+def _wanted(target: str, targets: Targets) -> float:
+    return float(getattr(targets, target.replace("-", "_")))
 
 
-def _possible(wish: str, value: float) -> str:
-    match wish:
+def _possible(target: str, value: float) -> str:
+    match target:
         case "detect-within":
-            return f"all know of a crash within {rounded(value)} s at best"
+            return f"the fastest detection time is {rounded(value)} s"
         case "false-verdicts":
-            return f"there are about {rounded(value * MONTH)} false verdicts a month"
+            return f"expect about {rounded(value * MONTH)} false positives per month"
         case _:
-            return f"a member sends {rounded(value)} B/s at least"
+            return f"the lowest traffic is {rounded(value)} B/s per member"
 
 
 def _about_model(best: Option, search: SettingsSearch) -> Iterator[str]:
-    """Which figures come from the model of large clusters."""
+    """Yield notes on which results come from the large-cluster model."""
     if search.on != "model":
         return
-    members = search.wishes.members
-    what = "Traffic comes" if best.is_rough else "Crashes, traffic and stalls of one member come"
-    yield f"{what} from the model of large clusters, with all {members:,} members."
+    members = search.targets.members
+    what = "Traffic was" if best.is_rough else "Crashes, traffic and single-member stalls were"
+    yield f"{what} simulated with the large-cluster model, using all {members:,} members."
     if members > FULL_MEMBERS_MAX and not best.is_rough:
         yield (
-            f"Lost packets and stalls of all members were simulated exactly with {FULL_MEMBERS_MAX}"
-            " members; in the whole cluster they may cause more false verdicts."
+            f"Packet loss and cluster-wide stalls were simulated exactly with {FULL_MEMBERS_MAX}"
+            " members; the full cluster may have more false positives."
         )
 
 
 def _about_certainty(best: Option) -> Sequence[str]:
-    """What the figures leave out, and where they come from if that is not by counting alone."""
+    """Return caveats about effects that are not modelled and values that are extrapolated."""
     figures = best.figures
     if best.is_rough:
-        return ("These figures are rough: they come from a few short runs of a small cluster.",)
-    notes = ["Left out are members short of processor time, which are declared failed more often."]
+        return ("These are rough estimates from a few short runs of a small cluster.",)
+    notes = ["CPU starvation is not modelled; starved nodes are marked failed more often."]
     if not figures.is_counted:
         notes.append(
-            f"In {figures.trials} trials nobody was wrongly declared failed; the number a month"
-            " follows from the time that was left when suspicions were refuted."
+            f"No live node was marked failed in {figures.trials} trials; the monthly rate is"
+            " extrapolated from the time remaining when suspicions were refuted."
         )
     if figures.crashes < 100 and not math.isinf(figures.detection):
-        notes.append(f"There were {figures.crashes} crashes: their slowest detection is shown.")
+        notes.append(f"Detection time is the slowest of {figures.crashes} simulated crashes.")
     return notes

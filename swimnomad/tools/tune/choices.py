@@ -1,4 +1,4 @@
-"""Choices of settings, their figures, and how well these fit the wishes."""
+"""Candidate settings, their measured results, and their ranking against the targets."""
 
 from __future__ import annotations
 
@@ -9,34 +9,34 @@ from dataclasses import dataclass, field
 from swimnomad.base.names import Value
 from swimnomad.tools.tune.timings import Timings
 from swimnomad.tools.tune.trials import Evidence
-from swimnomad.tools.tune.wishes import MONTH, Wishes
+from swimnomad.tools.tune.targets import MONTH, Targets
 
 SPARE = 0.8
-"""The share of a wish that may be used up without a second thought."""
-NO_WISH = 1 / SPARE
-"""Times the profile's figure that stand in for a wish: what nobody asks for stays as good."""
-VERDICTS_LEAST = 0.001 / MONTH
-"""False verdicts a second that are as good as none."""
-VERDICTS_POWER = 0.25
-"""False verdicts differ by powers of ten where the other figures differ by a factor of two."""
+"""A metric at or below this fraction of its target has a comfortable margin."""
+NO_TARGET = 1 / SPARE
+"""A missing target defaults to this multiple of the profile's value, so it does not regress."""
+NEGLIGIBLE_RATE = 0.001 / MONTH
+"""False positive rate per second that is treated as zero."""
+RATE_EXPONENT = 0.25
+"""Exponent that compresses false positive rates, which vary by orders of magnitude."""
 
 
 class Figures(Value, frozen=True):
-    """What a choice of settings does.
+    """The measured results of one candidate.
 
     Attributes:
-        detection: Seconds within which all know of 99 of 100 crashes; infinity if they do not.
-        verdicts: Members that are wrongly declared failed, in times a second; the likeliest value.
-        verdicts_most: The same with 95 % confidence, at most.
-        is_counted: Whether that bound needs no assumption about how rare events thin out.
-        bandwidth: Bytes that a member sends a second while nothing happens.
-        crashes: How many crashes there were in the runs.
-        trials: How many stalls, or minutes with raised loss.
+        detection: p99 time in seconds for all members to detect a crash; infinity on timeout.
+        false_positives: Estimated false positives per second.
+        false_positives_max: Upper bound on that rate, at 95% confidence.
+        is_counted: Whether the bound is exact rather than extrapolated.
+        bandwidth: Idle traffic per member, in bytes per second.
+        crashes: Number of simulated crashes.
+        trials: Number of stall and packet loss trials.
     """
 
     detection: float
-    verdicts: float
-    verdicts_most: float
+    false_positives: float = msgspec.field(name="verdicts")  # the released JSON keys
+    false_positives_max: float = msgspec.field(name="verdicts_most")
     is_counted: bool
     bandwidth: float
     crashes: int
@@ -45,14 +45,14 @@ class Figures(Value, frozen=True):
 
 @dataclass(eq=False)
 class Choice:
-    """Settings with what is known of them.
+    """Candidate settings and the evidence collected for them.
 
     Attributes:
         timings: The settings.
-        rough: From small clusters and few runs, to compare many choices.
-        full: From runs with other seeds, whose figures are shown.
-        is_compared: Whether all the rough runs are done.
-        is_hopeless: Whether the rough figures are so bad that some runs were left out.
+        rough: Evidence from the screening runs, which are few and use small clusters.
+        full: Evidence from the validation runs, which use fresh seeds and are shown to the user.
+        is_compared: Whether all screening runs are done.
+        is_hopeless: Whether screening stopped early because the results were so poor.
     """
 
     timings: Timings
@@ -63,42 +63,48 @@ class Choice:
 
     @property
     def is_rough(self) -> bool:
-        """Whether there is nothing but rough figures."""
+        """Whether only screening results are available."""
         return not (self.full.crashes and self.full.traffic)
 
     @property
     def figures(self) -> Figures:
-        """What is certain."""
+        """The results, with a confidence bound on the false positive rate."""
         return certain_figures(self.rough if self.is_rough else self.full)
 
     @property
     def likely_figures(self) -> Figures:
-        """To rank choices: as long as there are few runs, the bounds tell nothing."""
+        """The results used for ranking: point estimates while there are too few runs for bounds."""
         return rough_figures(self.rough) if self.is_rough else self.figures
 
 
 def rough_figures(evidence: Evidence) -> Figures:
-    """Of few runs: an estimate of the false verdicts stands in for their bound."""
-    verdicts = evidence.rough_verdicts()
-    return _figures(evidence, verdicts, verdicts, is_counted=False)
+    """Summarize screening runs, using the estimated false positive rate in place of its bound."""
+    false_positives = evidence.rough_false_positives()
+    return _figures(evidence, false_positives, false_positives, is_counted=False)
 
 
 def certain_figures(evidence: Evidence) -> Figures:
-    """With the bound on how often members are wrongly declared failed."""
-    chances = evidence.chances()
+    """Summarize the evidence, including an upper bound on the false positive rate."""
+    probabilities = evidence.probabilities()
     return _figures(
         evidence,
-        math.fsum(cause.per_second * chance.best for cause, chance in chances.items()),
-        math.fsum(cause.per_second * chance.upper for cause, chance in chances.items()),
-        is_counted=all(chance.is_counted for chance in chances.values()),
+        math.fsum(
+            cause.per_second * probability.best for cause, probability in probabilities.items()
+        ),
+        math.fsum(
+            cause.per_second * probability.upper for cause, probability in probabilities.items()
+        ),
+        is_counted=all(probability.is_counted for probability in probabilities.values()),
     )
 
 
-def _figures(evidence: Evidence, verdicts: float, most: float, *, is_counted: bool) -> Figures:
+def _figures(
+    evidence: Evidence, false_positives: float, most: float, *, is_counted: bool
+) -> Figures:
     return Figures(
         detection=evidence.detection,
-        verdicts=verdicts,
-        verdicts_most=most,
+        false_positives=false_positives,
+        false_positives_max=most,
         is_counted=is_counted,
         bandwidth=evidence.bandwidth,
         crashes=len(evidence.crashes),
@@ -106,57 +112,62 @@ def _figures(evidence: Evidence, verdicts: float, most: float, *, is_counted: bo
     )
 
 
-class Judge:
-    """Compares choices by the wishes.
+class Ranking:
+    """A ranking of candidates against the targets.
 
-    Each figure is measured by its wish: 1 is just met, less is better. The worst of them counts.
-    Among choices that use up no more than `SPARE` of any wish, the one with the longest suspicions
-    is best: they bear more of what no simulation knows, such as processes that are short of time.
+    Each metric is divided by its target, and the worst ratio is the score. Among candidates that
+    score `SPARE` or less, the longest suspicion timeout wins, because it best tolerates effects
+    that are not simulated, such as CPU starvation.
 
     Args:
-        wishes: What is wanted.
-        usual: The figures of the profile, which stand in for wishes that are not there.
+        targets: The user's targets.
+        usual: The base profile's results, which provide defaults for missing targets.
     """
 
-    def __init__(self, wishes: Wishes, usual: Figures) -> None:
-        self._members = wishes.members
-        self._detect_within = wishes.detect_within or NO_WISH * usual.detection
-        self._verdicts = wishes.false_verdicts or NO_WISH * max(usual.verdicts_most, VERDICTS_LEAST)
-        self._bandwidth = wishes.bandwidth or NO_WISH * usual.bandwidth
+    def __init__(self, targets: Targets, usual: Figures) -> None:
+        self._members = targets.members
+        self._detect_within = targets.detect_within or NO_TARGET * usual.detection
+        self._false_positives = targets.false_verdicts or NO_TARGET * max(
+            usual.false_positives_max, NEGLIGIBLE_RATE
+        )
+        self._bandwidth = targets.bandwidth or NO_TARGET * usual.bandwidth
 
     def parts(self, figures: Figures) -> dict[str, float]:
-        """Each wish, as it is called in files, to how much of it is used up."""
+        """Return the ratio of each metric to its target, keyed by the target's name."""
         parts = {
             "detect-within": figures.detection / self._detect_within,
-            "false-verdicts": (figures.verdicts_most / self._verdicts) ** VERDICTS_POWER,
+            "false-verdicts": (figures.false_positives_max / self._false_positives)
+            ** RATE_EXPONENT,
             "bandwidth": figures.bandwidth / self._bandwidth,
         }
         return {name: math.inf if math.isnan(part) else part for name, part in parts.items()}
 
     def rank(self, choice: Choice, figures: Figures) -> tuple[float, float]:
-        """Sorts choices, the best first."""
+        """Return a sort key that puts the best candidate first."""
         score = self.score(figures)
         if score > SPARE:
             return score, 0.0
         return SPARE, -choice.timings.suspicion_least(self._members)
 
     def score(self, figures: Figures) -> float:
-        """How bad a choice is: above 1, a wish is not met."""
+        """Return the worst ratio of metric to target; above 1, a target is missed."""
         return max(self.parts(figures).values())
 
 
-def unmet_wishes(wishes: Wishes, figures: Figures) -> tuple[str, ...]:
-    """The wishes that figures do not fulfil, as they are called in files."""
+def missed_targets(targets: Targets, figures: Figures) -> tuple[str, ...]:
+    """Return the names of the targets that these results miss."""
     pairs = (
-        ("detect-within", wishes.detect_within, figures.detection),
-        ("false-verdicts", wishes.false_verdicts, figures.verdicts_most),
-        ("bandwidth", wishes.bandwidth, figures.bandwidth),
+        ("detect-within", targets.detect_within, figures.detection),
+        ("false-verdicts", targets.false_verdicts, figures.false_positives_max),
+        ("bandwidth", targets.bandwidth, figures.bandwidth),
     )
-    return tuple(name for name, wish, found in pairs if wish is not None and not found <= wish)
+    return tuple(
+        name for name, target, found in pairs if target is not None and not found <= target
+    )
 
 
 def front(choices: Iterable[Choice]) -> Sequence[Choice]:
-    """Those to which no other one is preferable in every respect, the quickest first."""
+    """Return the Pareto front of the candidates, sorted by detection time."""
     ranked = [(one, _goals(one.likely_figures)) for one in choices]
     best = [
         one
@@ -170,4 +181,4 @@ def front(choices: Iterable[Choice]) -> Sequence[Choice]:
 
 
 def _goals(figures: Figures) -> tuple[float, float, float]:
-    return figures.detection, figures.verdicts_most, figures.bandwidth
+    return figures.detection, figures.false_positives_max, figures.bandwidth

@@ -1,4 +1,4 @@
-"""Settings as Consul, memberlist, Serf and this program take them, ready to paste."""
+"""Format settings as configuration snippets for Consul, memberlist, Serf and swimnomad."""
 
 from __future__ import annotations
 
@@ -12,22 +12,22 @@ GO_UNITS = ((1.0, "time.Second"), (0.001, "time.Millisecond"))
 
 
 def consul_text(timings: Timings, base: Base) -> str:
-    """A block for the agents' configuration; Consul has one for each of its two pools."""
+    """Return a `gossip_lan` or `gossip_wan` block for a Consul agent's configuration."""
     return f"gossip_{base} {{\n{_hcl_lines(timings.settings)}}}\n"
 
 
 def swimnomad_text(timings: Timings, base: Base) -> str:
-    """The `gossip` block of this program's agents."""
+    """Return a `gossip` block for a swimnomad agent's configuration."""
     return f"gossip {{\n{_hcl_lines({'profile': base, **timings.settings})}}}\n"
 
 
 def memberlist_text(timings: Timings, base: Base) -> str:
-    """Go statements that change a `memberlist.Config`."""
+    """Return Go statements that set up a `memberlist.Config`."""
     return f"config := memberlist.Default{base.upper()}Config()\n{_go_lines('config', timings)}"
 
 
 def serf_text(timings: Timings, base: Base) -> str:
-    """Go statements that change a `serf.Config`: Serf's own files know only its profiles."""
+    """Return Go statements that set up a `serf.Config`; Serf's files only select a profile."""
     place = "config.MemberlistConfig"
     start = f"config := serf.DefaultConfig()\n{place} = memberlist.Default{base.upper()}Config()\n"
     return start + _go_lines(place, timings)

@@ -1,69 +1,68 @@
-"""What no settings can do, by formulas: found before anything runs."""
+"""Analytical limits that rule out impossible targets before any simulation runs."""
 
 from __future__ import annotations
 
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
-from swimnomad.tools.tune.causes import drawn
+from swimnomad.tools.tune.causes import samples_of
 from swimnomad.tools.tune.timings import CHOICES, Timings
-from swimnomad.tools.tune.wishes import MONTH, Wishes
+from swimnomad.tools.tune.targets import MONTH, Targets
 
 CERTAIN = 0.99
-"""The share of crashes that `detect_within` is about."""
+"""Fraction of crashes that must be detected within the `detect_within` target."""
 
 
 def detection_least(members: int, timings: Timings) -> float:
-    """Seconds before which no crash can be known to all.
+    """Return a lower bound on the crash detection time, in seconds.
 
-    A probe fails when its interval is over, and then the suspicion lasts at least its minimum.
+    A probe fails at the end of its interval, and then the minimum suspicion timeout must elapse.
     """
     return timings.probe_interval + timings.suspicion_least(members)
 
 
-def check_possible(wishes: Wishes) -> None:
-    """Refuse wishes that no settings can fulfil.
+def check_possible(targets: Targets) -> None:
+    """Reject targets that no settings can meet.
 
     Raises:
-        UsageError: One sentence that says which and why.
+        UsageError: If a target is impossible; the message names it and gives the reason.
     """
-    wanted = wishes.detect_within
+    wanted = targets.detect_within
     if wanted is None:
         return
     interval, mult = CHOICES["probe_interval"][0], CHOICES["suspicion_mult"][0]
-    least = interval + suspicion_timeout_min(wishes.members, interval, int(mult))
+    least = interval + suspicion_timeout_min(targets.members, interval, int(mult))
     if wanted < least:
         raise UsageError(
-            f"detect-within: found {wanted:g} s; with {wishes.members} members the quickest"
-            f" settings (probe_interval {interval:g} s, suspicion_mult {mult:g}) need"
+            f"detect-within: {wanted:g} s is not achievable; with {targets.members} members, even"
+            f" the fastest settings (probe_interval {interval:g} s, suspicion_mult {mult:g}) need"
             f" {least:.2g} s"
         )
-    if wishes.false_verdicts is None:
+    if targets.false_verdicts is None:
         return
-    rate = stalls_like_crashes(wishes, wanted)
-    if rate > wishes.false_verdicts:
+    rate = stalls_like_crashes(targets, wanted)
+    if rate > targets.false_verdicts:
         raise UsageError(
-            f"detect-within and false-verdicts contradict each other: a member that stalls for more"
-            f" than {wanted:g} s looks like one that crashed, which happens"
-            f" {rounded(rate * MONTH)} times a month"
+            f"detect-within and false-positives conflict: a stall longer than {wanted:g} s is"
+            f" indistinguishable from a crash, and occurs {rounded(rate * MONTH)} times per month"
         )
 
 
-def stalls_like_crashes(wishes: Wishes, detect_within: float) -> float:
-    """Stalls of single members a second that must lead to false verdicts.
+def stalls_like_crashes(targets: Targets, detect_within: float) -> float:
+    """Return the rate per second of stalls that inevitably cause a false positive.
 
-    Until its packets get through again, others cannot tell such a member from one that crashed. A
-    stall of all members is different: who hears nobody waits for confirmations.
+    A single stalled member is indistinguishable from a crashed one. Cluster-wide stalls do not
+    count, because a member that receives no packets keeps waiting for confirmations.
     """
     total = 0.0
-    for spec in wishes.network.stalls:
+    for spec in targets.network.stalls:
         if spec.of == "one":
-            lengths = drawn(spec.lasting)
+            lengths = samples_of(spec.lasting)
             longer = sum(one > detect_within for one in lengths) / len(lengths)
             total += CERTAIN * longer / spec.every
     return total
 
 
 def rounded(number: float) -> str:
-    """A number to two digits: `0.35`, `7`, `4,300`."""
+    """Format a number with two significant digits: `0.35`, `7`, `4,300`."""
     value = float(f"{number:.2g}")
     return f"{value:,.0f}" if value >= 10 else f"{value:g}"

@@ -1,7 +1,7 @@
-"""Proposes settings to try, by Optuna's estimator of good regions (TPE).
+"""Propose candidate settings with Optuna's tree-structured Parzen estimator (TPE).
 
-The space is small enough for Optuna to propose what was tried already. Such a proposal, or one that
-a formula rules out, is moved step by step to a neighbour until it is new.
+The search space is small, so Optuna often repeats itself. A duplicate or infeasible proposal is
+moved by a random walk until it reaches a new, feasible candidate.
 """
 
 from __future__ import annotations
@@ -18,20 +18,20 @@ if TYPE_CHECKING:
     from optuna.distributions import BaseDistribution
 
 STARTUP = 16
-"""Choices after which Optuna no longer proposes at random."""
+"""Number of random candidates before TPE takes over."""
 MOVES_MAX = 1000
 GOALS = 4
-"""Figures of each choice."""
+"""Number of objectives per candidate."""
 WORST = 1e9
-"""Stands for infinite and unknown figures, which Optuna does not take."""
+"""Substitute for infinity and NaN, which Optuna rejects."""
 
 
 class Proposer:
-    """Learns of figures, and proposes what may have better ones.
+    """A source of new candidates that learns from the results of earlier ones.
 
     Args:
-        seed: Decides on all proposals.
-        is_possible: Whether settings are worth trying at all.
+        seed: Random seed.
+        is_possible: Predicate that filters out infeasible settings.
     """
 
     def __init__(self, seed: int, is_possible: Callable[[Timings], bool]) -> None:
@@ -41,7 +41,7 @@ class Proposer:
         self._known: dict[Timings, None] = {}
 
     def learn(self, timings: Timings, goals: tuple[float, ...]) -> None:
-        """Note the figures of settings; all should be small."""
+        """Record a candidate's objective values, all of which are minimized."""
         from optuna.trial import create_trial
 
         self._known[timings] = None
@@ -52,13 +52,13 @@ class Proposer:
         )
 
     def propose(self, count: int) -> Iterator[Timings]:
-        """So many new choices, or fewer if there are no more."""
+        """Yield `count` new candidates, or fewer if the search space is exhausted."""
         from optuna.trial import TrialState
 
         for _ in range(count):
             trial = self._study.ask(_distributions())
             places = dict(trial.params)
-            self._study.tell(trial, state=TrialState.FAIL)  # `learn` adds what is really tried
+            self._study.tell(trial, state=TrialState.FAIL)  # `learn` adds the actual candidate
             timings = self._moved(places)
             if timings is None:
                 return
@@ -66,7 +66,7 @@ class Proposer:
             yield timings
 
     def _moved(self, places: dict[str, int]) -> Timings | None:
-        """The proposal, or a possible choice near it that is new."""
+        """Return the proposal or a nearby candidate that is new and feasible, if one is found."""
         for _ in range(MOVES_MAX):
             timings = timings_from({name: CHOICES[name][place] for name, place in places.items()})
             if timings not in self._known and self._is_possible(timings):
@@ -82,13 +82,13 @@ def _study(seed: int) -> Study:
 
     optuna.logging.set_verbosity(optuna.logging.WARNING)
     with warnings.catch_warnings():
-        warnings.simplefilter("ignore")  # that parts of Optuna are called experimental
+        warnings.simplefilter("ignore")  # Optuna warns about its experimental features
         sampler = optuna.samplers.TPESampler(seed=seed, n_startup_trials=STARTUP)
     return optuna.create_study(directions=["minimize"] * GOALS, sampler=sampler)
 
 
 def _distributions() -> dict[str, BaseDistribution]:
-    """Each setting by its place among the values there are."""
+    """Return the search space, with each setting encoded as an index into `CHOICES`."""
     from optuna.distributions import IntDistribution
 
     return {name: IntDistribution(0, len(values) - 1) for name, values in CHOICES.items()}

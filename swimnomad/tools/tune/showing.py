@@ -1,4 +1,4 @@
-"""An answer as text."""
+"""Format the results and progress of a search as text."""
 
 from __future__ import annotations
 
@@ -11,11 +11,11 @@ from swimnomad.tools.tune.choices import Figures
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.search import SettingsSearch, TuneProgress
 from swimnomad.tools.tune.timings import Timings
-from swimnomad.tools.tune.wishes import MONTH, Wishes
+from swimnomad.tools.tune.targets import MONTH, Targets
 
-HEADINGS = ("", "all know of a crash", "false verdicts a month", "sent by a member", "settings")
-VERDICTS_SHOWN_LEAST = 0.01
-STAGES = {"search": "comparing settings", "check": "checking the best"}
+HEADINGS = ("", "detection (p99)", "false positives/month", "traffic/member", "settings")
+RATE_SHOWN_MIN = 0.01
+STAGES = {"search": "screening candidates", "check": "validating the best candidates"}
 SHORT = {
     "probe_interval": "probe",
     "probe_timeout": "timeout",
@@ -24,22 +24,26 @@ SHORT = {
     "gossip_nodes": "nodes",
     "retransmit_mult": "retransmit",
 }
-"""Settings in a line of a table, in the order of their effect."""
+"""Short names of the settings in a table row, most influential first."""
 
 
 def rows(advice: Advice) -> Iterator[tuple[str, ...]]:
-    """The wishes, then each option with its figures."""
-    wishes = advice.wishes
-    yield "wanted", *_wanted(wishes), ""
+    """Yield the table rows: the targets, then each option with its results."""
+    targets = advice.targets
+    yield "target", *_wanted(targets), ""
     for one in advice.options:
         yield one.name, *_figures(one), settings_text(one.timings)
 
 
-def _wanted(wishes: Wishes) -> tuple[str, str, str]:
-    within, verdicts, bandwidth = wishes.detect_within, wishes.false_verdicts, wishes.bandwidth
+def _wanted(targets: Targets) -> tuple[str, str, str]:
+    within, false_positives, bandwidth = (
+        targets.detect_within,
+        targets.false_verdicts,
+        targets.bandwidth,
+    )
     return (
         "any" if within is None else f"{within:g} s",
-        "any" if verdicts is None else f"{rounded(verdicts * MONTH)}",
+        "any" if false_positives is None else f"{rounded(false_positives * MONTH)}",
         "any" if bandwidth is None else f"{bandwidth:,.0f} B/s",
     )
 
@@ -48,7 +52,7 @@ def _figures(one: Option) -> tuple[str, str, str]:
     figures = one.figures
     return (
         _marked(detection_text(figures), "detect-within" in one.unmet),
-        _marked(verdicts_text(figures), "false-verdicts" in one.unmet),
+        _marked(false_positives_text(figures), "false-verdicts" in one.unmet),
         _marked(f"{figures.bandwidth:,.0f} B/s", "bandwidth" in one.unmet),
     )
 
@@ -58,22 +62,22 @@ def _marked(text: str, is_unmet: bool) -> str:
 
 
 def detection_text(figures: Figures) -> str:
-    """`9.8 s`."""
+    """Format the detection time, such as `9.8 s`."""
     if math.isinf(figures.detection):
-        return "not in time"
+        return "timed out"
     return f"{figures.detection:.1f} s"
 
 
-def verdicts_text(figures: Figures) -> str:
-    """`at most 0.3`."""
-    number = figures.verdicts_most * MONTH
-    if number < VERDICTS_SHOWN_LEAST:
-        return f"under {VERDICTS_SHOWN_LEAST}"
+def false_positives_text(figures: Figures) -> str:
+    """Format the bound on false positives per month, such as `at most 0.3`."""
+    number = figures.false_positives_max * MONTH
+    if number < RATE_SHOWN_MIN:
+        return f"under {RATE_SHOWN_MIN}"
     return f"at most {rounded(number)}"
 
 
 def settings_text(timings: Timings) -> str:
-    """`probe 1s, timeout 500ms, …`."""
+    """Format settings on one line, such as `probe 1s, timeout 500ms, …`."""
     found = timings.settings
     return ", ".join(
         f"{short} {_value(found[name])}" for name, short in SHORT.items() if name in found
@@ -85,15 +89,15 @@ def _value(value: object) -> str:
 
 
 def progress_text(search: SettingsSearch, progress: TuneProgress, left: float) -> str:
-    """What the search is at, and the best so far."""
-    text = f"{STAGES[progress.stage]}: {progress.choices} choices, {progress.runs} runs"
-    text = f"{text}, {duration_text(round(left))} left at most"
+    """Describe the progress of the search and the best candidate so far."""
+    text = f"{STAGES[progress.stage]}: {progress.choices} candidates, {progress.runs} runs"
+    text = f"{text}, at most {duration_text(round(left))} remaining"
     if best := next(iter(search.finalists), None):
         figures = best.figures
-        verdicts = verdicts_text(figures)
-        kind = "rough" if best.is_rough else "so far"
+        false_positives = false_positives_text(figures)
+        kind = "best so far (rough estimate)" if best.is_rough else "best so far"
         text += (
-            f"\n{kind}: {settings_text(best.timings)}\n{detection_text(figures)}, {verdicts} false"
-            f" verdicts a month, {figures.bandwidth:,.0f} B/s"
+            f"\n{kind}: {settings_text(best.timings)}\n{detection_text(figures)}, {false_positives} false"
+            f" positives per month, {figures.bandwidth:,.0f} B/s"
         )
     return text

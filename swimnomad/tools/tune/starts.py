@@ -1,32 +1,32 @@
-"""Settings that formulas suggest: where the search begins, so that a first answer is there soon."""
+"""Heuristic initial candidates, which give the search a usable result early."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
-from swimnomad.tools.tune.causes import drawn
+from swimnomad.tools.tune.causes import samples_of
 from swimnomad.tools.tune.timings import CHOICES, Timings, timings_of
-from swimnomad.tools.tune.wishes import Wishes
+from swimnomad.tools.tune.targets import Targets
 
 INTERVALS = (0.3, 0.5, 1.0)
 STALL_SHARE = 0.99
 RESERVE = 1.4
-"""Times the stall that a suspicion should last: the refutation needs time as well."""
+"""Ratio of suspicion timeout to stall duration; the excess leaves time for the refutation."""
 USUAL_MULT = 4
 
 
-def first_choices(wishes: Wishes) -> Iterator[Timings]:
-    """The profiles, then suspicions that outlast stalls or use up the time there is."""
+def first_choices(targets: Targets) -> Iterator[Timings]:
+    """Yield both profiles, then candidates sized to outlast stalls or fit the detection target."""
     yield timings_of("lan")
     yield timings_of("wan")
-    ways = [wishes.network.latency, *(link.latency for link in wishes.network.links)]
-    slowest = max((drawn(way)[-1] for way in ways if way), default=0.001)
+    latencies = [targets.network.latency, *(link.latency for link in targets.network.links)]
+    slowest = max((samples_of(latency)[-1] for latency in latencies if latency), default=0.001)
     for interval in INTERVALS:
-        for wanted in _suspicions(wishes, interval):
-            shortest = suspicion_timeout_min(wishes.members, interval, 1)
+        for wanted in _suspicions(targets, interval):
+            shortest = suspicion_timeout_min(targets.members, interval, 1)
             mult = min(CHOICES["suspicion_mult"], key=lambda one: abs(one * shortest - wanted))
-            # As in the profiles, half of the interval; more if the answers need it.
+            # Use half the interval, as the profiles do, or more if the latency requires it.
             fitting = [one for one in CHOICES["probe_timeout"] if one < interval]
             least = max(interval / 2, 3 * slowest)
             timeout = min((one for one in fitting if one >= least), default=fitting[-1])
@@ -40,12 +40,12 @@ def first_choices(wishes: Wishes) -> Iterator[Timings]:
             )
 
 
-def _suspicions(wishes: Wishes, interval: float) -> Iterator[float]:
-    """Seconds that a suspicion might last."""
-    for spec in wishes.network.stalls:
-        lengths = drawn(spec.lasting)
+def _suspicions(targets: Targets, interval: float) -> Iterator[float]:
+    """Yield suspicion timeouts worth trying, in seconds."""
+    for spec in targets.network.stalls:
+        lengths = samples_of(spec.lasting)
         yield RESERVE * lengths[int(STALL_SHARE * len(lengths))]
-    if wishes.detect_within is not None:
-        yield 0.8 * wishes.detect_within - 2 * interval
+    if targets.detect_within is not None:
+        yield 0.8 * targets.detect_within - 2 * interval
     else:
         yield USUAL_MULT * interval

@@ -1,7 +1,7 @@
-"""The settings that are searched: those that Consul's `gossip_lan` takes.
+"""The search space: the settings in Consul's `gossip_lan` block.
 
-So every answer can be used by Consul, memberlist, Serf and this program. All other settings stay as
-the profile has them.
+Every result can therefore be used with Consul, memberlist, Serf and swimnomad. All other settings
+keep the values of the base profile.
 """
 
 from __future__ import annotations
@@ -17,11 +17,11 @@ from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 
 Base = Literal["lan", "wan"]
-"""The profile that settings are given on top of."""
+"""The base profile that the searched settings override."""
 
 
 class Timings(Value, frozen=True):
-    """One choice of settings, named as in docs/reference/settings.md. Durations are seconds."""
+    """One candidate's settings, named as in docs/reference/settings.md, in seconds or counts."""
 
     gossip_interval: float
     gossip_nodes: int
@@ -31,13 +31,13 @@ class Timings(Value, frozen=True):
     suspicion_mult: int
 
     def suspicion_least(self, members: int) -> float:
-        """Seconds that a suspicion lasts in a cluster of this size if enough others confirm it."""
+        """Return the minimum suspicion timeout for a cluster of this size, in seconds."""
         return suspicion_timeout_min(members, self.probe_interval, self.suspicion_mult)
 
     def settings_in(self, members: int, simulated: int) -> dict[str, object]:
-        """The settings of a smaller cluster whose suspicions are like those of a real one.
+        """Return settings for a scaled-down cluster that preserve the suspicion behaviour.
 
-        How long they last, and how many confirmations shorten them, depends on the size.
+        Both the suspicion timeout and the number of confirmations depend on the cluster size.
         """
         settings = self.settings
         if simulated < members:
@@ -49,7 +49,7 @@ class Timings(Value, frozen=True):
 
     @property
     def settings(self) -> dict[str, object]:
-        """Name of each setting to its value, in alphabetical order."""
+        """The settings by name, in alphabetical order."""
         return msgspec.structs.asdict(self)
 
 
@@ -63,25 +63,22 @@ CHOICES: Mapping[str, tuple[float, ...]] = MappingProxyType(
         "suspicion_mult": (2, 3, 4, 5, 6, 7, 8, 10, 12, 15, 20, 25, 30),
     }
 )
-"""The values that are tried: round ones, since people read them.
+"""Candidate values for each setting, kept round for readability.
 
-No timeout is below 100 ms: a real process may be that late at times, which no run here shows.
+No timeout is below 100 ms, because real processes have scheduling delays that are not simulated.
 """
 
 
 def timings_of(base: Base) -> Timings:
-    """What a profile has."""
+    """Return the settings of a profile."""
     config = gossip_settings(base)
     return Timings(**{name: getattr(config, name) for name in CHOICES})
 
 
 def timings_from(values: Mapping[str, float]) -> Timings:
-    """The settings of these values; a timeout that is no shorter than the interval is cut.
-
-    A probe that has not been answered when the next is due has failed. So a longer timeout would
-    leave no time for indirect probes.
-    """
+    """Build settings from `values`, capping the probe timeout below the probe interval."""
     interval = values["probe_interval"]
+    # A probe fails when the next one is due, so a longer timeout would prevent indirect probes.
     fitting = [one for one in CHOICES["probe_timeout"] if one < interval]
     timeout = min(values["probe_timeout"], fitting[-1])
     return Timings(

@@ -14,7 +14,7 @@ from swimnomad.tools.tune.advice import advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.timings import timings_of
 from swimnomad.tools.tune.trials import Evidence, Trials, choose_simulator
-from swimnomad.tools.tune.wishes import read_wishes
+from swimnomad.tools.tune.targets import read_targets
 from tests.cli.cli_support import CommandLine
 from tests.tools.tune.formula_engine import FormulaEngine
 
@@ -79,12 +79,12 @@ def test_a_sweep_stays_exact_if_the_model_lacks_a_word(swimnomad) -> None:
 
 
 def wishes_for(members, **more):
-    return read_wishes(None, {"members": str(members), "detect-within": "60s", **more})
+    return read_targets(None, {"members": str(members), "detect-within": "60s", **more})
 
 
 def test_tune_runs_all_members_of_a_large_cluster() -> None:
-    wishes = wishes_for(2000, loss="1%", stalls="{for: 6s, every: 1h, of: one}")
-    plan, evidence = Trials(wishes, timings_of("lan"), "model"), Evidence()
+    targets = wishes_for(2000, loss="1%", stalls="{for: 6s, every: 1h, of: one}")
+    plan, evidence = Trials(targets, timings_of("lan"), "model"), Evidence()
     stall, loss = plan.causes
     for purpose in ("crashes", "quiet", stall):
         result = run_request(RunRequest(plan.scenario(purpose, 1), 1, plan.simulator(purpose)))
@@ -94,7 +94,7 @@ def test_tune_runs_all_members_of_a_large_cluster() -> None:
     assert 500 < evidence.bandwidth < 2000
     assert 5 < evidence.episodes[stall][0].reserve < 13.2
     assert plan.simulator(loss) == "sim"
-    unscaled = Trials(wishes, timings_of("lan")).causes[1]
+    unscaled = Trials(targets, timings_of("lan")).causes[1]
     assert loss.per_second == pytest.approx(10 * unscaled.per_second)
 
 

@@ -8,16 +8,16 @@ import pytest
 from swimnomad.tools.tune.advice import Advice, advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.showing import rows
-from swimnomad.tools.tune.wishes import read_wishes
+from swimnomad.tools.tune.targets import read_targets
 from tests.tools.tune.formula_engine import FormulaEngine
 
 STALLS = {"members": "50", "latency": "2ms", "stalls": "5s/10m", "false-verdicts": "1/month"}
 EFFORT = Effort(choices=24, finalists=3, rounds=2, crash_runs=20, trials=90)
 
 
-def advised(engine: FormulaEngine, **wishes: str) -> Advice:
-    given = {name.replace("_", "-"): text for name, text in wishes.items()}
-    search = SettingsSearch(read_wishes(None, {**STALLS, **given}), engine, effort=EFFORT)
+def advised(engine: FormulaEngine, **targets: str) -> Advice:
+    given = {name.replace("_", "-"): text for name, text in targets.items()}
+    search = SettingsSearch(read_targets(None, {**STALLS, **given}), engine, effort=EFFORT)
     search.run()
     advice = advice_of(search)
     assert advice is not None
@@ -34,7 +34,7 @@ def test_settings_that_outlast_stalls_are_found() -> None:
     assert usual.name == "profile lan"
     assert "false-verdicts" in usual.unmet
     assert advice.state == "complete"
-    assert "meets all wishes" in advice.notes[0]
+    assert "meets all targets" in advice.notes[0]
     assert next(iter(rows(advice)))[:4] == ("wanted", "15 s", "1", "1,000 B/s")
 
 
@@ -52,13 +52,13 @@ def test_the_wish_that_stands_in_the_way_is_named() -> None:
 @pytest.mark.parametrize("runs", [3, 150])
 def test_a_search_that_is_interrupted_tells_what_it_knows(runs: int) -> None:
     engine = FormulaEngine()
-    wishes = read_wishes(None, {**STALLS, "detect-within": "15s"})
+    targets = read_targets(None, {**STALLS, "detect-within": "15s"})
 
     def stop(_: object) -> None:
         if engine.runs >= runs:
             raise KeyboardInterrupt
 
-    search = SettingsSearch(wishes, engine, effort=EFFORT, tell=stop)
+    search = SettingsSearch(targets, engine, effort=EFFORT, on_progress=stop)
     with pytest.raises(KeyboardInterrupt):
         search.run()
     advice = advice_of(search, was_interrupted=True)
@@ -72,8 +72,8 @@ def test_a_search_that_is_interrupted_tells_what_it_knows(runs: int) -> None:
 
 def test_time_that_is_over_ends_the_search() -> None:
     engine = FormulaEngine()
-    wishes = read_wishes(None, {**STALLS, "detect-within": "15s"})
-    search = SettingsSearch(wishes, engine, effort=EFFORT, used=lambda: engine.runs / 400)
+    targets = read_targets(None, {**STALLS, "detect-within": "15s"})
+    search = SettingsSearch(targets, engine, effort=EFFORT, used=lambda: engine.runs / 400)
     search.run()
     advice = advice_of(search)
     assert advice is not None

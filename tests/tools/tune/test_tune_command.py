@@ -13,7 +13,7 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.tune.saving import MEMBERS_MAX, demonstration
 from swimnomad.tools.tune.timings import timings_of
 from swimnomad.tools.tune.trials import Evidence, Trials
-from swimnomad.tools.tune.wishes import read_wishes
+from swimnomad.tools.tune.targets import read_targets
 from tests.cli.cli_support import CommandLine
 from tests.tools.tune.formula_engine import FormulaEngine
 
@@ -58,17 +58,17 @@ def test_json_is_printed_alone(tune: CommandLine) -> None:
 
 
 def test_usage_errors_come_before_any_run(tune: CommandLine) -> None:
-    tune("tune", "--members", "50").assert_usage_error("there is no wish")
+    tune("tune", "--members", "50").assert_usage_error("there is no target")
     tune("tune", *ASKED, "--network", "data-centre").assert_usage_error("both given")
     tune("tune", *ASKED, "--fromat", "all").assert_usage_error("did you mean '--format'?")
 
 
 def test_simulated_runs_give_all_figures() -> None:
     """The scenarios themselves, on the real simulator."""
-    wishes = read_wishes(
+    targets = read_targets(
         None, {"members": "6", "stalls": "2s/10m", "loss": "1%", "detect-within": "15s"}
     )
-    plan, evidence = Trials(wishes, timings_of("lan"), is_rough=True), Evidence()
+    plan, evidence = Trials(targets, timings_of("lan"), is_rough=True), Evidence()
     assert len(plan.causes) == 2
     for purpose in ("crashes", "quiet", *plan.causes):
         evidence.add(purpose, run_scenario(plan.scenario(purpose, 1), 1, has_journal=False))
@@ -78,7 +78,7 @@ def test_simulated_runs_give_all_figures() -> None:
 
 
 def test_demonstrations_run_on_every_backend() -> None:
-    wishes = read_wishes(None, {"members": "6", "network": "three-regions", "bandwidth": "1kB"})
-    scenario = demonstration("shown", wishes, timings_of("wan"))
+    targets = read_targets(None, {"members": "6", "network": "three-regions", "bandwidth": "1kB"})
+    scenario = demonstration("shown", targets, timings_of("wan"))
     assert scenario.cluster.nodes == 6
     assert "suspicion_min_fixed" not in scenario.cluster.overrides

@@ -1,7 +1,7 @@
-"""What an operator has and wants: the network, and what its failure detection may cost.
+"""The input to `tune`: a network description and targets for failure detection.
 
-Wishes come from a YAML file, from options, or both; then an option counts more. All are read as
-scenario files are, so that errors look alike.
+Values come from a YAML file and from command-line options, which take precedence. Both go through
+the scenario file reader, so that error messages are consistent.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.tools.tune.timings import Base
 
 MEMBERS_MIN, MEMBERS_MAX = 3, 100_000
-"""With two, nobody could confirm a suspicion; with more, an answer would take hours."""
+"""Two members cannot confirm a suspicion; above the maximum, a search would take hours."""
 HOUR: Final = 3600.0
 PERIODS: Final[Mapping[str, float]] = {
     "hour": HOUR,
@@ -38,27 +38,27 @@ PERIODS: Final[Mapping[str, float]] = {
     "month": 365.25 / 12 * 24 * HOUR,
     "year": 365.25 * 24 * HOUR,
 }
-"""Name to seconds."""
+"""Length of each period, in seconds."""
 MONTH: Final = PERIODS["month"]
 WAN_LATENCY: Final = 0.05
-"""Seconds on one way from which on the settings of a WAN are the better start."""
+"""One-latency latency in seconds at or above which the WAN profile is the default."""
 SAMPLES = 1000
 
 _RATE = re.compile(r"(\d+(?:\.\d+)?)\s*/\s*([a-z]+)")
-RATE_ALLOWED = f"a number per {', '.join(PERIODS)}, such as 1/month"
+RATE_ALLOWED = f"a rate such as 1/month (units: {', '.join(PERIODS)})"
 _STALLS = re.compile(r"([^/]+)/([^/]+)")
 
 
-class Wishes(Value, frozen=True):
-    """A cluster's network, and what is wanted of its settings; None: no wish.
+class Targets(Value, frozen=True):
+    """A cluster, its network and the targets to meet. A target of None is unconstrained.
 
     Attributes:
-        members: How many there are.
-        network: What the ways between them are like.
-        detect_within: Seconds after which all members should know of a crash, in 99 of 100 cases.
-        false_verdicts: How often living members may be declared failed, in times a second.
-        bandwidth: Bytes that a member may send a second when nothing happens.
-        profile: What all settings that are not searched are taken from.
+        members: Cluster size.
+        network: The network description.
+        detect_within: Target p99 time for all members to detect a crash, in seconds.
+        false_verdicts: Maximum false positives per second.
+        bandwidth: Maximum idle traffic per member, in bytes per second.
+        profile: Base profile for the settings that are not searched.
     """
 
     members: int
@@ -70,72 +70,72 @@ class Wishes(Value, frozen=True):
 
 
 def parse_rate(text: str) -> float:
-    """Times a second of a text such as `1/month`.
+    """Parse a rate such as `1/month` into events per second.
 
     Raises:
-        UsageError: If it is none, or 0.
+        UsageError: If the rate is malformed or zero.
     """
     match = _RATE.fullmatch(text.strip())
     if match is None or match[2] not in PERIODS:
         close = did_you_mean(match[2], PERIODS) if match else ""
-        raise UsageError(f"found {text!r}; allowed is {RATE_ALLOWED}{close}")
+        raise UsageError(f"expected {RATE_ALLOWED}, got {text!r}{close}")
     if not float(match[1]):
-        raise UsageError(f"found {text!r}; no settings can promise none, allowed is {RATE_ALLOWED}")
+        raise UsageError(f"expected a rate above 0, got {text!r}; no settings can guarantee zero")
     return float(match[1]) / PERIODS[match[2]]
 
 
 def parse_stalls(text: str) -> StallSpec:
-    """Stalls of a text such as `5s/10m`: 5 seconds long, every 10 minutes on average.
+    """Parse a stall description such as `5s/10m`: 5 seconds long, every 10 minutes on average.
 
     Raises:
-        UsageError: If it is none.
+        UsageError: If the description is invalid.
     """
     match = _STALLS.fullmatch(text)
     if match is None:
-        allowed = "a length and how often, such as 5s/10m, or {for: 5s, every: 10m, of: one}"
-        raise UsageError(f"found {text!r}; allowed is {allowed}")
+        expected = "DURATION/INTERVAL, such as 5s/10m, or {for: 5s, every: 10m, of: one}"
+        raise UsageError(f"expected {expected}, got {text!r}")
     lasting, every = parse_duration(match[1]), parse_duration(match[2])
     if not 0 < lasting < every:
-        raise UsageError(f"found {text!r}; allowed is a length above 0 that is below the interval")
+        raise UsageError(f"expected a duration above 0 and below the interval, got {text!r}")
     return StallSpec(every=every, lasting=Latency("constant", lasting))
 
 
 class _Source:
-    """A file, or one option, whose values are read."""
+    """A reader for the values in a YAML file or a single option."""
 
     def __init__(self, reader: Reader, folder: Path) -> None:
         self.reader = reader
-        self._folder = folder
+        self._directory = folder
 
     def text(self, node: yaml.Node, key: str, parse: Callable[[str], object]) -> object:
-        """A value that is one word."""
+        """Read a scalar with `parse`."""
         return self.reader.quantity(node, key, parse)
 
     def members(self, node: yaml.Node, key: str) -> object:
-        """A whole number."""
+        """Read the cluster size and check its range."""
         count = self.reader.read(node, int, key)
         if not MEMBERS_MIN <= count <= MEMBERS_MAX:
-            text = f"found {count}; allowed are {MEMBERS_MIN} to {MEMBERS_MAX}"
+            text = f"expected {MEMBERS_MIN} to {MEMBERS_MAX} members, got {count}"
             self.reader.fail(node, key, text)
         return count
 
     def network(self, node: yaml.Node, key: str) -> object:
-        """A description, or the file that holds one."""
+        """Read a network description, given inline or as a file name."""
         if isinstance(node, yaml.ScalarNode) and not is_empty(node):
-            return self.text(node, key, lambda name: read_network(self._folder / name))
+            return self.text(node, key, lambda name: read_network(self._directory / name))
         return self.reader.read(node, NetworkSpec, key)
 
     def stalls(self, node: yaml.Node, key: str) -> object:
-        """`5s/10m`, or as in a description of a network."""
+        """Read stalls, given as `5s/10m` or in the syntax of a network description."""
         if isinstance(node, yaml.ScalarNode) and not is_empty(node):
             return (self.text(node, key, parse_stalls),)
         return self.reader.read(node, tuple[StallSpec, ...], key)
 
-    def wish(self, node: yaml.Node, key: str, parse: Callable[[str], float]) -> object:
-        """A quantity above 0."""
+    def target(self, node: yaml.Node, key: str, parse: Callable[[str], float]) -> object:
+        """Read a target, which must be greater than 0."""
         value = self.reader.quantity(node, key, parse)
         if not value:
-            self.reader.fail(node, key, "found 0; allowed is more")
+            self.reader.fail(node, key, "must be greater than 0")
         return value
 
 
@@ -145,28 +145,27 @@ _KEYS: Mapping[str, Callable[[_Source, yaml.Node, str], object]] = {
     "loss": lambda source, node, key: source.reader.read(node, Share, key),
     "stalls": _Source.stalls,
     "network": _Source.network,
-    "detect-within": lambda source, node, key: source.wish(node, key, parse_duration),
-    "false-verdicts": lambda source, node, key: source.wish(node, key, parse_rate),
-    "bandwidth": lambda source, node, key: source.wish(node, key, parse_bytes),
+    "detect-within": lambda source, node, key: source.target(node, key, parse_duration),
+    "false-verdicts": lambda source, node, key: source.target(node, key, parse_rate),
+    "bandwidth": lambda source, node, key: source.target(node, key, parse_bytes),
     "profile": lambda source, node, key: source.reader.read(node, Base, key),
 }
-"""Key to how its value is read."""
+"""The reader function for each key."""
 KEYS = tuple(_KEYS)
 OF_NETWORK = ("latency", "loss", "stalls")
-"""The most common properties of a network, which need no description."""
-WISHES = ("detect-within", "false-verdicts", "bandwidth")
+"""Common network properties that can be given without a full network description."""
+TARGETS = ("detect-within", "false-verdicts", "bandwidth")
 
 
-def read_wishes(path: Path | None, options: Mapping[str, str]) -> Wishes:
-    """Read wishes and check them; nothing runs.
+def read_targets(path: Path | None, options: Mapping[str, str]) -> Targets:
+    """Read and validate the network description and targets.
 
     Args:
         path: A YAML file, or None.
-        options: Key to text, as given on the command line without the dashes. They count more
-            than the file.
+        options: Command-line values by option name, without the dashes. They override the file.
 
     Raises:
-        UsageError: One sentence that names the key, what was found and what is allowed.
+        UsageError: If a value is missing or invalid.
     """
     found = {} if path is None else _from_file(path)
     if "network" in options:
@@ -176,31 +175,31 @@ def read_wishes(path: Path | None, options: Mapping[str, str]) -> Wishes:
     for key, text in options.items():
         found[key] = _from_option(key, text)
     if both := [key for key in OF_NETWORK if key in found and "network" in found]:
-        raise UsageError(f"{both[0]} and network were both given: a network has its own {both[0]}")
+        raise UsageError(f"{both[0]} and network cannot be combined; set {both[0]} in the network")
     if "members" not in found:
-        raise UsageError(f"members is missing: allowed are {MEMBERS_MIN} to {MEMBERS_MAX}")
-    if not any(key in found for key in WISHES):
-        raise UsageError(f"there is no wish: give at least one of {', '.join(WISHES)}")
+        raise UsageError(f"--members is required ({MEMBERS_MIN} to {MEMBERS_MAX})")
+    if not any(key in found for key in TARGETS):
+        raise UsageError("no target given; use --detect-within, --false-positives or --bandwidth")
     network = found.pop("network", None) or NetworkSpec()
     assert isinstance(network, NetworkSpec)
     given = {key: found.pop(key) for key in OF_NETWORK if key in found}
     network = msgspec.structs.replace(network, **given)
     found.setdefault("profile", base_for(network))
-    wishes = Wishes(network=network, **{key.replace("-", "_"): one for key, one in found.items()})
-    _check_possible(wishes)
-    return wishes
+    targets = Targets(network=network, **{key.replace("-", "_"): one for key, one in found.items()})
+    _check_possible(targets)
+    return targets
 
 
 def base_for(network: NetworkSpec) -> Base:
-    """The profile that fits a network: by its longest usual way."""
+    """Choose the base profile from the highest median latency in the network."""
     import random
 
     rng = random.Random("latency")
-    ways = [network.latency, *(link.latency for link in network.links)]
+    latencies = [network.latency, *(link.latency for link in network.links)]
     usual = [
-        sorted(way.sample(rng, turn) for turn in range(SAMPLES))[SAMPLES // 2]
-        for way in ways
-        if way
+        sorted(latency.sample(rng, turn) for turn in range(SAMPLES))[SAMPLES // 2]
+        for latency in latencies
+        if latency
     ]
     return "wan" if max(usual, default=0.0) >= WAN_LATENCY else "lan"
 
@@ -215,7 +214,7 @@ def _from_file(path: Path) -> dict[str, Any]:
     found: dict[str, Any] = {}
     for key, node in source.reader.pairs(compose(data, str(path)), "").items():
         if key not in _KEYS:
-            source.reader.fail(node, key, f"unknown key; allowed are {choices(key, _KEYS)}")
+            source.reader.fail(node, key, f"unknown key; expected one of {choices(key, _KEYS)}")
         found[key] = _KEYS[key](source, node, key)
     return found
 
@@ -227,14 +226,14 @@ def _from_option(key: str, text: str) -> object:
         source = _Source(Reader(name, Path()), Path())
         pairs = source.reader.pairs(root, "")
         if list(pairs) != [key]:
-            raise UsageError(f"--{key}: found {printable(text)!r}; allowed is one value")
+            raise UsageError(f"--{key}: expected a single value, got {printable(text)!r}")
         return _KEYS[key](source, pairs[key], key)
     except ConfigError as error:
-        # A line number says nothing about an option.
+        # Line numbers are meaningless for an option.
         problem = re.sub(rf"^{name}:\d+: ", "", str(error)).removeprefix(f"{key}: ")
         raise UsageError(f"--{key}: {problem}") from None
 
 
-def _check_possible(wishes: Wishes) -> None:
-    for problem in network_problems(wishes.network, None, "sim"):
+def _check_possible(targets: Targets) -> None:
+    for problem in network_problems(targets.network, None, "sim"):
         raise UsageError(f"{problem.key}: {problem.text}")

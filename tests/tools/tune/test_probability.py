@@ -7,30 +7,30 @@ import random
 
 import pytest
 
-from swimnomad.tools.tune.chances import Episode, chance_of, highest_chance
+from swimnomad.tools.tune.probability import Episode, estimate_probability, upper_bound
 
 
 def test_counted_bounds_are_exact() -> None:
     # Without an event: 1 - 0.05 ** (1 / n).
-    assert highest_chance(0, 100, 0.95) == pytest.approx(1 - 0.05**0.01)
-    assert highest_chance(3, 100, 0.95) == pytest.approx(0.0757, abs=1e-4)
-    assert highest_chance(7, 7, 0.95) == 1.0
-    assert highest_chance(0, 5000, 0.95) == pytest.approx(3 / 5000, rel=0.01)
+    assert upper_bound(0, 100, 0.95) == pytest.approx(1 - 0.05**0.01)
+    assert upper_bound(3, 100, 0.95) == pytest.approx(0.0757, abs=1e-4)
+    assert upper_bound(7, 7, 0.95) == 1.0
+    assert upper_bound(0, 5000, 0.95) == pytest.approx(3 / 5000, rel=0.01)
 
 
 def test_without_trials_nothing_is_known() -> None:
-    assert chance_of([]).upper == 1.0
+    assert estimate_probability([]).upper == 1.0
 
 
 def test_events_are_counted() -> None:
     episodes = [Episode(True)] * 2 + [Episode(False, 5.0)] * 38
-    chance = chance_of(episodes)
+    chance = estimate_probability(episodes)
     assert chance.is_counted
     assert chance.best == pytest.approx(0.05)
 
 
 def test_trials_that_never_come_near_are_only_counted() -> None:
-    assert chance_of([Episode(False)] * 50).is_counted
+    assert estimate_probability([Episode(False)] * 50).is_counted
 
 
 @pytest.mark.parametrize("least", [6.0, 10.0])
@@ -41,15 +41,15 @@ def test_extrapolated_bounds_hold(least: float) -> None:
     for _ in range(200):
         reserves = [least - rng.expovariate(1.0) for _ in range(60)]
         episodes = [Episode(one < 0, None if one < 0 else one) for one in reserves]
-        held += chance_of(episodes).upper >= math.exp(-least)
+        held += estimate_probability(episodes).upper >= math.exp(-least)
     assert held >= 190
 
 
 def test_more_trials_with_much_reserve_say_more_than_their_number() -> None:
     rng = random.Random("reserve")
     episodes = [Episode(False, 8 - rng.expovariate(5.0)) for _ in range(40)]
-    chance = chance_of(episodes)
+    chance = estimate_probability(episodes)
     assert not chance.is_counted
     assert chance.best < 1e-6
     # But no extrapolation is trusted for more than three powers of ten.
-    assert chance.upper == pytest.approx(highest_chance(0, 40, 0.95) / 1000)
+    assert chance.upper == pytest.approx(upper_bound(0, 40, 0.95) / 1000)

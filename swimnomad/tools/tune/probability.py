@@ -1,0 +1,130 @@
+"""Upper bounds on the probability of an event that rarely or never occurs in trials.
+
+Each trial records whether the event occurred and, if not, the smallest time margin (its reserve).
+There are two ways to derive a bound.
+
+Counting: k events in n trials give an exact bound (Clopper and Pearson 1934). With no events it is
+about 3 / n, so a few hundred trials say little about a probability of one in 100,000.
+
+Extrapolation: the smallest reserves show how fast the distribution decays towards 0. Every message
+is another opportunity to deliver a pending refutation, so each extra second of delay is less likely
+by at least a constant factor. Excesses below a low threshold are therefore modelled as
+exponential. The bound is the counted probability of falling below the threshold, times the
+probability of an excess that consumes the rest, using the largest mean consistent with the trials.
+
+Both bounds have the requested confidence, but the second depends on the exponential assumption, so
+callers must label it as extrapolated. Only counting is used if the event occurred or a reserve ran
+out, because then only luck prevented the event.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Callable, Sequence
+
+from swimnomad.base.names import Value
+
+TAIL_SHARE = 5
+"""The tail is fitted to the 1 / TAIL_SHARE of the trials with the smallest reserves."""
+TAIL_MIN = 3
+TRUST = 1000.0
+"""Largest factor by which extrapolation may lower the counted bound; other effects then dominate."""
+STEPS = 60
+"""Number of bisection steps, enough to exhaust the precision of a float."""
+
+
+class Episode(Value, frozen=True):
+    """The outcome of one trial.
+
+    Attributes:
+        happened: Whether the event occurred.
+        reserve: Time margin in seconds; negative if only luck prevented the event, and None if
+            there was no close call.
+    """
+
+    happened: bool
+    reserve: float | None = None
+
+
+class Probability(Value, frozen=True):
+    """The estimated probability of an event in one trial.
+
+    Attributes:
+        best: Point estimate.
+        upper: Upper bound at the requested confidence level.
+        is_counted: Whether the bound is exact rather than extrapolated.
+    """
+
+    best: float
+    upper: float
+    is_counted: bool
+
+
+def estimate_probability(episodes: Sequence[Episode], confidence: float = 0.95) -> Probability:
+    """Estimate the probability of the event per trial; with no trials, return 1."""
+    count, happened = len(episodes), sum(one.happened for one in episodes)
+    if not count:
+        return Probability(1.0, 1.0, is_counted=True)
+    counted = Probability(
+        happened / count, upper_bound(happened, count, confidence), is_counted=True
+    )
+    reserves = sorted(one.reserve for one in episodes if one.reserve is not None)
+    tail = max(TAIL_MIN, count // TAIL_SHARE)
+    if happened or len(reserves) <= tail or reserves[0] <= 0:
+        return counted
+    threshold = reserves[tail]
+    excess = sum(threshold - one for one in reserves[:tail])
+    if not excess:
+        return counted
+    # Split the allowed error probability evenly between the two factors (Bonferroni).
+    each = (1 + confidence) / 2
+    slowest = excess / _least_gamma(tail, 1 - each)
+    upper = upper_bound(tail, count, each) * math.exp(-threshold / slowest)
+    upper = max(upper, counted.upper / TRUST)
+    best = tail / count * math.exp(-threshold * tail / excess)
+    return Probability(best, upper, is_counted=False) if upper < counted.upper else counted
+
+
+def upper_bound(happened: int, count: int, confidence: float) -> float:
+    """Return the Clopper-Pearson upper bound for `happened` events in `count` trials."""
+    if happened >= count:
+        return 1.0
+
+    def is_too_high(probability: float) -> bool:
+        return _binomial(happened, count, probability) < 1 - confidence
+
+    return _first(is_too_high, 1.0)
+
+
+def _binomial(most: int, count: int, probability: float) -> float:
+    """Return the binomial probability of at most `most` events in `count` trials."""
+    log, other, whole = math.log(probability), math.log1p(-probability), math.lgamma(count + 1)
+    return math.fsum(
+        math.exp(
+            whole - math.lgamma(k + 1) - math.lgamma(count - k + 1) + k * log + (count - k) * other
+        )
+        for k in range(most + 1)
+    )
+
+
+def _least_gamma(shape: int, share: float) -> float:
+    """Return the `share` quantile of the gamma distribution with this shape and scale 1."""
+
+    def is_above(total: float) -> bool:
+        log = math.log(total)
+        terms = (math.exp(k * log - total - math.lgamma(k + 1)) for k in range(shape))
+        return 1 - math.fsum(terms) > share
+
+    return _first(is_above, float(shape))
+
+
+def _first(is_past: Callable[[float], bool], end: float) -> float:
+    """Bisect for the point between 0 and `end` at which `is_past` becomes true."""
+    low, high = 0.0, end
+    for _ in range(STEPS):
+        middle = (low + high) / 2
+        if is_past(middle):
+            high = middle
+        else:
+            low = middle
+    return high

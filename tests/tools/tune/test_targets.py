@@ -1,0 +1,89 @@
+"""What an operator asks for: from options, a file, or both; bad input in one sentence."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from swimnomad.base.faults import Latency
+from swimnomad.errors import SwimnomadError, UsageError
+from swimnomad.tools.tune.limits import check_possible
+from swimnomad.tools.tune.targets import MONTH, read_targets
+
+TARGET = {"members": "20", "detect-within": "10s"}
+
+
+def test_options_say_it_all() -> None:
+    targets = read_targets(
+        None,
+        {
+            **TARGET,
+            "latency": "80ms",
+            "loss": "1%",
+            "stalls": "5s/10m",
+            "false-verdicts": "2/month",
+            "bandwidth": "2kB",
+        },
+    )
+    assert targets.members == 20
+    assert targets.detect_within == 10
+    assert targets.false_verdicts == pytest.approx(2 / MONTH)
+    assert targets.bandwidth == 2000
+    assert targets.profile == "wan"  # for such delays
+    assert targets.network.latency == Latency("constant", 0.08)
+    (stall,) = targets.network.stalls
+    assert (stall.every, stall.lasting.a, stall.of) == (600, 5, "all")
+
+
+def test_options_count_more_than_the_file(tmp_path: Path) -> None:
+    path = tmp_path / "targets.yaml"
+    (tmp_path / "office.yaml").write_text("latency: 3ms\n")
+    path.write_text("members: 50\nnetwork: office.yaml\ndetect-within: 30s\n")
+    assert read_targets(path, {}).network.latency == Latency("constant", 0.003)
+    changed = read_targets(path, {"members": "60", "latency": "7ms"})
+    assert changed.members == 60
+    assert changed.network.latency == Latency("constant", 0.007)
+    assert changed.detect_within == 30
+
+
+@pytest.mark.parametrize(
+    ("options", "found"),
+    [
+        ({"members": "20"}, "there is no target"),
+        ({"detect-within": "5s"}, "members is missing"),
+        ({**TARGET, "members": "2"}, "--members: found 2; allowed are 3 to 100000"),
+        ({**TARGET, "latency": "5"}, "--latency: found '5'; allowed is a duration"),
+        ({**TARGET, "stalls": "5s"}, "--stalls: found '5s'"),
+        ({**TARGET, "stalls": "10m/5s"}, "below the interval"),
+        ({**TARGET, "stalls": "{for: 5s, evry: 1m}"}, "did you mean 'every'?"),
+        ({**TARGET, "false-verdicts": "1/mont"}, "did you mean 'month'?"),
+        ({**TARGET, "false-verdicts": "0/month"}, "no settings can promise none"),
+        ({**TARGET, "bandwidth": "2"}, "--bandwidth: found '2'"),
+        ({**TARGET, "loss": "1%\nmembers: 7"}, "allowed is one value"),
+        ({**TARGET, "loss": "1%", "network": "data-centre"}, "loss and network were both given"),
+    ],
+)
+def test_bad_options_are_refused(options: dict[str, str], found: str) -> None:
+    with pytest.raises(UsageError) as refused:
+        read_targets(None, options)
+    assert found in str(refused.value)
+    assert "\n" not in str(refused.value)
+
+
+def test_files_are_refused_with_their_line(tmp_path: Path) -> None:
+    path = tmp_path / "targets.yaml"
+    path.write_bytes(b"\xef\xbb\xbfmembers: 5\r\nlatncy: 5ms\r\n")
+    with pytest.raises(
+        SwimnomadError, match=r"yaml:2: latncy: unknown key.*did you mean 'latency'"
+    ):
+        read_targets(path, {})
+
+
+def test_impossible_wishes_are_refused_before_any_run() -> None:
+    with pytest.raises(UsageError, match="the quickest settings"):
+        check_possible(read_targets(None, {"members": "200", "detect-within": "500ms"}))
+    stalls = {"stalls": "{for: 5s, every: 10m, of: one}", "false-verdicts": "1/month"}
+    with pytest.raises(UsageError, match="looks like one that crashed"):
+        check_possible(read_targets(None, {"members": "20", "detect-within": "4s", **stalls}))
+    check_possible(read_targets(None, {"members": "20", "detect-within": "12s", **stalls}))

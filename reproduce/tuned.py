@@ -32,8 +32,8 @@ from swimnomad.tools.tune.causes import FalsePositiveCause
 from swimnomad.tools.tune.saving import demonstration
 from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.showing import settings_text
-from swimnomad.tools.tune.trials import Evidence, Purpose, Trials, nearest_rank
 from swimnomad.tools.tune.targets import Targets, read_targets
+from swimnomad.tools.tune.trials import Evidence, Purpose, Trials, nearest_rank
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "how-to" / "tuning.md"
 BEGIN, END = "<!-- tuned -->", "<!-- end -->"
@@ -45,7 +45,7 @@ CASES = {
     "three-regions": {"members": "30", "detect-within": "20s", "bandwidth": "1kB"},
     "stalling-mesh": {"members": "30", "detect-within": "40s", "false-verdicts": "1/month"},
 }
-"""Shipped description of a network to the targets."""
+"""The targets for each built-in network description."""
 WITH_SERF = "data-centre"
 """Where real Serf agents run the profile's settings, too."""
 SIM_RUNS = 40

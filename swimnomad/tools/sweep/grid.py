@@ -146,8 +146,8 @@ def parse_setting(text: str) -> Setting:
     key = key.strip()
     if not equals or _KEY.fullmatch(key) is None:
         raise UsageError(
-            f"found {text[:80]!r}; allowed is KEY=VALUE,VALUE,…, as cluster.nodes=5,50 or"
-            " steps[0].loss.rate=1%,5%"
+            "expected KEY=VALUE,VALUE,…, such as cluster.nodes=5,50 or steps[0].loss.rate=1%,5%,"
+            f" got {text[:80]!r}"
         )
     parts = list(_split(key, rest))
     _check_decimal_comma(key, parts)

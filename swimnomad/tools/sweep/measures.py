@@ -64,7 +64,7 @@ class Measure:
 
     @property
     def label(self) -> str:
-        """The title with what it is counted over, for an axis."""
+        """The axis label: the title followed by "per run" or "per node" where that applies."""
         per = {Quantity.SECONDS: "", Quantity.COUNT: " per run"}.get(self.quantity, " per node")
         return self.title + per
 
@@ -118,11 +118,11 @@ MEASURES: Mapping[str, Measure] = {
         lambda result: result.flaps,
     ),
 }
-"""Name in JSON, CSV and Parquet to each measure, in the order of the columns there."""
+"""The measures by column name in JSON, CSV and Parquet output, in column order."""
 
 
 def display_order(names: Iterable[str]) -> list[str]:
-    """Return the names of measures in the order for people: flaps first."""
+    """Sort the names of measures for display, with flaps first."""
     return sorted(names, key=lambda name: name != FLAPS)
 
 

@@ -12,9 +12,9 @@ from swimnomad.base.names import Value
 from swimnomad.tools.tune.choices import SPARE, Choice, Figures, missed_targets
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.search import SettingsSearch
+from swimnomad.tools.tune.targets import MONTH, Targets, display_name
 from swimnomad.tools.tune.timings import Base, Timings
 from swimnomad.tools.tune.trials import FULL_MEMBERS_MAX
-from swimnomad.tools.tune.targets import MONTH, Targets
 
 
 class Option(Value, frozen=True):
@@ -92,7 +92,7 @@ BETTER = 0.9
 """An alternative is shown if it reduces a metric below this fraction of the recommended value."""
 GAINS: tuple[tuple[str, Callable[[Figures], float]], ...] = (
     ("quicker", lambda figures: figures.detection),
-    ("fewer verdicts", lambda figures: figures.false_positives_max),
+    ("fewer false positives", lambda figures: figures.false_positives_max),
     ("less traffic", lambda figures: figures.bandwidth),
 )
 """The label of each alternative, and the metric that it improves."""
@@ -132,7 +132,7 @@ def _reason(best: Choice, search: SettingsSearch) -> Iterator[str]:
     else:
         parts = ranking.parts(best.figures)
         most = max(parts, key=lambda name: parts[name])
-        yield f"Best of {candidates}. All targets are met; {most} has the smallest margin."
+        yield f"Best of {candidates}. All targets are met; {display_name(most)} has the smallest margin."
     if best is not search.usual:
         lasts, usually = (
             one.timings.suspicion_least(targets.members) for one in (best, search.usual)
@@ -149,6 +149,7 @@ def _about_unmet(best: Option, search: SettingsSearch) -> Iterator[str]:
         return
     looked_at = [one for one in search.choices if one.is_compared and not one.is_hopeless]
     for target in best.unmet:
+        name = display_name(target)
         rest = [
             one.likely_figures
             for one in looked_at
@@ -159,13 +160,13 @@ def _about_unmet(best: Option, search: SettingsSearch) -> Iterator[str]:
             if possible > _wanted(target, search.targets):
                 text = _possible(target, possible)
                 if search.is_cut_short:
-                    yield f"{target} is not met yet: within the other targets, {text}."
+                    yield f"{name} is not met yet: within the other targets, {text}."
                 else:
-                    yield f"{target} cannot be met: within the other targets, {text}."
+                    yield f"{name} cannot be met: within the other targets, {text}."
             else:
-                yield f"{target} may be achievable; increase --time to find out."
+                yield f"{name} may be achievable; increase --time to find out."
         else:
-            yield f"{target} cannot be met, and dropping it is not enough to meet the other targets."
+            yield f"{name} cannot be met, and dropping it is not enough to meet the other targets."
 
 
 def _value(target: str, figures: Figures) -> float:

@@ -7,9 +7,9 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from swimnomad.base.names import Value
+from swimnomad.tools.tune.targets import MONTH, Targets
 from swimnomad.tools.tune.timings import Timings
 from swimnomad.tools.tune.trials import Evidence
-from swimnomad.tools.tune.targets import MONTH, Targets
 
 SPARE = 0.8
 """A metric at or below this fraction of its target has a comfortable margin."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 from swimnomad.tools.tune.causes import samples_of
-from swimnomad.tools.tune.timings import CHOICES, Timings
 from swimnomad.tools.tune.targets import MONTH, Targets
+from swimnomad.tools.tune.timings import CHOICES, Timings
 
 CERTAIN = 0.99
 """Fraction of crashes that must be detected within the `detect_within` target."""

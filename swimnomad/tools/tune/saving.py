@@ -14,8 +14,8 @@ from swimnomad.scenario.spec.cluster import ScenarioCluster, StallSpec
 from swimnomad.scenario.steps.links import StallStep
 from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.tools.tune.causes import samples_of
-from swimnomad.tools.tune.timings import Timings
 from swimnomad.tools.tune.targets import Targets
+from swimnomad.tools.tune.timings import Timings
 
 MEMBERS_MAX = 20
 """Maximum cluster size, because real agents on one machine compete for CPU."""

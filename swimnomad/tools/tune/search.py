@@ -23,20 +23,20 @@ from swimnomad.tools.sweep.runs import RunRequest, run_all
 from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.tune.causes import FalsePositiveCause
 from swimnomad.tools.tune.choices import (
-    SPARE,
     NEGLIGIBLE_RATE,
+    SPARE,
     Choice,
     Ranking,
     front,
-    rough_figures,
     missed_targets,
+    rough_figures,
 )
 from swimnomad.tools.tune.limits import detection_least
 from swimnomad.tools.tune.proposer import Proposer
 from swimnomad.tools.tune.starts import first_choices
+from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings, timings_of
 from swimnomad.tools.tune.trials import Evidence, Purpose, Trials, choose_simulator
-from swimnomad.tools.tune.targets import Targets
 
 GENERATION = 8
 """Number of candidates per generation."""

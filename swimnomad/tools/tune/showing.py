@@ -10,8 +10,8 @@ from swimnomad.tools.tune.advice import Advice, Option
 from swimnomad.tools.tune.choices import Figures
 from swimnomad.tools.tune.limits import rounded
 from swimnomad.tools.tune.search import SettingsSearch, TuneProgress
-from swimnomad.tools.tune.timings import Timings
 from swimnomad.tools.tune.targets import MONTH, Targets
+from swimnomad.tools.tune.timings import Timings
 
 HEADINGS = ("", "detection (p99)", "false positives/month", "traffic/member", "settings")
 RATE_SHOWN_MIN = 0.01

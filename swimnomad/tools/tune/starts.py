@@ -6,8 +6,8 @@ from collections.abc import Iterator
 
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 from swimnomad.tools.tune.causes import samples_of
-from swimnomad.tools.tune.timings import CHOICES, Timings, timings_of
 from swimnomad.tools.tune.targets import Targets
+from swimnomad.tools.tune.timings import CHOICES, Timings, timings_of
 
 INTERVALS = (0.3, 0.5, 1.0)
 STALL_SHARE = 0.99

@@ -156,6 +156,13 @@ OF_NETWORK = ("latency", "loss", "stalls")
 """Common network properties that can be given without a full network description."""
 TARGETS = ("detect-within", "false-verdicts", "bandwidth")
 
+_RELEASED_KEY, _STANDARD_KEY = "false-verdicts", "false-positives"
+
+
+def display_name(key: str) -> str:
+    """Return the name of a key in messages. JSON output keeps the released name."""
+    return _STANDARD_KEY if key == _RELEASED_KEY else key
+
 
 def read_targets(path: Path | None, options: Mapping[str, str]) -> Targets:
     """Read and validate the network description and targets.
@@ -213,9 +220,15 @@ def _from_file(path: Path) -> dict[str, Any]:
     source = _Source(Reader(str(path), path.parent), path.parent)
     found: dict[str, Any] = {}
     for key, node in source.reader.pairs(compose(data, str(path)), "").items():
-        if key not in _KEYS:
-            source.reader.fail(node, key, f"unknown key; expected one of {choices(key, _KEYS)}")
-        found[key] = _KEYS[key](source, node, key)
+        name = _RELEASED_KEY if key == _STANDARD_KEY else key
+        if name not in _KEYS:
+            known = [display_name(one) for one in _KEYS]
+            source.reader.fail(node, key, f"unknown key; expected one of {choices(key, known)}")
+        if name in found:
+            source.reader.fail(
+                node, key, f"{_RELEASED_KEY} is an alias of {_STANDARD_KEY}; set one"
+            )
+        found[name] = _KEYS[name](source, node, key)
     return found
 
 
@@ -226,12 +239,14 @@ def _from_option(key: str, text: str) -> object:
         source = _Source(Reader(name, Path()), Path())
         pairs = source.reader.pairs(root, "")
         if list(pairs) != [key]:
-            raise UsageError(f"--{key}: expected a single value, got {printable(text)!r}")
+            raise UsageError(
+                f"--{display_name(key)}: expected a single value, got {printable(text)!r}"
+            )
         return _KEYS[key](source, pairs[key], key)
     except ConfigError as error:
         # Line numbers are meaningless for an option.
         problem = re.sub(rf"^{name}:\d+: ", "", str(error)).removeprefix(f"{key}: ")
-        raise UsageError(f"--{key}: {problem}") from None
+        raise UsageError(f"--{display_name(key)}: {problem}") from None
 
 
 def _check_possible(targets: Targets) -> None:

@@ -32,9 +32,9 @@ from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.steps.links import StallStep
 from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.tools.tune.causes import CALM_ROUNDS, FalsePositiveCause, causes_in, with_loss_raised
-from swimnomad.tools.tune.probability import Probability, Episode, estimate_probability
-from swimnomad.tools.tune.timings import Timings
+from swimnomad.tools.tune.probability import Episode, Probability, estimate_probability
 from swimnomad.tools.tune.targets import MONTH, Targets
+from swimnomad.tools.tune.timings import Timings
 
 QUIET_SECONDS = 30.0
 """Duration of a quiet run. Push/pull is staggered, so the mean over many members is accurate."""

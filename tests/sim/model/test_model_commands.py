@@ -12,9 +12,9 @@ from swimnomad.tools.sweep.runs import RunRequest, run_request
 from swimnomad.tools.sweep.simulator import choose_grid
 from swimnomad.tools.tune.advice import advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch
+from swimnomad.tools.tune.targets import read_targets
 from swimnomad.tools.tune.timings import timings_of
 from swimnomad.tools.tune.trials import Evidence, Trials, choose_simulator
-from swimnomad.tools.tune.targets import read_targets
 from tests.cli.cli_support import CommandLine
 from tests.tools.tune.formula_engine import FormulaEngine
 
@@ -78,12 +78,12 @@ def test_a_sweep_stays_exact_if_the_model_lacks_a_word(swimnomad) -> None:
     assert "cluster.encrypt" in line
 
 
-def wishes_for(members, **more):
+def targets_for(members, **more):
     return read_targets(None, {"members": str(members), "detect-within": "60s", **more})
 
 
 def test_tune_runs_all_members_of_a_large_cluster() -> None:
-    targets = wishes_for(2000, loss="1%", stalls="{for: 6s, every: 1h, of: one}")
+    targets = targets_for(2000, loss="1%", stalls="{for: 6s, every: 1h, of: one}")
     plan, evidence = Trials(targets, timings_of("lan"), "model"), Evidence()
     stall, loss = plan.causes
     for purpose in ("crashes", "quiet", stall):
@@ -101,7 +101,7 @@ def test_tune_runs_all_members_of_a_large_cluster() -> None:
 @pytest.mark.parametrize(("members", "backend"), [(1000, "sim"), (1001, "model")])
 def test_tune_says_when_it_used_the_model(members, backend) -> None:
     effort = Effort(choices=1, finalists=1, rounds=1)
-    search = SettingsSearch(wishes_for(members), FormulaEngine(), effort=effort)
+    search = SettingsSearch(targets_for(members), FormulaEngine(), effort=effort)
     search.run()
     advice = advice_of(search)
     assert advice.backend == backend
@@ -109,6 +109,6 @@ def test_tune_says_when_it_used_the_model(members, backend) -> None:
 
 
 def test_tune_takes_bursts_but_no_large_cluster_on_sim() -> None:
-    assert choose_simulator(wishes_for(5000, network="three-regions"), "auto") == "model"
+    assert choose_simulator(targets_for(5000, network="three-regions"), "auto") == "model"
     with pytest.raises(UsageError, match="--on sim: found 5000"):
-        choose_simulator(wishes_for(5000), "sim")
+        choose_simulator(targets_for(5000), "sim")

@@ -34,8 +34,8 @@ def test_settings_that_outlast_stalls_are_found() -> None:
     assert usual.name == "profile lan"
     assert "false-verdicts" in usual.unmet
     assert advice.state == "complete"
-    assert "meets all targets" in advice.notes[0]
-    assert next(iter(rows(advice)))[:4] == ("wanted", "15 s", "1", "1,000 B/s")
+    assert "All targets are met" in advice.notes[0]
+    assert next(iter(rows(advice)))[:4] == ("target", "15 s", "1", "1,000 B/s")
 
 
 def test_the_answer_does_not_depend_on_how_many_runs_go_on_at_one_time() -> None:
@@ -46,7 +46,7 @@ def test_the_answer_does_not_depend_on_how_many_runs_go_on_at_one_time() -> None
 def test_the_wish_that_stands_in_the_way_is_named() -> None:
     advice = advised(FormulaEngine(), detect_within="5s", bandwidth="1kB")
     assert advice.recommended.unmet
-    assert any("stands in the way" in note for note in advice.notes), advice.notes
+    assert any("cannot be met: within" in note for note in advice.notes), advice.notes
 
 
 @pytest.mark.parametrize("runs", [3, 150])

@@ -50,18 +50,18 @@ def test_options_count_more_than_the_file(tmp_path: Path) -> None:
 @pytest.mark.parametrize(
     ("options", "found"),
     [
-        ({"members": "20"}, "there is no target"),
-        ({"detect-within": "5s"}, "members is missing"),
-        ({**TARGET, "members": "2"}, "--members: found 2; allowed are 3 to 100000"),
+        ({"members": "20"}, "no target given"),
+        ({"detect-within": "5s"}, "--members is required"),
+        ({**TARGET, "members": "2"}, "--members: expected 3 to 100000 members, got 2"),
         ({**TARGET, "latency": "5"}, "--latency: found '5'; allowed is a duration"),
-        ({**TARGET, "stalls": "5s"}, "--stalls: found '5s'"),
+        ({**TARGET, "stalls": "5s"}, "--stalls: expected DURATION/INTERVAL"),
         ({**TARGET, "stalls": "10m/5s"}, "below the interval"),
         ({**TARGET, "stalls": "{for: 5s, evry: 1m}"}, "did you mean 'every'?"),
         ({**TARGET, "false-verdicts": "1/mont"}, "did you mean 'month'?"),
-        ({**TARGET, "false-verdicts": "0/month"}, "no settings can promise none"),
+        ({**TARGET, "false-verdicts": "0/month"}, "no settings can guarantee zero"),
         ({**TARGET, "bandwidth": "2"}, "--bandwidth: found '2'"),
-        ({**TARGET, "loss": "1%\nmembers: 7"}, "allowed is one value"),
-        ({**TARGET, "loss": "1%", "network": "data-centre"}, "loss and network were both given"),
+        ({**TARGET, "loss": "1%\nmembers: 7"}, "expected a single value"),
+        ({**TARGET, "loss": "1%", "network": "data-centre"}, "loss and network cannot be combined"),
     ],
 )
 def test_bad_options_are_refused(options: dict[str, str], found: str) -> None:
@@ -69,6 +69,16 @@ def test_bad_options_are_refused(options: dict[str, str], found: str) -> None:
         read_targets(None, options)
     assert found in str(refused.value)
     assert "\n" not in str(refused.value)
+
+
+def test_false_positives_key_has_its_released_alias(tmp_path: Path) -> None:
+    path = tmp_path / "targets.yaml"
+    for key in ("false-positives", "false-verdicts"):
+        path.write_text(f"members: 5\n{key}: 2/month\n")
+        assert read_targets(path, {}).false_verdicts == pytest.approx(2 / MONTH)
+    path.write_text("members: 5\nfalse-positives: 2/month\nfalse-verdicts: 1/month\n")
+    with pytest.raises(SwimnomadError, match="is an alias of false-positives"):
+        read_targets(path, {})
 
 
 def test_files_are_refused_with_their_line(tmp_path: Path) -> None:
@@ -81,9 +91,9 @@ def test_files_are_refused_with_their_line(tmp_path: Path) -> None:
 
 
 def test_impossible_wishes_are_refused_before_any_run() -> None:
-    with pytest.raises(UsageError, match="the quickest settings"):
+    with pytest.raises(UsageError, match="the fastest settings"):
         check_possible(read_targets(None, {"members": "200", "detect-within": "500ms"}))
     stalls = {"stalls": "{for: 5s, every: 10m, of: one}", "false-verdicts": "1/month"}
-    with pytest.raises(UsageError, match="looks like one that crashed"):
+    with pytest.raises(UsageError, match="indistinguishable from a crash"):
         check_possible(read_targets(None, {"members": "20", "detect-within": "4s", **stalls}))
     check_possible(read_targets(None, {"members": "20", "detect-within": "12s", **stalls}))

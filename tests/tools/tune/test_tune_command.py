@@ -11,9 +11,9 @@ import pytest
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.tune.saving import MEMBERS_MAX, demonstration
+from swimnomad.tools.tune.targets import read_targets
 from swimnomad.tools.tune.timings import timings_of
 from swimnomad.tools.tune.trials import Evidence, Trials
-from swimnomad.tools.tune.targets import read_targets
 from tests.cli.cli_support import CommandLine
 from tests.tools.tune.formula_engine import FormulaEngine
 
@@ -58,8 +58,8 @@ def test_json_is_printed_alone(tune: CommandLine) -> None:
 
 
 def test_usage_errors_come_before_any_run(tune: CommandLine) -> None:
-    tune("tune", "--members", "50").assert_usage_error("there is no target")
-    tune("tune", *ASKED, "--network", "data-centre").assert_usage_error("both given")
+    tune("tune", "--members", "50").assert_usage_error("no target given")
+    tune("tune", *ASKED, "--network", "data-centre").assert_usage_error("cannot be combined")
     tune("tune", *ASKED, "--fromat", "all").assert_usage_error("did you mean '--format'?")
 
 

@@ -1,25 +1,23 @@
-"""One scenario on several backends: how we know that the simulator is honest.
+"""Run one scenario on several backends to validate the simulator against real agents.
 
-The simulator is the yardstick, since it can run a file with hundreds of seeds where a real cluster
-runs it once or thrice. What a real run measures is held against what the seeds span, from the
-lowest to the highest value, plus an allowance. Whatever lies outside is called a difference.
+The simulator is the baseline, because it can run hundreds of seeds where a real cluster runs only a
+few. A real measurement is a difference if it lies outside the range of the simulated values, plus a
+tolerance.
 
-If both came from one distribution, a real value would lie outside of what n seeds span with a
-chance of 2 / (n + 1): one in fifty with the usual 100. Percentiles and confidence intervals
-would say more with many real runs, but nobody waits for those. Of several real runs the median
-counts, so that a single outlier does not decide; checks, flaps and false positives count in every
-run, since a single one matters.
+If both came from the same distribution, a real value would fall outside the range of n seeds with
+probability 2 / (n + 1): about 2% for the default of 100. Comparing distributions would need too
+many real runs. Several real runs are reduced to their median, so that one outlier does not decide.
+Checks, flaps and false positives are compared in every run, since a single occurrence matters.
 
-The allowance is for what a real machine adds and a simulator has not, and for nothing else:
+The tolerances cover only the overhead of a real machine:
 
-- seconds, half of one: steps are done by signals and requests over HTTP, and a busy processor wakes
-  processes late. A simulated step takes no time. How long a process takes to start does not count.
-- traffic, a twentieth: every timer that is late delays the next one, so a real node does a little
-  less in the same time.
-- checks, flaps and false positives: nothing.
+- Times: 0.5 s. Real steps use signals and HTTP requests, and a busy CPU wakes processes late,
+  whereas simulated steps are instantaneous. Process startup time is excluded.
+- Traffic: 5%. Each late timer delays the next, so a real node sends slightly less.
+- Checks, flaps and false positives: none.
 
-A difference that comes again with another seed is a mistake of the simulator's model, or of the
-agents: to be found, and not to be allowed for.
+A difference that recurs with another seed is a bug in the simulator or the agents. Fix it rather
+than widening a tolerance.
 """
 
 from __future__ import annotations
@@ -41,25 +39,24 @@ from swimnomad.scenario.spec.units import show_seconds
 
 YARDSTICK = "sim"
 SIM_RUNS = 100
-"""Seeds that make the span by default."""
+"""Default number of simulated seeds."""
 SETTLE = 5.0
-"""Seconds that every cluster stands before the first step, times the scale of its profile.
+"""Seconds that a cluster idles before the first step, multiplied by its profile's time scale.
 
-Joining is not alike: real agents join three others while their processes still start. What it sets
-going (everybody's news of everybody) has died away by then.
+Real agents join differently from simulated ones, contacting three peers while still starting up.
+This delay lets the resulting gossip die down.
 """
 AGE_MAX = 10.0
-"""Seconds by which the agents of a real cluster may be older when the story begins, scaled too.
+"""Maximum extra uptime of real agents at the first step, in seconds before time scaling.
 
-Simulated ones are up at once, real ones take their time to start and to find each other. What they
-do at intervals from their start on, such as calling the failed every 30 s, then meets the story at
-another moment. So each seed has a cluster of another age.
+Real agents take time to start and join, which shifts the phase of periodic tasks such as the
+reconnect every 30 s. To cover this, each simulated seed gets a different cluster age.
 """
 REST = 5.0
-"""Seconds that every run lasts beyond the longest of some simulated ones, scaled as well.
+"""Seconds added to the longest trial run to get the common run length, before time scaling.
 
-What a node sends depends on how long it is watched. A run that ends when its last check is decided
-would be watched longer on a real machine, where steps take their time.
+Measured traffic depends on the run length. If runs ended at their last check, real runs would be
+longer than simulated ones, because real steps take time.
 """
 TRIAL_RUNS = 20
 SECONDS_ALLOWED = 0.5
@@ -67,7 +64,7 @@ RATE_ALLOWED = 0.05
 
 
 class Unit(Enum):
-    """What the numbers of a row are."""
+    """The unit of the values in a row."""
 
     HELD = "1 if it held"
     COUNT = "count"
@@ -79,9 +76,11 @@ COUNTS_IN_EVERY_RUN = (Unit.HELD, Unit.COUNT)
 
 
 class Cell(Value, frozen=True):
-    """What the runs of one backend say; the numbers are None where none of them says anything.
+    """One backend's values for one metric; the numbers are None if no run measured it.
 
-    `middle`: the median; of checks how many runs held them. `differs`: it is not as allowed.
+    Attributes:
+        middle: The median or, for a check, the number of runs that passed.
+        differs: Whether the values are outside the accepted range.
     """
 
     runs: int
@@ -92,7 +91,7 @@ class Cell(Value, frozen=True):
 
 
 class Row(Value, frozen=True):
-    """One thing that was measured, by backend; `allowed`: from … to, None if `sim` is silent."""
+    """One metric across backends. `allowed` is the accepted range, or None if `sim` has no data."""
 
     name: str
     unit: Unit
@@ -101,7 +100,7 @@ class Row(Value, frozen=True):
 
 
 class Comparison(Value, frozen=True):
-    """What came out of one scenario; `left_out`: backend to the reason why it was not run."""
+    """The comparison for one scenario. `left_out` maps each skipped backend to the reason."""
 
     scenario: str
     runs: dict[str, int]
@@ -110,7 +109,7 @@ class Comparison(Value, frozen=True):
 
     @property
     def differences(self) -> list[str]:
-        """A line for each."""
+        """A one-line description of each difference."""
         return [
             f"{backend} differs: {row.name}: {show_cell(row, backend)}; {_show_allowed(row)}"
             for row in self.rows
@@ -123,18 +122,18 @@ Read = Callable[[Result], float | None]
 
 
 def standing(scenario: Scenario) -> Scenario:
-    """The scenario as it is run everywhere: in a cluster that has settled."""
+    """Return the scenario with a settling period before its first step."""
     return msgspec.structs.replace(scenario, settle=SETTLE * scenario.cluster.scale)
 
 
 def aged(scenario: Scenario, seed: int) -> Scenario:
-    """The scenario as one seed simulates it: see `AGE_MAX`."""
+    """Return the scenario with the cluster age for this seed; see `AGE_MAX`."""
     older = random.Random(f"{seed}/age").uniform(0.0, AGE_MAX * scenario.cluster.scale)
     return msgspec.structs.replace(scenario, settle=scenario.settle + older)
 
 
 def lasting(scenario: Scenario, trials: Sequence[Result]) -> Scenario:
-    """The scenario with runs of one length, by how long some simulated ones took."""
+    """Return the scenario with a fixed duration, derived from simulated trial runs."""
     longest = max(run.cluster_seconds for run in trials)
     duration = max(scenario.duration, math.ceil(longest + REST * scenario.cluster.scale))
     return msgspec.structs.replace(scenario, duration=duration)
@@ -145,12 +144,12 @@ def compare(
     results: Mapping[str, Sequence[Result]],
     left_out: Mapping[str, str] | None = None,
 ) -> Comparison:
-    """Put the runs of one scenario side by side.
+    """Compare the results of one scenario across backends.
 
     Args:
-        scenario: What was run everywhere.
-        results: Backend to its runs, at least one each; `sim` is among them.
-        left_out: Backends that were not run, with the reason.
+        scenario: The scenario that all backends ran.
+        results: One or more results per backend. Must include `sim`.
+        left_out: The reason each skipped backend was not run.
     """
     rows = [
         _row(name, unit, {one: list(map(read, its)) for one, its in results.items()})
@@ -162,8 +161,8 @@ def compare(
 
 
 def _measures(scenario: Scenario, example: Result) -> Iterator[tuple[str, Unit, Read]]:
-    """Everything that a run says in a number."""
-    for place in range(-len(scenario.expect), 0):  # before them stands a step that failed
+    """Yield the name, unit and accessor of each metric to compare."""
+    for place in range(-len(scenario.expect), 0):  # failed steps precede the checks
         yield example.checks[place].expected, Unit.HELD, partial(_passed, place)
         yield "… after", Unit.SECONDS, partial(_after, place)
     for name in ("p50", "p90", "p99", "max"):
@@ -199,7 +198,7 @@ def _known(values: Sequence[float | None]) -> list[float]:
 
 
 def _allowed(unit: Unit, span: Sequence[float]) -> tuple[float, float] | None:
-    """From what the seeds span, in ascending order, to what a real run may say."""
+    """Return the accepted range for real runs, given the sorted simulated values."""
     if not span:
         return None
     low, high = span[0], span[-1]
@@ -213,7 +212,7 @@ def _allowed(unit: Unit, span: Sequence[float]) -> tuple[float, float] | None:
 
 
 def _differs(unit: Unit, known: Sequence[float], allowed: tuple[float, float] | None) -> bool:
-    """Whether real runs, in ascending order, say what the simulator would not."""
+    """Return whether the sorted values of real runs fall outside the accepted range."""
     if not known or allowed is None:
         return bool(known)
     judged = known if unit in COUNTS_IN_EVERY_RUN else [median(known)]
@@ -221,7 +220,7 @@ def _differs(unit: Unit, known: Sequence[float], allowed: tuple[float, float] | 
 
 
 def show_cell(row: Row, backend: str) -> str:
-    """What stands in the table."""
+    """Format one backend's cell of a row."""
     cell = row.cells[backend]
     if cell.middle is None or cell.low is None or cell.high is None:
         return "–"
@@ -234,7 +233,7 @@ def show_cell(row: Row, backend: str) -> str:
 
 
 def show_number(value: float, unit: Unit) -> str:
-    """A number with its unit."""
+    """Format a number with its unit."""
     match unit:
         case Unit.SECONDS:
             return show_seconds(value)
@@ -246,7 +245,7 @@ def show_number(value: float, unit: Unit) -> str:
 
 def _show_allowed(row: Row) -> str:
     if row.allowed is None:
-        return f"{YARDSTICK} measures nothing"
+        return f"not measured on {YARDSTICK}"
     low, high = row.allowed
     if row.unit is Unit.HELD:
         return f"{YARDSTICK} {show_cell(row, YARDSTICK)}"

@@ -1,6 +1,6 @@
-"""Many runs at once: jobs for an engine, each a scenario with a seed.
+"""Run many scenarios and seeds in parallel on an engine.
 
-A run owes nothing to others, so results depend on neither the engine nor their order.
+Runs are independent, so their results depend on neither the engine nor the execution order.
 """
 
 from __future__ import annotations
@@ -22,11 +22,12 @@ from swimnomad.tools.engines.engine import Engine
 
 
 class Job(Value, frozen=True):
-    """One run on `sim` or `model`: what, with which seed, and what is kept of it.
+    """One run on `sim` or `model`: the scenario, the seed and the files to write.
 
-    Without `has_journal` it is not hashed either, which takes a quarter of the time.
-    `recorder`: makes the observer that writes to `record_path`. It is called where the run takes
-    place, so it must be a class or a function of a module.
+    Attributes:
+        has_journal: Whether to keep a journal. Hashing it takes a quarter of the run time.
+        recorder: Factory for the observer that writes to `record_path`. It is called in the worker,
+            so it must be a module-level class or function.
     """
 
     scenario: Scenario
@@ -41,17 +42,17 @@ class Job(Value, frozen=True):
 def run_jobs(
     engine: Engine, jobs: Iterable[Job], on_unwritten: Callable[[str], None] | None = None
 ) -> Generator[tuple[int, Result]]:
-    """Run jobs, and yield the number and result of each as soon as its files are in place.
+    """Run jobs, yielding each one's index and result once its files have been written.
 
     Args:
-        engine: Where to run them.
-        jobs: What to run.
+        engine: Executes the jobs.
+        jobs: The jobs to run.
         on_unwritten: Called with a message for each journal or record that could not be written.
-            With None, that is an error.
+            If None, an error is raised instead.
 
     Raises:
-        JobCrashed: If a run was stopped by a bug.
-        SwimnomadError: If a cluster could not be started, a file not written, or a worker died.
+        JobCrashed: If a run hit an internal error.
+        SwimnomadError: If a cluster failed to start, a write failed, or a worker died.
     """
     under_way: dict[int, Job] = {}
 

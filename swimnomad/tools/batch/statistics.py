@@ -1,15 +1,14 @@
-"""What many runs say together, and how sure that is.
+"""Pass rates and percentiles across runs, with confidence intervals.
 
-Runs differ only in their seed, so they are independent. Reports within one run are not (all wait
-for the same suspicion): a percentile is therefore taken over runs, each of which gives one number.
+Runs differ only in their seed, so they are independent. Failure events within a run are not, as
+they depend on the same suspicion. Percentiles are therefore taken over one value per run.
 
-The rate of runs that pass has Wilson's score interval. It stays sensible at 0 % and 100 %, where
-the usual p ± 1.96·sqrt(p(1−p)/n) says that there is no doubt at all.
+Pass rates use the Wilson score interval. Unlike the normal approximation, it does not collapse to
+zero width at 0% and 100%.
 
-A percentile has the interval between two order statistics: whatever the distribution, the number
-of values below the true percentile q is binomial (n, q), so the l-th and the u-th smallest value
-enclose it with the probability that this number is at least l and below u. With few runs there may
-be no such value on a side.
+Percentiles use a distribution-free interval between two order statistics. The number of values
+below the true quantile q is binomial(n, q), so the l-th and u-th smallest values enclose it with
+the probability that this number is in [l, u). With few runs, a bound may not exist.
 
 Source: E. B. Wilson, JASA 1927; H. A. David, Order Statistics, §7.1.
 """
@@ -24,11 +23,11 @@ from swimnomad.base.names import Value
 
 CONFIDENCE = 0.95
 Z = 1.959963984540054
-"""Quantile of the normal distribution that leaves (1 − CONFIDENCE) / 2 above it."""
+"""The standard normal quantile with an upper tail probability of (1 − CONFIDENCE) / 2."""
 
 
 class Percentile(Value, frozen=True):
-    """A percentile with its interval; an end is None where the values are too few to know it."""
+    """A percentile with its confidence interval; a bound is None if there are too few values."""
 
     value: float
     low: float | None
@@ -36,7 +35,7 @@ class Percentile(Value, frozen=True):
 
 
 def wilson_interval(successes: int, count: int) -> tuple[float, float]:
-    """Ends of the interval for a rate of which `successes` in `count` were seen; count above 0."""
+    """Return the Wilson score interval for `successes` out of `count`, which must be positive."""
     rate, z2 = successes / count, Z * Z
     middle = (rate + z2 / (2 * count)) / (1 + z2 / count)
     spread = Z / (1 + z2 / count) * math.sqrt(rate * (1 - rate) / count + z2 / (4 * count * count))
@@ -44,11 +43,11 @@ def wilson_interval(successes: int, count: int) -> tuple[float, float]:
 
 
 def percentile(values: Sequence[float], share: float) -> Percentile:
-    """A percentile by nearest rank, of at least one value.
+    """Return a nearest-rank percentile with its confidence interval.
 
     Args:
-        values: In any order.
-        share: 0 … 1, both excluded.
+        values: One or more values, in any order.
+        share: The quantile, strictly between 0 and 1.
     """
     ordered = sorted(values)
     count = len(ordered)
@@ -60,13 +59,13 @@ def percentile(values: Sequence[float], share: float) -> Percentile:
     )
 
 
-@lru_cache(maxsize=1024)  # a sweep asks thousands of times about the same number of runs
+@lru_cache(maxsize=1024)  # a sweep calls this thousands of times with the same run count
 def order_statistics(count: int, share: float) -> tuple[int, int]:
-    """Ranks (from 1) of the two values that enclose a percentile; 0 and count + 1 mean none."""
+    """Return the 1-based ranks that bound a percentile; 0 and count + 1 mean unbounded."""
     tail = (1 - CONFIDENCE) / 2
     low, high = 0, count + 1
     below = 0.0
-    # Ten standard deviations below the mean there is nothing to add up.
+    # Terms more than ten standard deviations below the mean are negligible.
     mean = count * share
     first = max(math.floor(mean - 10 * math.sqrt(mean * (1 - share))), 0)
     for successes in range(first, count + 1):
@@ -81,7 +80,7 @@ def order_statistics(count: int, share: float) -> tuple[int, int]:
 
 
 def _binomial(successes: int, count: int, share: float) -> float:
-    """Probability of so many successes; by logarithms, for the factors overflow."""
+    """Return the binomial probability of `successes`, using logarithms to avoid overflow."""
     return math.exp(
         math.lgamma(count + 1)
         - math.lgamma(successes + 1)

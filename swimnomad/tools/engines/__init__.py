@@ -1,4 +1,7 @@
-"""Engines: many independent jobs at once, on this machine's cores or on a Dask cluster."""
+"""Engines run independent jobs in parallel, on local CPU cores or on a Dask cluster.
+
+Start with the `Engine` protocol in `engine.py`. `open_engine` selects an implementation.
+"""
 
 from __future__ import annotations
 
@@ -15,28 +18,27 @@ __all__ = ["Engine", "JobCrashed", "WorkerDied", "core_count", "in_order", "open
 def open_engine(
     processes: int | None = None,
     cluster: str | None = None,
-    tell: Callable[[str], None] = lambda text: None,
+    notify: Callable[[str], None] = lambda text: None,
 ) -> Iterator[Engine]:
-    """An engine for the length of the block; no process or job of it outlives that.
+    """Open an engine as a context manager. All its processes and jobs are stopped on exit.
 
     Args:
-        processes: How many jobs run at one time on this machine; by default one for each core. With
-            1 they run in this process.
-        cluster: Address of the scheduler of a Dask cluster, whose workers do the jobs instead.
-        tell: Called with a sentence when the user has to know something, as that there are no
-            workers yet.
+        processes: Number of local worker processes; by default, one per core. With 1, jobs run in
+            the current process.
+        cluster: Address of a Dask scheduler to use instead of local processes.
+        notify: Called with status messages for the user, such as when waiting for workers.
 
     Raises:
-        UsageError: If the cluster is not fit for this program.
-        OperationError: If there is no cluster, or nobody in it.
+        UsageError: If the Dask cluster is incompatible with this installation.
+        OperationError: If the Dask cluster is unreachable or has no workers.
     """
     if cluster is not None:
         from swimnomad.tools.engines.dask_connection import connected, scheduler_address
         from swimnomad.tools.engines.dask_engine import DaskEngine
 
         address = scheduler_address(cluster)
-        with connected(address, tell) as client:
-            yield DaskEngine(client, address, tell)
+        with connected(address, notify) as client:
+            yield DaskEngine(client, address, notify)
         return
     from swimnomad.tools.engines.local import LocalEngine, SerialEngine
 
@@ -52,7 +54,7 @@ def open_engine(
 
 
 def core_count() -> int:
-    """Processors that this process may use."""
-    with suppress(AttributeError):  # not every system can say
+    """Return the number of CPU cores available to this process."""
+    with suppress(AttributeError):  # not available on every platform
         return len(os.sched_getaffinity(0))
     return os.cpu_count() or 1

@@ -1,4 +1,4 @@
-"""Jobs on the workers of a Dask cluster.
+"""An engine that runs jobs on a Dask cluster.
 
 A piece of work is one job, or several short ones. Pieces queue on the scheduler, because an
 adaptive cluster sizes itself by that backlog.
@@ -24,7 +24,7 @@ from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Any
 
 from swimnomad.errors import OperationError, UsageError
-from swimnomad.tools.engines.dask_connection import WORKERS_TIMEOUT, Tell, no_workers
+from swimnomad.tools.engines.dask_connection import WORKERS_TIMEOUT, Notify, no_workers
 from swimnomad.tools.engines.dask_worker import Piece, PieceDone, do_piece, program_code, stop_run
 from swimnomad.tools.engines.engine import Answer, Job, JobFailure, WorkerDied
 
@@ -33,9 +33,9 @@ if TYPE_CHECKING:
     from distributed import Client, Future
 
 CHECK_INTERVAL = 2.0
-"""Seconds between looks at how many workers there are."""
+"""Seconds between checks of the worker count."""
 PIECE_SECONDS = 0.5
-"""How long a piece of several short jobs should take: much more than the 20 ms between two."""
+"""Target duration of a batch of short jobs in seconds, well above the 20 ms overhead per batch."""
 PIECE_JOBS_MAX = 256
 BACKLOG_SECONDS = 10.0
 """Work to keep submitted for each worker thread. An adaptive cluster asks for one thread per
@@ -44,18 +44,18 @@ BACKLOG_PIECES_MIN = 2
 """Minimum pieces per thread: Dask never asks for more threads than it has tasks."""
 
 Numbered = list[tuple[int, Any]]
-"""Jobs with their numbers."""
+"""A list of jobs with their indexes."""
 
 
 class DaskEngine:
-    """Does jobs on a Dask cluster; see `Engine`."""
+    """An `Engine` that runs jobs on a Dask cluster."""
 
     shares_files = False
 
-    def __init__(self, client: Client, address: str, tell: Tell) -> None:
+    def __init__(self, client: Client, address: str, notify: Notify) -> None:
         self._client = client
         self._address = address
-        self._tell = tell
+        self._notify = notify
         self._looked = time.monotonic()
         self._missing_since: float | None = None
         self.workers = self._threads = 1
@@ -64,7 +64,7 @@ class DaskEngine:
     def run(
         self, work: Callable[[Job], Answer], jobs: Iterable[Job]
     ) -> Generator[tuple[int, Answer]]:
-        """Do `work` for each job; see `Engine`."""
+        """Call `work` on each job; see `Engine.run`."""
         run = _Run(self._client, work, jobs)
         try:
             while run.hand_out(self.workers, self._threads):
@@ -77,7 +77,7 @@ class DaskEngine:
             run.stop()
 
     def _next(self, ended: SimpleQueue[Future]) -> Future:
-        """Wait for a piece of work to end, as long as there are workers."""
+        """Wait for the next piece to finish, checking periodically that workers remain."""
         while True:
             if time.monotonic() > self._looked + CHECK_INTERVAL:
                 self._look()
@@ -85,15 +85,15 @@ class DaskEngine:
                 return ended.get(timeout=CHECK_INTERVAL)
 
     def _look(self) -> None:
-        """See how many workers there are: some die, others come."""
+        """Refresh the worker count, which changes as workers die or join."""
         count = self._count()
         self._looked = now = time.monotonic()
         if count:
             self._missing_since = None
         elif self._missing_since is None:
             self._missing_since = now
-            text = f"the Dask cluster at {self._address} has lost all workers: waiting for others"
-            self._tell(text)
+            text = f"the Dask cluster at {self._address} lost all its workers; waiting for new ones"
+            self._notify(text)
         elif now > self._missing_since + WORKERS_TIMEOUT:
             raise no_workers(self._address)
 
@@ -101,7 +101,7 @@ class DaskEngine:
         """Return the number of workers, and update the cluster's size unless there are none."""
         try:
             threads = self._client.nthreads()
-        except Exception:  # errors of a broken connection are of many kinds
+        except Exception:  # a broken connection raises many different exceptions
             raise self._lost() from None
         if threads:
             self.workers, self._threads = len(threads), sum(threads.values())
@@ -113,29 +113,29 @@ class DaskEngine:
 
 
 class _Run:
-    """The pieces of one `run` of the engine."""
+    """The scheduling state of one call to `DaskEngine.run`."""
 
     def __init__(
         self, client: Client, work: Callable[[Any], object], jobs: Iterable[object]
     ) -> None:
         self.ended: SimpleQueue[Future] = SimpleQueue()
-        """Pieces that no longer run, however they ended."""
+        """Pieces that have finished, failed or been cancelled."""
         self._client = client
         self._work = work
         self._id = uuid.uuid4().hex
         self._jobs = iter(jobs)
         self._taken = 0
         self._size = 1
-        """Jobs in a piece."""
+        """Number of jobs per piece."""
         self._backlog = BACKLOG_PIECES_MIN
         """Pieces to keep submitted for each worker thread."""
         self._submitted = 0
         self._pending: dict[Key, tuple[Future, Numbered]] = {}
-        """By the key of their future."""
+        """Submitted pieces, by the key of their future."""
         self._suspects: deque[Numbered] = deque()
-        """Jobs that workers may have died of, one a piece."""
+        """Jobs suspected of killing workers, each in a piece of its own."""
         self._alone: Key | None = None
-        """The key of the last one that was tried."""
+        """The key of the suspect piece that was submitted last."""
 
     def hand_out(self, workers: int, threads: int) -> bool:
         """Refill the backlog; return whether any piece is still pending."""
@@ -159,20 +159,20 @@ class _Run:
         return key
 
     def _next_piece(self, workers: int) -> Numbered:
-        left = length_hint(self._jobs)  # 0 if it is not known
-        share = -(-left // workers) or self._size  # a few jobs are for all workers, not for one
+        left = length_hint(self._jobs)  # 0 if unknown
+        share = -(-left // workers) or self._size  # spread the last few jobs over all workers
         piece = list(enumerate(islice(self._jobs, min(self._size, share)), self._taken))
         self._taken += len(piece)
         return piece
 
     def take(self, future: Future) -> Iterator[tuple[int, Any]]:
-        """What a piece of work has brought."""
+        """Yield the index and result of each job in a finished piece."""
         from distributed import KilledWorker
 
         _, piece = self._pending[future.key]
         try:
             done: PieceDone = pickle.loads(future.result(timeout=WORKERS_TIMEOUT))
-        except TimeoutError:  # its worker died with the answers, and others are busy or missing
+        except TimeoutError:  # the worker died with the results; the others are busy or gone
             future.add_done_callback(self.ended.put)
             return
         except KilledWorker as error:
@@ -181,19 +181,19 @@ class _Run:
                 self._suspects.extend([one] for one in piece)
                 return
             deaths = error.allowed_failures + 1
-            text = f"each worker that was given one of the jobs died, {deaths} in a row"
+            text = f"one of the jobs killed {deaths} workers in a row"
             raise WorkerDied(piece[0][0], text) from None
         except Exception as error:
-            # The scheduler tells in other words that it has no such module, or no such function.
+            # The scheduler reports a missing module or function with a different exception.
             cause = error.__cause__ or error
             if not isinstance(cause, (ImportError, AttributeError)):
                 raise
-            text = f"the Dask cluster has another swimnomad than this machine: {cause}"
+            text = f"the Dask cluster runs a different swimnomad version than this machine: {cause}"
             raise UsageError(text) from None
         del self._pending[future.key]
         if done.program != program_code():
-            text = f"a worker of the Dask cluster has swimnomad {done.program}, this machine"
-            raise UsageError(f"{text} {program_code()}: both need the same")
+            text = f"a Dask worker has swimnomad {done.program}, but this machine has"
+            raise UsageError(f"{text} {program_code()}; versions must match")
         for (number, _), data in zip(piece, done.answers, strict=False):
             answer = pickle.loads(data)
             if isinstance(answer, JobFailure):
@@ -205,7 +205,7 @@ class _Run:
         self._backlog = max(BACKLOG_PIECES_MIN, math.ceil(BACKLOG_SECONDS / seconds))
 
     def stop(self) -> None:
-        """End what still runs."""
+        """Cancel all pending and running pieces."""
         if self._pending:
             with suppress(Exception):  # the cluster may be gone
                 futures = [future for future, _ in self._pending.values()]

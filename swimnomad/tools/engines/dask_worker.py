@@ -1,6 +1,6 @@
-"""What a worker of a Dask cluster does for an engine: a few jobs at a time, until it is stopped.
+"""The code that runs on Dask workers: execute batches of jobs, with cancellation.
 
-Everything crosses the network as bytes made here, so that Dask's scheduler need not read them.
+Jobs and results are pickled here, so that the Dask scheduler only handles opaque bytes.
 """
 
 from __future__ import annotations
@@ -21,20 +21,19 @@ from swimnomad.tools.engines.simulation_code import simulation_version
 
 
 class Piece(Value, frozen=True):
-    """Jobs that a worker does one after another, and what to do with them."""
+    """A batch of jobs for one worker, and the function to call on each."""
 
     work: Callable[[Any], object]
     jobs: Sequence[object]
 
 
 class PieceDone(Value, frozen=True):
-    """Answers of a worker.
+    """A worker's results for one batch of jobs.
 
     Attributes:
-        program: What `program_code` says there; if it is not what the caller's says, there are no
-            answers.
-        answers: One for each job, pickled; after a `JobFailure` there are no more.
-        seconds: How long they took.
+        program: The worker's `program_code`. If it differs from the caller's, no jobs were run.
+        answers: The pickled result of each job, up to and including the first `JobFailure`.
+        seconds: Time taken to run the jobs.
     """
 
     program: str
@@ -43,30 +42,30 @@ class PieceDone(Value, frozen=True):
 
 
 class _Stopped(BaseException):
-    """Nobody waits for the answers any more. Code under way must not catch it."""
+    """Raised in a worker thread to cancel its piece. Job code must not catch it."""
 
 
 STOP_ATTEMPTS, STOP_INTERVAL = 50, 0.2
-"""How often a thread is asked to stop, and seconds between: in a finalizer, exceptions are lost."""
+"""Cancellation attempts and the seconds between them; an exception in a finalizer is lost."""
 
 _one_at_a_time = threading.Lock()
-"""A worker may have several threads, which would share one core and the program's caches."""
+"""Serializes pieces: a worker's threads would otherwise share one core and the global caches."""
 _running: dict[int, str] = {}
-"""Each thread that does a piece, and the run of an engine that it belongs to."""
+"""The ID of the engine run that each busy thread is working for."""
 _stopped: deque[str] = deque(maxlen=1000)
-"""Runs that nobody waits for: a piece of them may arrive after the word to stop."""
+"""IDs of cancelled runs, kept because their pieces may arrive after the cancellation."""
 _changing = threading.Lock()
-"""Held while one of the two changes."""
+"""Protects `_running` and `_stopped`."""
 
 
 def program_code() -> str:
-    """The version of this program with a digest of its code: checkouts of one version differ."""
+    """Return the version plus a source digest, since checkouts of one version can differ."""
     return f"{__version__} (code {simulation_version().hex()[:12]})"
 
 
 def do_piece(run: str, program: str, data: bytes) -> bytes:
-    """Do a pickled `Piece` of an engine's `run`; return a pickled `PieceDone`."""
-    if program != program_code():  # before anything is read that this version may not know
+    """Execute a pickled `Piece` for an engine run and return a pickled `PieceDone`."""
+    if program != program_code():  # check before unpickling classes that may not exist here
         return pickle.dumps(PieceDone(program_code(), (), 0.0))
     thread = threading.get_ident()
     with _changing:
@@ -80,7 +79,7 @@ def do_piece(run: str, program: str, data: bytes) -> bytes:
         finally:
             _forget(thread)
     except _Stopped:
-        _forget(thread)  # it may have been raised while this was done the first time
+        _forget(thread)  # `_Stopped` may have interrupted the first call
         return b""
 
 
@@ -102,7 +101,7 @@ def _done(data: bytes) -> bytes:
 
 
 async def stop_run(run: str) -> None:
-    """End what this process does for an engine's `run`, at the next line of Python."""
+    """Cancel this process's work for an engine run, at the next line of Python code."""
     with _changing:
         _stopped.append(run)
     for _ in range(STOP_ATTEMPTS):

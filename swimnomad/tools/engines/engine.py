@@ -1,7 +1,7 @@
-"""What every engine does, and how a job fails.
+"""The engine interface and the errors that a job can raise.
 
-Jobs owe nothing to each other, so their answers depend on neither the engine nor the number of its
-workers. Only the order in which they arrive does.
+Jobs are independent, so the engine and its number of workers affect only the order in which results
+arrive, never the results themselves.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ Answer = TypeVar("Answer")
 
 
 class Engine(Protocol):
-    """Runs jobs, several at a time.
+    """An executor that runs jobs in parallel.
 
     Attributes:
-        workers: How many jobs run at one time.
-        shares_files: Whether jobs can write to files of this machine.
+        workers: Number of jobs that can run concurrently.
+        shares_files: Whether jobs can write to the local file system.
     """
 
     workers: int
@@ -32,26 +32,26 @@ class Engine(Protocol):
     def run(
         self, work: Callable[[Job], Answer], jobs: Iterable[Job]
     ) -> Generator[tuple[int, Answer]]:
-        """Do `work` for each job; yield the job's number, from 0, and the answer once it is there.
+        """Call `work` on each job, yielding its zero-based index and result as it completes.
 
-        Jobs are taken from `jobs` lazily, so it may be endless. A local engine takes one only when
-        a worker is free and the caller has seen the answers so far; a Dask cluster reads several
+        `jobs` is consumed lazily and may be infinite. A local engine takes the next job only when a
+        worker is free and the caller has received all results so far; a Dask engine reads several
         seconds of work ahead. Closing the generator stops the running jobs.
 
         Args:
-            work: A function of a module, or a `functools.partial` of one.
-            jobs: Values that can be pickled, as the answers must be.
+            work: A module-level function, or a `functools.partial` of one.
+            jobs: The arguments for `work`. Jobs and results must be picklable.
 
         Raises:
             SwimnomadError: As raised by `work`.
             JobCrashed: If `work` raised anything else.
-            WorkerDied: If the process that did a job ended.
+            WorkerDied: If a worker process died while running a job.
         """
         ...
 
 
 def in_order(answers: Generator[tuple[int, Answer]]) -> Generator[Answer]:
-    """The answers of an engine in the order of the jobs; closes `answers` at the end."""
+    """Yield an engine's results in job order, and close `answers` afterwards."""
     early: dict[int, Answer] = {}
     wanted = 0
     with closing(answers):
@@ -63,7 +63,7 @@ def in_order(answers: Generator[tuple[int, Answer]]) -> Generator[Answer]:
 
 
 class JobCrashed(Exception):
-    """A job was stopped by a mistake of ours. `number` is the job's, the text a traceback."""
+    """A job hit an internal error. `number` is the job's index and the message is a traceback."""
 
     def __init__(self, number: int, text: str) -> None:
         super().__init__(text)
@@ -71,7 +71,7 @@ class JobCrashed(Exception):
 
 
 class WorkerDied(OperationError):
-    """The process that did job `number` ended, for instance for want of memory."""
+    """The process running job `number` died, for example because it ran out of memory."""
 
     def __init__(self, number: int, text: str) -> None:
         super().__init__(text, may_have_happened=True)
@@ -79,24 +79,24 @@ class WorkerDied(OperationError):
 
 
 class JobFailure:
-    """What a worker sends in place of an answer."""
+    """The error that a worker sends in place of a result."""
 
     def __init__(self, error: Exception) -> None:
         self.error = _portable(error) if isinstance(error, SwimnomadError) else None
         self.text = "".join(traceback.format_exception(error))
 
     def reraise(self, number: int) -> None:
-        """Raise in the caller's process what stopped job `number`."""
+        """Re-raise the error from job `number` in the calling process."""
         if self.error is not None:
             raise self.error
         raise JobCrashed(number, self.text)
 
 
 def _portable(error: SwimnomadError) -> SwimnomadError:
-    """The error itself if `pickle` can carry it, else its text."""
+    """Return the error if it can be pickled, or else a plain error with the same message."""
     try:
         copy: object = pickle.loads(pickle.dumps(error))
-    except Exception:  # whatever its class does when it is copied
+    except Exception:  # unpickling runs the exception's constructor, which may raise anything
         copy = None
     if type(copy) is type(error):
         return error

@@ -1,6 +1,6 @@
-"""Jobs on this machine: in worker processes, or one after another in this process.
+"""Engines that run jobs locally, in worker processes or serially in the current process.
 
-Own processes and not a pool of the library's: a job may take minutes, and Ctrl-C shall end it now.
+The standard library's pools are not used because Ctrl-C must stop a long job immediately.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from swimnomad.tools.engines.engine import Answer, Job, JobFailure, WorkerDied
 
 
 class SerialEngine:
-    """Does one job after another in the calling process."""
+    """An `Engine` that runs jobs one at a time in the calling process."""
 
     workers = 1
     shares_files = True
@@ -25,7 +25,7 @@ class SerialEngine:
     def run(
         self, work: Callable[[Job], Answer], jobs: Iterable[Job]
     ) -> Generator[tuple[int, Answer]]:
-        """Do `work` for each job; see `Engine`."""
+        """Call `work` on each job; see `Engine.run`."""
         for number, job in enumerate(jobs):
             answer = _answer(work, job)
             if isinstance(answer, JobFailure):
@@ -35,7 +35,7 @@ class SerialEngine:
 
 
 class LocalEngine:
-    """Does jobs in processes that it keeps until it is closed."""
+    """An `Engine` that runs jobs in worker processes, which are reused until it is closed."""
 
     shares_files = True
 
@@ -46,7 +46,7 @@ class LocalEngine:
     def run(
         self, work: Callable[[Job], Answer], jobs: Iterable[Job]
     ) -> Generator[tuple[int, Answer]]:
-        """Do `work` for each job; see `Engine`."""
+        """Call `work` on each job; see `Engine.run`."""
         numbered = enumerate(jobs)
         busy: dict[Connection, tuple[_Worker, int]] = {}
         ready: list[object] = []
@@ -65,7 +65,7 @@ class LocalEngine:
                 if not busy:
                     return
                 ready = ready or list(wait(list(busy)))
-                # One at a time: the caller may want to see it before the next job is made.
+                # Yield one result at a time: the caller may need it to create the next job.
                 connection = ready.pop()
                 assert isinstance(connection, Connection)
                 worker, number = busy[connection]
@@ -80,16 +80,16 @@ class LocalEngine:
                 worker.end()
 
     def close(self) -> None:
-        """End all processes."""
+        """Stop all worker processes."""
         while self._idle:
             self._idle.pop().end()
 
 
 class _Worker:
-    """A process that does one job after another."""
+    """A worker process that runs one job at a time."""
 
     def __init__(self) -> None:
-        # Not forked: a fork would copy locks that other threads of a caller hold.
+        # Do not fork: the child would inherit locks held by the caller's other threads.
         context = get_context("spawn")
         self.connection, theirs = context.Pipe()
         self._process = context.Process(target=_serve, args=(theirs,), daemon=True)
@@ -98,32 +98,32 @@ class _Worker:
         self._work: object = None
 
     def begin(self, work: Callable[[Any], object], job: object) -> None:
-        """Hand over a job, and what to do with it if that is new."""
+        """Send a job to the worker, along with the work function if that has changed."""
         message = (job,) if work is self._work else (job, work)
         data = ForkingPickler.dumps(message)
         self._work = work
-        with suppress(ConnectionError):  # it has died: `receive` tells
+        with suppress(ConnectionError):  # the worker died; `receive` reports it
             self.connection.send_bytes(data)
 
     def receive(self, number: int) -> Any:  # noqa: ANN401 - whatever `work` returns
-        """The answer to job `number`, or a `JobFailure`."""
+        """Return the result of job `number`, or a `JobFailure`."""
         try:
             return self.connection.recv()
         except (EOFError, ConnectionError):
             self._process.join()
             status = self._process.exitcode
-            raise WorkerDied(number, f"a worker process ended with status {status}") from None
+            raise WorkerDied(number, f"a worker process exited with status {status}") from None
 
     def end(self) -> None:
-        """End the process, whatever it is at."""
+        """Stop the process, even if it is running a job."""
         self.connection.close()
         self._process.terminate()
         self._process.join()
 
 
 def _serve(connection: Connection) -> None:
-    """A worker process: answers each job until the connection ends, as it does with its parent."""
-    # Ctrl-C reaches every process of the terminal; the parent ends the workers.
+    """Run jobs in a worker process until the parent closes the connection or exits."""
+    # Ctrl-C goes to the whole process group; leave it to the parent to stop the workers.
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     work: Callable[[Any], object] | None = None
     with suppress(EOFError, ConnectionError):
@@ -142,7 +142,7 @@ def _answer(work: Callable[[Job], Answer], job: Job) -> Answer | JobFailure:
 
 
 def _pickled(answer: object) -> memoryview:
-    """The answer as bytes; if it has none, that is what failed."""
+    """Pickle a result, or a `JobFailure` if the result is not picklable."""
     try:
         return ForkingPickler.dumps(answer)
     except Exception as error:

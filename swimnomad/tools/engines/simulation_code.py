@@ -1,4 +1,4 @@
-"""Which simulation this program has: results of another one must not be mixed with its own."""
+"""Fingerprint the simulator's source, so that results from different code are never mixed."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ SIMULATION_PARTS = (
     *("errors", "base", "protocol", "nomad", "journal", "sim", "scenario"),
     "live/hosts/cpu_groups",
 )
-"""What a simulated run imports from the package: folders, and files without their ending."""
+"""The directories and modules in this package that a simulated run imports."""
 
 
 @cache
 def simulation_version() -> bytes:
-    """SHA-256 of the source files that decide what a simulated run does."""
+    """Return the SHA-256 digest of the source files that affect a simulated run."""
     package = Path(swimnomad.__file__).parent
     total = hashlib.sha256()
     for part in SIMULATION_PARTS:

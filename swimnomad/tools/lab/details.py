@@ -1,4 +1,4 @@
-"""One node as the page shows it on a click: its member table, suspicions, health and log."""
+"""The details panel for a node: its member list, suspicions, health score and log."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ from swimnomad.tools.report.record import (
 )
 
 LOG_MAX = 100
-"""Lines of a node's log that are shown."""
+"""Maximum number of log lines shown for a node."""
 LINES_READ_MAX = 50_000
-"""Lines of the record that are read for them, the newest first."""
+"""Maximum number of record lines scanned, newest first, to build a node's log."""
 STATUSES = {
     NodeState.ALIVE: "alive",
     NodeState.SUSPECT: "suspect",
@@ -36,7 +36,7 @@ STATUSES = {
 
 
 class TableRow(Value, frozen=True):
-    """A member as a node sees it; `since`: seconds since the cluster stood, if that is known."""
+    """An entry in a node's member list. `since` is the time of its last change, if known."""
 
     name: str
     status: str
@@ -45,17 +45,17 @@ class TableRow(Value, frozen=True):
 
 
 class RunningSuspicion(Value, frozen=True):
-    """A member that a node suspects, and when it will declare it failed if nothing changes."""
+    """An active suspicion, and the time at which it will expire unless it is refuted."""
 
     name: str
     accuser: str | None
-    """The first, if it is known: a full exchange does not tell."""
+    """The original accuser, or None if the suspicion arrived by push/pull."""
     confirmations: int
     seconds_left: float
 
 
 class NodeDetails(Value, frozen=True):
-    """Everything about one node at one moment; without `health` it does not run."""
+    """A snapshot of one node. `health` is None if the node is not running."""
 
     name: str
     life: str
@@ -68,7 +68,7 @@ class NodeDetails(Value, frozen=True):
 
 
 def look_into(sim: SimBackend, name: str, life: str, record: RecordView) -> NodeDetails:
-    """A simulated node, as its own core has it.
+    """Return the details of a simulated node, read from its protocol core.
 
     Raises:
         UsageError: If there is no such node.
@@ -105,13 +105,13 @@ def suspects_of(sim: SimBackend, name: str) -> set[str]:
 
 
 async def ask_agent(agents: AgentsBackend, name: str, life: str, record: RecordView) -> NodeDetails:
-    """A real agent, as it tells itself; it does not tell its Lamport time here.
+    """Fetch the details of a real agent, which do not include its Lamport time.
 
     Raises:
-        OperationError: If it does not answer.
+        OperationError: If the agent does not respond.
     """
     log, changes = record.log_of(name), record.changes_at(name)
-    if life != "running":  # a frozen one would not answer
+    if life != "running":  # a paused agent would not respond
         return NodeDetails(name, life, log=log)
     gossip = await agents.gossip(name)
     table: list[TableRow] = []
@@ -134,7 +134,7 @@ def _suspicion_of(member: str, accusers: Sequence[str], left: float) -> RunningS
 
 
 class RecordView:
-    """The lines of a record, as far as they tell of one node."""
+    """Per-node queries over the lines of a record."""
 
     def __init__(self, lines: Sequence[RecordLine], numbers: Mapping[str, int]) -> None:
         self._lines = lines
@@ -142,7 +142,7 @@ class RecordView:
         self._names = {number: name for name, number in numbers.items()}
 
     def changes_at(self, observer: str) -> dict[str, float]:
-        """When a node's view of each other one has changed last."""
+        """Return the time at which each entry in the observer's member list last changed."""
         names, number = self._names, self._numbers.get(observer)
         found: dict[str, float] = {}
         for line in reversed(self._lines[-LINES_READ_MAX:]):
@@ -154,19 +154,19 @@ class RecordView:
         return found
 
     def log_of(self, node: str) -> list[tuple[float, str]]:
-        """What a node has noticed and done lately, in sentences, in order."""
+        """Return a node's recent events as (time, description) pairs, oldest first."""
         number = self._numbers.get(node)
         found: list[tuple[float, str]] = []
         for line in reversed(self._lines[-LINES_READ_MAX:]):
-            if text := _tell(line, number, self._names):
+            if text := _describe_line(line, number, self._names):
                 found.append((line.time, text))
                 if len(found) == LOG_MAX:
                     break
         return found[::-1]
 
 
-def _tell(line: RecordLine, node: int | None, names: Mapping[int, str]) -> str:
-    """What a line says of a node; empty if it is about others."""
+def _describe_line(line: RecordLine, node: int | None, names: Mapping[int, str]) -> str:
+    """Describe a record line for a node's log; return "" if it concerns other nodes."""
     match line:
         case SeesLine(observer=observer) if observer == node:
             member = names.get(line.subject, "?")

@@ -1,8 +1,8 @@
-"""Who may talk to the lab's server.
+"""Access control for the lab's HTTP server.
 
-It listens on loopback, where every user of the machine and every web page in a browser can reach
-it. A page of another site is recognised by its `Host` (a name that was pointed here) and `Origin`;
-another user does not know the token in the page's address.
+The server listens on loopback, where any local user and any web page in a browser can reach it.
+`Host` and `Origin` checks block DNS rebinding and cross-site requests, and a token in the page's
+URL keeps out other users.
 """
 
 from __future__ import annotations
@@ -19,11 +19,11 @@ JSON_TYPE = "application/json"
 
 
 class Forbidden(SwimnomadError):
-    """A request that is not answered."""
+    """The request was rejected by access control."""
 
 
 class Guard:
-    """Knows the server's own names and the token."""
+    """A validator for the host name, origin and token of each request."""
 
     def __init__(self, bind: str) -> None:
         self.token = secrets.token_urlsafe(16)
@@ -31,24 +31,24 @@ class Guard:
         self._port = 0
 
     def listen_on(self, address: Address) -> None:
-        """The server has this address; with a wildcard, that of any of the machine's."""
+        """Set the server's address; a wildcard matches any address of this machine."""
         self._port = address.port
 
     def check_host(self, headers: Mapping[str, str]) -> None:
-        """Refuse a request that was sent to another name.
+        """Check that the request's `Host` header names this server.
 
         Raises:
-            Forbidden: Says what is allowed.
+            Forbidden: If it names another host.
         """
         host = headers.get("host", "")
         if not self._is_own(host):
             raise Forbidden(f"unexpected Host header {host!r}: open the URL that the lab printed")
 
     def check(self, headers: Mapping[str, str], *, writes: bool) -> None:
-        """Refuse who does not know the token, and pages of other sites.
+        """Check the request's host and token and, for writes, its content type and origin.
 
         Raises:
-            Forbidden: Says what is missing.
+            Forbidden: If any check fails.
         """
         self.check_host(headers)
         if not secrets.compare_digest(headers.get(TOKEN_HEADER, "").encode(), self.token.encode()):
@@ -62,7 +62,7 @@ class Guard:
             raise Forbidden("cross-origin requests are not allowed")
 
     def _is_own(self, host: str) -> bool:
-        """Whether a `Host` is one of ours; with `--bind`, any address may be, but no other name."""
+        """Return whether `host` names this server; `--bind` allows IP addresses, not names."""
         name, _, port = host.rpartition(":")
         if not name or port != str(self._port):
             return False

@@ -114,7 +114,7 @@ class LessonProgress:
 
     def _reach(self, stage: SimStage) -> None:
         has_request = self.lesson.steps[len(self.checkpoints)].request is not None
-        actions = sum(not deed.is_planned for deed in stage.deeds)
+        actions = sum(not action.is_planned for action in stage.actions)
         completed = None if has_request else stage.now
         self.checkpoints.append(
             Checkpoint(stage.now, stage.scenario, stage.seed, actions, completed)

@@ -1,7 +1,7 @@
-"""Real agents that people play with: always in real time, and without a way back.
+"""A lab session on real agents, which always runs in real time and cannot be rewound.
 
-They tell less than simulated nodes: which packets travel is not known, and what led to a suspicion
-stands in their journals only.
+Real agents expose less than simulated nodes: individual packets are not visible, and the cause of a
+suspicion appears only in their journals.
 """
 
 from __future__ import annotations
@@ -20,14 +20,14 @@ from swimnomad.scenario.files.validate import can_overlap
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.lab.details import NodeDetails, RecordView, ask_agent
 from swimnomad.tools.lab.session import TICK, LabSession
-from swimnomad.tools.lab.stage import Deed, Stage
+from swimnomad.tools.lab.stage import Action, Stage
 
 
 class LiveSession(LabSession):
-    """Plays on agent processes of this machine; they end with it."""
+    """A session that runs agent processes on this machine and stops them when it ends."""
 
     agents: AgentsBackend
-    """There while it runs."""
+    """The backend, available only while the session is running."""
 
     def __init__(self, scenario: Scenario, seed: int) -> None:
         super().__init__()
@@ -35,10 +35,10 @@ class LiveSession(LabSession):
         self._turn = trio.Lock()
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Start the agents, and let them live until cancelled.
+        """Start the agents and keep them running until cancelled.
 
         Raises:
-            OperationError: If they could not be started.
+            OperationError: If the agents could not be started.
         """
         stage = self.stage
         async with live_agents(stage.scenario, stage.facts) as self.agents:
@@ -58,7 +58,6 @@ class LiveSession(LabSession):
             await self.agents.close()
 
     async def node(self, name: str) -> NodeDetails:
-        """See `LabSession.node`."""
         stage = self.stage
         self._check_open()
         if name not in stage.facts.lives:
@@ -68,7 +67,7 @@ class LiveSession(LabSession):
 
     @asynccontextmanager
     async def _at_a_moment(self) -> AsyncIterator[None]:
-        """One deed begins after the other."""
+        """Hold the lock that makes actions start one at a time."""
         self._check_open()
         async with self._turn:
             yield
@@ -77,8 +76,8 @@ class LiveSession(LabSession):
         if not self.stage.is_open:
             raise UsageError("the agents are still starting")
 
-    async def _carry_out(self, deed: Deed) -> None:
-        if can_overlap(deed.step):
-            self.agents.start_soon(partial(self.stage.carry_out, deed))
+    async def _carry_out(self, action: Action) -> None:
+        if can_overlap(action.step):
+            self.agents.start_soon(partial(self.stage.carry_out, action))
         else:
-            await self.stage.carry_out(deed)
+            await self.stage.carry_out(action)

@@ -1,4 +1,4 @@
-"""Runs the lab: a session and the server that shows it, until somebody ends them."""
+"""Run a lab session together with its HTTP server."""
 
 from __future__ import annotations
 
@@ -25,18 +25,18 @@ async def run_lab(
     address: Address,
     on_ready: Callable[[str], Awaitable[None]],
 ) -> None:
-    """Serve the lab until cancelled; nothing is left running.
+    """Serve the lab until cancelled, then stop everything that it started.
 
     Args:
-        scenario: What is played.
+        scenario: The initial scenario.
         on: `sim` or `live`.
-        seed: What chance is drawn from.
-        address: Where to listen; port 0 for any.
-        on_ready: Told the page's address when it can be opened.
+        seed: Random seed.
+        address: Listen address; port 0 picks a free port.
+        on_ready: Called with the page's URL once the server is ready.
 
     Raises:
-        UsageError: If the address cannot be listened on.
-        OperationError: If agents could not be started.
+        UsageError: If the server cannot listen on the address.
+        OperationError: If the agents could not be started.
     """
     session = (LiveSession if on == "live" else SimSession)(scenario, seed)
     guard = Guard(address.host)
@@ -51,7 +51,7 @@ async def run_lab(
 
 
 def _reachable(bound: Address) -> Address:
-    """Where this machine finds a server; one that listens everywhere is also on loopback."""
+    """Return a local address for reaching the server, replacing a wildcard with loopback."""
     if not ipaddress.ip_address(bound.host).is_unspecified:
         return bound
     return Address("::1" if ":" in bound.host else "127.0.0.1", bound.port)

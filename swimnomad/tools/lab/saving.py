@@ -1,4 +1,4 @@
-"""A story that was played, as a scenario file with checks that hold."""
+"""Save a lab session as a scenario file with passing checks."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.tools.lab.sim_stage import MOMENT, SLICE
 from swimnomad.tools.lab.stage import Stage, describe_step
 
-PATIENCE = 2.0
-"""How many times as long as it took here a detection may take: real agents are slower."""
+LIMIT_FACTOR = 2.0
+"""Ratio of a saved time limit to the observed time, which allows for slower real agents."""
 
 
 async def save(stage: Stage, name: str = "") -> str:
@@ -38,33 +38,33 @@ async def save(stage: Stage, name: str = "") -> str:
     Raises:
         ConfigError: If the session is not a valid scenario.
     """
-    story = stage.story()
-    end = math.ceil(story.duration * 1000) / 1000
-    story = msgspec.structs.replace(
-        story, name=printable(name or story.name), duration=round(end, 3)
+    scenario = stage.to_scenario()
+    end = math.ceil(scenario.duration * 1000) / 1000
+    scenario = msgspec.structs.replace(
+        scenario, name=printable(name or scenario.name), duration=round(end, 3)
     )
-    proposals = _proposals(story, stage.facts)
-    wanted = [one for one in (*story.expect, *proposals) if _is_possible(story, one)]
+    proposals = _proposals(scenario, stage.facts)
+    wanted = [one for one in (*scenario.expect, *proposals) if _is_possible(scenario, one)]
     if not wanted:
-        check_scenario(msgspec.structs.replace(story, expect=()), "sim")
+        check_scenario(msgspec.structs.replace(scenario, expect=()), "sim")
     kept: list[Expectation] = []
-    for one, after in await _holding(story, wanted, stage.seed):
-        if not any(_says_as_much(other, one) for other in kept):
-            kept.append(one if one in story.expect else _narrowed(one, after))
-    # A report may have become needless long after the last one: then it does not hold so soon.
-    kept = [one for one, _ in await _holding(story, kept, stage.seed)]
+    for one, after in await _passing(scenario, wanted, stage.seed):
+        if not any(_implies(other, one) for other in kept):
+            kept.append(one if one in scenario.expect else _narrowed(one, after))
+    # Rerun with the tighter limits: a failure event may have become moot only much later.
+    kept = [one for one, _ in await _passing(scenario, kept, stage.seed)]
     where = "" if stage.backend.name == "sim" else f" --on {stage.backend.name}"
     comment = (
         f"Saved from `swimnomad lab`. To replay: swimnomad run FILE{where} --seed {stage.seed}"
     )
-    for deed in stage.deeds:
-        if deed.problem and deed.ended > deed.at:  # it has tried, and a run would end here
-            comment += f"\nOmitted because it failed: {printable(describe_step(deed.step))}"
-    return to_yaml(msgspec.structs.replace(story, expect=tuple(kept)), comment)
+    for action in stage.actions:
+        if action.problem and action.ended > action.at:  # it failed midway, which would abort a run
+            comment += f"\nOmitted because it failed: {printable(describe_step(action.step))}"
+    return to_yaml(msgspec.structs.replace(scenario, expect=tuple(kept)), comment)
 
 
-async def _holding(
-    story: Scenario, wanted: Sequence[Expectation], seed: int
+async def _passing(
+    scenario: Scenario, wanted: Sequence[Expectation], seed: int
 ) -> list[tuple[Expectation, float | None]]:
     """Return the expectations that pass, each with the seconds that it took.
 
@@ -73,8 +73,8 @@ async def _holding(
     """
     if not wanted:
         return []
-    late = _LateChecks(story.duration)
-    result = await _try_out(msgspec.structs.replace(story, expect=tuple(wanted)), seed, late)
+    late = _LateChecks(scenario.duration)
+    result = await _try_out(msgspec.structs.replace(scenario, expect=tuple(wanted)), seed, late)
     checks = result.checks[-len(wanted) :]  # failed steps come first
     return [
         (one, check.after_s)
@@ -96,54 +96,54 @@ class _LateChecks:
 
 
 def _narrowed(one: Expectation, after: float | None) -> Expectation:
-    """A check that was given all the time there was, with a time as it would be written."""
+    """Replace a check's open-ended time limit with one based on the observed time."""
     if one.within is None or after is None:
         return one
-    return msgspec.structs.replace(one, within=float(max(math.ceil(after * PATIENCE), 1)))
+    return msgspec.structs.replace(one, within=float(max(math.ceil(after * LIMIT_FACTOR), 1)))
 
 
-def _says_as_much(kept: Expectation, one: Expectation) -> bool:
-    """Whether a check that is kept makes another one needless: the story's own come first."""
+def _implies(kept: Expectation, one: Expectation) -> bool:
+    """Return whether `kept` makes `one` redundant; the scenario's own checks take precedence."""
     return kept == one or (kept.word == one.word and one.of in ("", kept.of))
 
 
-def _proposals(story: Scenario, facts: Facts) -> list[Expectation]:
+def _proposals(scenario: Scenario, facts: Facts) -> list[Expectation]:
     """Return the checks worth trying, with limits set to the counts that were observed."""
     detections = [
-        Expectation(DetectedCheck(), within=round(story.duration - step.at, 3), of=step.id)
-        for step in story.steps
-        if step.args.IS_DETECTED and step.id and step.at is not None and story.duration > step.at
+        Expectation(DetectedCheck(), within=round(scenario.duration - step.at, 3), of=step.id)
+        for step in scenario.steps
+        if step.args.IS_DETECTED and step.id and step.at is not None and scenario.duration > step.at
     ]
     return [
         Expectation(FalsePositivesCheck(max=len(facts.false_positives))),
         Expectation(FlapsCheck(max=facts.flaps.count)),
         Expectation(ConvergedCheck()),
-        *([Expectation(LeaderCheck())] if story.cluster.raft else ()),
+        *([Expectation(LeaderCheck())] if scenario.cluster.raft else ()),
         *detections,
     ]
 
 
-def _is_possible(story: Scenario, expectation: Expectation) -> bool:
-    """Whether files can say so after these steps."""
+def _is_possible(scenario: Scenario, expectation: Expectation) -> bool:
+    """Return whether the scenario is still valid with this check added."""
     try:
-        check_scenario(msgspec.structs.replace(story, expect=(expectation,)), "sim")
+        check_scenario(msgspec.structs.replace(scenario, expect=(expectation,)), "sim")
     except ConfigError:
         return False
     return True
 
 
-async def _try_out(story: Scenario, seed: int, observer: RunObserver) -> Result:
-    """Run a scenario; other tasks have their turns meanwhile."""
-    facts, results = Facts(excuse_grace(story)), []
+async def _try_out(scenario: Scenario, seed: int, observer: RunObserver) -> Result:
+    """Run a scenario, yielding to other tasks periodically."""
+    facts, results = Facts(excuse_grace(scenario)), []
     facts.observer = observer
     backend = SimBackend(
-        facts, seed, has_journal=False, has_invariants=expects_invariants(story), is_driven=True
+        facts, seed, has_journal=False, has_invariants=expects_invariants(scenario), is_driven=True
     )
     tasks = backend.tasks
     assert tasks is not None
 
     async def run() -> None:
-        results.append(await Runner(story, backend, facts, seed).run())
+        results.append(await Runner(scenario, backend, facts, seed).run())
 
     def is_enough() -> bool:
         return bool(results) or trio.current_time() > stop

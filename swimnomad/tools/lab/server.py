@@ -1,4 +1,4 @@
-"""The lab's HTTP server: the page, what happens as it happens, and what is to be done."""
+"""The lab's HTTP server: static files, the event stream and the control API."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ from swimnomad.tools.lab.tabs import TabEvents
 from swimnomad.tools.report.record import Ending, encode_line, encode_lines
 
 BODY_BYTES_MAX = 64 * 1024
-FOLDERS: Final = (Path(__file__).parent / "page", drawing.FOLDER)
-"""Where the files of the page are; the same name stands in one of them only."""
+DIRECTORIES: Final = (Path(__file__).parent / "page", drawing.FOLDER)
+"""The directories of static files. File names must be unique across them."""
 TYPES: Final = {
     ".html": "text/html; charset=utf-8",
     ".css": "text/css; charset=utf-8",
@@ -37,7 +37,7 @@ TYPES: Final = {
 }
 HEADERS: Final = {
     "cache-control": "no-store",
-    # Names and payloads on the page come from the network: nothing in them may run or load.
+    # Names and payloads come from the network, so never let them run scripts or load resources.
     "content-security-policy": (
         "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
         "img-src 'self' data: blob:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
@@ -50,39 +50,39 @@ Handler = Callable[[Request], Awaitable[Response]]
 Body = TypeVar("Body", bound=msgspec.Struct)
 
 
-class StepWanted(msgspec.Struct):
-    """`{step: {kill: {target: [node-3]}}}`."""
+class StepRequest(msgspec.Struct):
+    """The request body for running a step: `{step: {kill: {target: [node-3]}}}`."""
 
     step: Any
 
 
-class PaceWanted(msgspec.Struct):
-    """`{pace: 0.1}`."""
+class SpeedRequest(msgspec.Struct):
+    """The request body for setting the simulation speed: `{pace: 0.1}`."""
 
     pace: float
 
 
-class PauseWanted(msgspec.Struct):
-    """`{paused: true}`."""
+class PauseRequest(msgspec.Struct):
+    """The request body for pausing or resuming: `{paused: true}`."""
 
     paused: bool
 
 
-class TimeWanted(msgspec.Struct):
-    """`{seconds: 1}`; without, up to the next thing that happens."""
+class AdvanceRequest(msgspec.Struct):
+    """The request body for stepping forward: `{seconds: 1}`, or empty for the next event."""
 
     seconds: float | None = None
 
 
-class MomentWanted(msgspec.Struct):
-    """`{to: 12.5}`; with `redo`, what was undone is done again at its times."""
+class SeekRequest(msgspec.Struct):
+    """The request body for seeking: `{to: 12.5}`. With `redo`, undone actions are replayed."""
 
     to: float
     redo: bool = False
 
 
-class PacketsWanted(msgspec.Struct):
-    """`{packets: true}`."""
+class PacketsRequest(msgspec.Struct):
+    """The request body for showing or hiding packets: `{packets: true}`."""
 
     packets: bool
 
@@ -94,7 +94,7 @@ class LessonWanted(msgspec.Struct):
 
 
 def create_lab(session: LabSession, guard: Guard) -> Starlette:
-    """The application that shows a session."""
+    """Create the HTTP application for a session."""
     api = _Api(session)
 
     def get(path: str, handler: Handler) -> Route:
@@ -129,7 +129,7 @@ def create_lab(session: LabSession, guard: Guard) -> Starlette:
 
 
 def _public(handler: Handler, guard: Guard) -> Handler:
-    """A handler for everybody who knows the server's name."""
+    """Wrap a handler so that it checks the `Host` header but needs no token."""
 
     async def answer(request: Request) -> Response:
         try:
@@ -142,7 +142,7 @@ def _public(handler: Handler, guard: Guard) -> Handler:
 
 
 def _guarded(handler: Handler, guard: Guard, *, writes: bool) -> Handler:
-    """A handler for callers with the token; what cannot be done is answered with a sentence."""
+    """Wrap a handler so that it requires the token and turns errors into plain messages."""
 
     async def answer(request: Request) -> Response:
         try:
@@ -157,7 +157,7 @@ def _guarded(handler: Handler, guard: Guard, *, writes: bool) -> Handler:
 
 
 async def _page(request: Request) -> Response:
-    """A file of the page."""
+    """Serve a static file."""
     path = page_files().get(request.path_params.get("name", "index.html"))
     if path is None:
         return _json({"error": "file not found"}, 404)
@@ -166,79 +166,81 @@ async def _page(request: Request) -> Response:
 
 @cache
 def page_files() -> dict[str, Path]:
-    """Name to file."""
-    found = [path for folder in FOLDERS if folder.is_dir() for path in folder.iterdir()]
+    """Return the paths of the static files, by file name."""
+    found = [
+        path for directory in DIRECTORIES if directory.is_dir() for path in directory.iterdir()
+    ]
     return {path.name: path for path in found if path.suffix in TYPES}
 
 
 class _Api:
-    """The handlers of one session."""
+    """The API handlers for one session."""
 
     def __init__(self, session: LabSession) -> None:
         self._session = session
 
     @property
     def _sim(self) -> SimSession:
-        """The session, if its world can be stopped and repeated."""
+        """Return the session if it is simulated, and so can be paused and replayed."""
         if not isinstance(self._session, SimSession):
             raise UsageError("real agents run in real time: it cannot be paused or rewound")
         return self._session
 
     async def events(self, request: Request) -> Response:
-        """What happens, as long as the tab is open."""
+        """Stream server-sent events until the tab is closed."""
         return StreamingResponse(TabEvents(self._session), 200, HEADERS, "text/event-stream")
 
     async def steps(self, request: Request) -> Response:
-        """What can be done."""
+        """List the available steps."""
         return _json({"steps": describe_steps(self._session.stage.backend.name)})
 
     async def lessons(self, request: Request) -> Response:
-        """The guided lessons."""
+        """List the guided lessons."""
         available = lessons() if self._session.can_go_back else ()
         return _json({"lessons": [lesson.to_json() for lesson in available]})
 
     async def node(self, request: Request) -> Response:
-        """One node at this moment."""
+        """Return the current details of one node."""
         return _json(await self._session.node(request.path_params["name"]))
 
     async def scenario(self, request: Request) -> Response:
-        """The story so far, as a file."""
+        """Return the session so far as a scenario file."""
         text = await self._session.scenario_text(request.query_params.get("name", ""))
         return Response(text, 200, HEADERS, "text/plain; charset=utf-8")
 
     async def do(self, request: Request) -> Response:
-        """Do something now."""
-        wanted = await _read(request, StepWanted)
+        """Run a step now."""
+        wanted = await _read(request, StepRequest)
         return _json({"text": await self._session.do(wanted.step)})
 
     async def watch(self, request: Request) -> Response:
-        """Show packets at any pace."""
-        self._session.wants_packets = (await _read(request, PacketsWanted)).packets
+        """Set whether packets are shown regardless of the simulation speed."""
+        self._session.wants_packets = (await _read(request, PacketsRequest)).packets
         return _json({})
 
     async def pace(self, request: Request) -> Response:
-        """Let time pass faster or slower."""
-        self._sim.set_pace((await _read(request, PaceWanted)).pace)
+        """Set the simulation speed."""
+        self._sim.set_speed((await _read(request, SpeedRequest)).pace)
         return _json({})
 
     async def pause(self, request: Request) -> Response:
-        """Stop time, or let it go on."""
-        self._sim.is_paused = (await _read(request, PauseWanted)).paused
+        """Pause or resume the simulation."""
+        self._sim.is_paused = (await _read(request, PauseRequest)).paused
         return _json({})
 
     async def step(self, request: Request) -> Response:
-        """Go a little further."""
-        await self._sim.step((await _read(request, TimeWanted)).seconds)
+        """Advance by a given time, or to the next event."""
+        await self._sim.step((await _read(request, AdvanceRequest)).seconds)
         return _json({})
 
     async def back(self, request: Request) -> Response:
-        """Go to another moment."""
-        wanted = await _read(request, MomentWanted)
+        """Seek to another point in simulated time."""
+        wanted = await _read(request, SeekRequest)
         await self._sim.go_to(wanted.to, redo=wanted.redo)
         return _json({})
 
     async def again(self, request: Request) -> Response:
-        """The same with other settings, to be shown beside this."""
+        """Replay the session with other settings, for a side-by-side comparison."""
         stage, summary = await self._sim.compare(await _read(request, ChangedSettings))
         end = encode_line(Ending(round(stage.now, 3)))
         lines = encode_lines(stage.lines).replace(b"\n", b",")
@@ -246,7 +248,7 @@ class _Api:
         return _json({"lines": msgspec.Raw(record), "summary": summary})
 
     async def settings(self, request: Request) -> Response:
-        """The same with other settings, in the place of this."""
+        """Replay the session with other settings and switch to the result."""
         await self._sim.change(await _read(request, ChangedSettings))
         return _json({})
 
@@ -273,11 +275,11 @@ class _Api:
 
 
 async def _read(request: Request, kind: type[Body]) -> Body:
-    """The JSON that was sent.
+    """Decode the JSON body of a request.
 
     Raises:
-        RequestFailed: If it is too long.
-        UsageError: If it is not what is wanted.
+        RequestFailed: If the body is too large.
+        UsageError: If the body does not match `kind`.
     """
     body = await read_body(request.scope, request.receive, BODY_BYTES_MAX)
     try:

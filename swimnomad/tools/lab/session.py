@@ -1,4 +1,4 @@
-"""What all tabs of a page share: the world that is played, its pace, and the way back."""
+"""The state that all browser tabs share: the cluster, its speed and the undo history."""
 
 from __future__ import annotations
 
@@ -15,28 +15,28 @@ from swimnomad.tools.lab.details import NodeDetails
 from swimnomad.tools.lab.lesson_progress import LessonProgress
 from swimnomad.tools.lab.saving import save
 from swimnomad.tools.lab.settings import describe_settings
-from swimnomad.tools.lab.stage import Deed, Stage, describe_step
+from swimnomad.tools.lab.stage import Action, Stage, describe_step
 
 Json = dict[str, Any]
 TICK = 0.04
-"""Seconds between two looks at what is new."""
+"""Seconds between checks for updates."""
 SUMMARY_INTERVAL = 0.5
 """Real seconds between updates of the summary while the clock runs."""
 SUMMARY_LOAD_MAX = 0.05
 """Fraction of real time spent on summaries, which compare all member lists of a large cluster."""
 STARTING = "The nodes are starting."
 PACKETS_KEPT = 4_000
-"""Packets that wait for tabs to look."""
+"""Maximum number of packets buffered for the tabs."""
 
 
 class LabSession(ABC):
-    """One world at a time, shown in any number of tabs.
+    """A running cluster, shown in any number of browser tabs.
 
     Attributes:
-        world: Counts the worlds: another one begins after every way back.
-        stage: The present one.
-        undone: Deeds that were taken back, in the order of time.
-        progress: How much of a world that is computed is there, 0 … 1; None if none is.
+        world: Generation number, incremented whenever a replay replaces the cluster.
+        stage: The current cluster.
+        undone: Actions that were undone, in chronological order.
+        progress: Progress of the current replay from 0 to 1, or None if there is none.
     """
 
     can_go_back = False
@@ -44,20 +44,20 @@ class LabSession(ABC):
     def __init__(self) -> None:
         self.world = 0
         self.stage: Stage
-        self.pace = 1.0
+        self.speed = 1.0
         self.is_paused = False
         self.is_behind = False
-        self.undone: list[Deed] = []
+        self.undone: list[Action] = []
         self.progress: float | None = None
         self.lesson: LessonProgress | None = None
         self.revision = 0
         """Identifies the user's latest change since the last reset; 0 if there is none."""
         self.wants_packets = False
-        """Whether somebody asked for packets at any pace."""
+        """Whether the user asked to see packets at every speed."""
         self.packets: deque[object] = deque(maxlen=PACKETS_KEPT)
-        """Those that left lately."""
+        """The most recently sent packets."""
         self.packet_count = 0
-        """Of all that there ever were."""
+        """Total number of packets, including those no longer buffered."""
         self._ticked = trio.Event()
         self._summary: Json = {}
         self._summary_version = (-1, -1)
@@ -68,25 +68,25 @@ class LabSession(ABC):
         """Real time of its next update while the clock runs."""
         self._revisions = 0
         self._number = 0
-        """Counts what people did, also what was undone."""
+        """Number of user actions so far, including undone ones."""
 
     @abstractmethod
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Let the world go on until cancelled; started when there is one."""
+        """Run the cluster until cancelled, reporting the task as started once it exists."""
 
     async def wait_for_news(self) -> None:
-        """Until there may be something new to show."""
+        """Wait until there may be updates to send."""
         await self._ticked.wait()
 
     def tick(self) -> None:
-        """Let all tabs look."""
+        """Wake all tabs to check for updates."""
         ticked, self._ticked = self._ticked, trio.Event()
         ticked.set()
 
-    # --- what is shown ----------------------------------------------------------------------------
+    # --- state for the page -----------------------------------------------------------------------
 
     def describe_world(self) -> Json:
-        """How a world begins."""
+        """Return the event that introduces a new cluster to the page."""
         stage = self.stage
         cluster = stage.scenario.cluster
         return {
@@ -98,15 +98,15 @@ class LabSession(ABC):
             "lesson": None if self.lesson is None else self.lesson.lesson.name,
         }
 
-    def describe_pace(self) -> Json:
-        """How fast time passes."""
-        state = {"pace": self.pace, "is_paused": self.is_paused, "is_behind": self.is_behind}
+    def describe_speed(self) -> Json:
+        """Return the event that describes the simulation speed."""
+        state = {"pace": self.speed, "is_paused": self.is_paused, "is_behind": self.is_behind}
         return {"type": "pace", **state, "now": self.stage.now}
 
-    def describe_deeds(self) -> Json:
-        """What was done, what was taken back, and what is planned."""
-        done = [deed.to_json() for deed in self.stage.deeds]
-        undone = [deed.to_json(is_undone=True) for deed in self.undone]
+    def describe_actions(self) -> Json:
+        """Return the event that lists completed, undone and planned actions."""
+        done = [action.to_json() for action in self.stage.actions]
+        undone = [action.to_json(is_undone=True) for action in self.undone]
         return {
             "type": "deeds",
             "deeds": [*done, *undone],
@@ -142,38 +142,38 @@ class LabSession(ABC):
 
     @abstractmethod
     async def node(self, name: str) -> NodeDetails:
-        """One node at this moment.
+        """Return the current details of one node.
 
         Raises:
             UsageError: If there is no such node.
         """
 
     async def scenario_text(self, name: str) -> str:
-        """The story so far as a scenario file, see `save`."""
+        """Return the session so far as a scenario file; see `save`."""
         return await save(self.stage, name)
 
-    # --- what is done -----------------------------------------------------------------------------
+    # --- actions ----------------------------------------------------------------------------------
 
     async def do(self, step: object) -> str:
-        """Do a step of scenarios now; returns what it was, in a few words.
+        """Run a scenario step now and return a short description of it.
 
         Raises:
-            ConfigError: If it is none, or cannot be done with this cluster.
-            UsageError: If it makes no sense at present.
+            ConfigError: If the step is invalid or this cluster does not support it.
+            UsageError: If the step is not possible in the current state.
         """
         async with self._at_a_moment():
             stage = self.stage
             self._number += 1
             read = stage.read(msgspec.json.encode(step).decode(), self._number)
-            deed = Deed(round(stage.now, 3), read, f"deed-{self._number}")
-            await self._carry_out(deed)
-            if not deed.problem:
+            action = Action(round(stage.now, 3), read, f"deed-{self._number}")
+            await self._carry_out(action)
+            if not action.problem:
                 self._record_change(read.word)
         self.tick()
-        if deed.problem:
-            raise UsageError(deed.problem)
-        deed.is_answered = True
-        return deed.text or describe_step(read)
+        if action.problem:
+            raise UsageError(action.problem)
+        action.is_answered = True
+        return action.text or describe_step(read)
 
     def _record_change(self, kind: str) -> None:
         """Note that the user has performed a step of this kind, or applied `settings`."""
@@ -183,8 +183,8 @@ class LabSession(ABC):
 
     @abstractmethod
     def _at_a_moment(self) -> AbstractAsyncContextManager[None]:
-        """Stand at a moment at which something can be done."""
+        """Return a context in which it is safe to start an action."""
 
     @abstractmethod
-    async def _carry_out(self, deed: Deed) -> None:
-        """Begin to do something; return when it is done or needs time to pass."""
+    async def _carry_out(self, action: Action) -> None:
+        """Start an action, and return once it has finished or is waiting for time to pass."""

@@ -1,4 +1,4 @@
-"""What the page can offer: the steps that can be done, and the settings that can be changed."""
+"""Describe the available steps and editable settings for the lab's page."""
 
 from __future__ import annotations
 
@@ -47,17 +47,17 @@ ADJUSTABLE: Mapping[str, str] = {
 
 
 def plain_scenario(nodes: int, profile: str | None, backend: str) -> Scenario:
-    """Nodes that know each other, to which nothing happens.
+    """Return a scenario with a converged cluster and no steps.
 
     Raises:
-        ConfigError: If the backend cannot have so many.
+        ConfigError: If the backend does not support this many nodes.
     """
     cluster = with_settings(ScenarioCluster(nodes=nodes, start="converged"), profile, {}, backend)
     return Scenario("lab", "", cluster, NetworkSpec(), steps=(), expect=())
 
 
 def describe_settings(cluster: ScenarioCluster, seed: int, *, can_go_back: bool) -> Json:
-    """The settings of a cluster, as the page shows them."""
+    """Return a cluster's settings as JSON for the page."""
     usual = SwimConfig(name="any")
     profile = profile_settings(cluster.profile, cluster.scale)
     now = {**{name: getattr(usual, name) for name in ADJUSTABLE}, **profile, **cluster.overrides}
@@ -80,13 +80,13 @@ def describe_settings(cluster: ScenarioCluster, seed: int, *, can_go_back: bool)
 
 
 def _written(name: str, value: Any) -> object:  # noqa: ANN401 - any setting
-    """A value as scenario files have it."""
+    """Convert a setting's value to scenario file syntax."""
     is_duration = _kind_of(SETTING_KINDS.get(name)) == "duration"
     return write_duration(value) if is_duration and value is not None else value
 
 
 def describe_steps(backend: str) -> list[Json]:
-    """The steps that can be done on a backend, with their arguments."""
+    """Describe the steps that a backend supports, with their arguments."""
     return [
         {
             "word": word,
@@ -102,7 +102,7 @@ def describe_steps(backend: str) -> list[Json]:
 
 
 def _key_of(kind: type[StepKind], field: str) -> str:
-    """What files call an argument."""
+    """Return the scenario file key for a step argument."""
     names = {one.name: one.encode_name for one in msgspec.structs.fields(kind)}
     return names.get(field, "")
 
@@ -127,7 +127,7 @@ def _arguments(kind: type[StepKind]) -> list[Json]:
 
 
 def _default(value: Any, kind: str) -> object:  # noqa: ANN401 - any argument
-    """A default as files have it; None if there is none that one could write in a field."""
+    """Return a default in scenario file syntax, or None if a form field cannot hold it."""
     if isinstance(value, Latency):
         return write_duration(value.a) if value.kind == "constant" else None
     if value is None or isinstance(value, dict):
@@ -138,7 +138,7 @@ def _default(value: Any, kind: str) -> object:  # noqa: ANN401 - any argument
 
 
 def _kind_of(hint: Any) -> str:  # noqa: ANN401 - a type of the model
-    """What field a page needs for a value of this type."""
+    """Return the kind of form field to use for a type annotation."""
     if typing.get_origin(hint) in (typing.Union, types.UnionType):
         (hint,) = (one for one in typing.get_args(hint) if one is not types.NoneType)
     if typing.get_origin(hint) is Annotated:
@@ -160,10 +160,10 @@ def with_settings(
     overrides: Mapping[str, object],
     backend: str = "sim",
 ) -> ScenarioCluster:
-    """The cluster with another profile, and with these settings in place of those it had.
+    """Return the cluster with its profile and overrides replaced.
 
     Raises:
-        ConfigError: If no node of this backend can have them.
+        ConfigError: If the settings are invalid for this backend.
     """
     if profile is not None and profile not in PROFILES:
         raise ConfigError(f"unknown profile {profile!r}; expected {choices(profile, PROFILES)}")

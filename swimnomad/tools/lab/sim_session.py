@@ -1,4 +1,4 @@
-"""A simulated world that people watch: it has a pace, and every moment of it can be had again."""
+"""A lab session on the simulator, with adjustable speed, rewind and replay."""
 
 from __future__ import annotations
 
@@ -22,21 +22,21 @@ from swimnomad.tools.lab.lessons import Lesson
 from swimnomad.tools.lab.session import TICK, Json, LabSession
 from swimnomad.tools.lab.settings import with_settings
 from swimnomad.tools.lab.sim_stage import SLICE, SimStage
-from swimnomad.tools.lab.stage import Deed
+from swimnomad.tools.lab.stage import Action
 
-PACE_MIN, PACE_MAX = 0.01, 1000.0
-BREATH = 0.004
-"""Seconds that the server gets between two slices of computing."""
-DEBT_MAX = 0.25
-"""Real seconds that a world may make up for; what is more is lost, and it `is_behind`."""
+SPEED_MIN, SPEED_MAX = 0.01, 1000.0
+YIELD_SECONDS = 0.004
+"""Seconds yielded to the server between slices of simulation."""
+BACKLOG_MAX = 0.25
+"""Maximum backlog to catch up on, in real seconds. Any excess is dropped and sets `is_behind`."""
 PACKETS_A_SECOND = 2_000
 SECONDS_MAX = 24 * 3600.0
-"""Simulated seconds of a world: a way back takes as long as they do."""
+"""Maximum simulated seconds in a session, since rewinding replays from the start."""
 STEP_MAX = 3600.0
 
 
 class ChangedSettings(msgspec.Struct):
-    """What the page sends to have the same played again in another way."""
+    """The request body for replaying the session with different settings."""
 
     overrides: dict[str, Any] = {}
     profile: str | None = None
@@ -44,9 +44,9 @@ class ChangedSettings(msgspec.Struct):
 
 
 class SimSession(LabSession):
-    """Plays a `SimStage` at a chosen pace.
+    """A session that runs a `SimStage` at an adjustable speed.
 
-    Everything that replaces the world, or needs it to stand still, has its turn: a second way back
+    Operations that replace the simulation or need it stopped are serialized, so a second rewind
     waits for the first.
     """
 
@@ -58,14 +58,14 @@ class SimSession(LabSession):
         self.stage = SimStage(scenario, seed)
         self._free_play = scenario, seed
         self._turn = trio.Lock()
-        self._debt = 0.0
-        """Real seconds that time still has to pass for."""
+        self._backlog = 0.0
+        """Backlog of real seconds that have not been simulated yet."""
         self._lag = 0.0
-        """Share of the last seconds that the machine could not keep up with."""
+        """Fraction of recent real time in which the simulation fell behind."""
         self._packets_left = 0.0
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Let time pass at its pace."""
+        """Advance the simulation at the selected speed until cancelled."""
         task_status.started()
         before = trio.current_time()
         while True:
@@ -76,25 +76,25 @@ class SimSession(LabSession):
                     self._pass(elapsed)
                 self.tick()
             rest = TICK - (trio.current_time() - start)
-            await trio.sleep(max(rest, BREATH))
+            await trio.sleep(max(rest, YIELD_SECONDS))
 
     def _pass(self, elapsed: float) -> None:
-        """Let the world go on for what has passed of real time."""
+        """Advance the simulation to match `elapsed` seconds of real time."""
         allowance = self._packets_left + elapsed * PACKETS_A_SECOND
-        self._packets_left = min(allowance, PACKETS_A_SECOND * DEBT_MAX)
+        self._packets_left = min(allowance, PACKETS_A_SECOND * BACKLOG_MAX)
         if self.is_paused:
-            self._debt = 0.0
+            self._backlog = 0.0
             return
         stage, start = self.stage, self.stage.now
-        due = self._debt + elapsed
-        self._debt = min(due, DEBT_MAX)
-        lost = due - self._debt
-        pace = self.pace  # a lesson may change it
-        self._advance(min(start + self._debt * pace, SECONDS_MAX))
-        self._debt = max(self._debt - (stage.now - start) / pace, 0.0)
+        due = self._backlog + elapsed
+        self._backlog = min(due, BACKLOG_MAX)
+        lost = due - self._backlog
+        speed = self.speed  # a lesson may change it
+        self._advance(min(start + self._backlog * speed, SECONDS_MAX))
+        self._backlog = max(self._backlog - (stage.now - start) / speed, 0.0)
         weight = min(elapsed, 1.0)
         self._lag += weight * (lost / elapsed - self._lag) if elapsed else 0.0
-        # With some distance between the two, or the page would blink.
+        # Use hysteresis, or the indicator on the page would flicker.
         self.is_behind = self._lag > (0.05 if self.is_behind else 0.1)
         if stage.now >= SECONDS_MAX:
             self.is_paused = True
@@ -114,14 +114,13 @@ class SimSession(LabSession):
                 return False
 
     def _note_packets(self) -> None:
-        is_shown = self.pace <= 1 or self.wants_packets
+        is_shown = self.speed <= 1 or self.wants_packets
         packets = self.stage.packets(int(self._packets_left) if is_shown else 0)
         self.packets.extend(packets)
         self.packet_count += len(packets)
         self._packets_left -= len(packets)
 
     async def node(self, name: str) -> NodeDetails:
-        """See `LabSession.node`."""
         stage = self.stage
         if name not in stage.facts.lives:
             raise UsageError(f"unknown node {name!r}")
@@ -130,22 +129,22 @@ class SimSession(LabSession):
 
     # --- time -------------------------------------------------------------------------------------
 
-    def set_pace(self, pace: float) -> None:
-        """Let time pass so many times as fast as real time.
+    def set_speed(self, speed: float) -> None:
+        """Set the speed in simulated seconds per real second.
 
         Raises:
-            UsageError: If it cannot.
+            UsageError: If the speed is out of range.
         """
-        if not PACE_MIN <= pace <= PACE_MAX:
-            raise UsageError(f"expected a speed of {PACE_MIN:g} to {PACE_MAX:g}, got {pace:g}")
-        self.pace = pace
+        if not SPEED_MIN <= speed <= SPEED_MAX:
+            raise UsageError(f"expected a speed of {SPEED_MIN:g} to {SPEED_MAX:g}, got {speed:g}")
+        self.speed = speed
         self._lag = 0.0
 
     async def step(self, seconds: float | None) -> None:
-        """Let so much time pass as quickly as possible, or go to the next thing that happens.
+        """Advance by `seconds` as fast as possible or, if None, to the next event.
 
         Raises:
-            UsageError: If it is no time, or too long.
+            UsageError: If `seconds` is out of range.
         """
         if seconds is not None and not 0 < seconds <= STEP_MAX:
             raise UsageError(
@@ -156,43 +155,43 @@ class SimSession(LabSession):
             until = stage.next_event() if seconds is None else stage.now + seconds
             while not self._advance(until):
                 self.tick()
-                await trio.sleep(BREATH)
+                await trio.sleep(YIELD_SECONDS)
             self._note_packets()
         self.tick()
 
-    # --- deeds ------------------------------------------------------------------------------------
+    # --- actions ----------------------------------------------------------------------------------
 
-    async def _carry_out(self, deed: Deed) -> None:
-        self.stage.do(deed)
+    async def _carry_out(self, action: Action) -> None:
+        self.stage.do(action)
 
     @asynccontextmanager
     async def _at_a_moment(self) -> AsyncIterator[None]:
-        """Stand still at a moment that files can name, for what is done in the block."""
+        """Hold the simulation at a time that a scenario file can express exactly."""
         async with self._turn:
             while not self.stage.is_open:
                 await _reach(self.stage, self.stage.now + TICK)
             await _reach(self.stage, self.stage.next_moment())
             yield
 
-    # --- other worlds -----------------------------------------------------------------------------
+    # --- replay -----------------------------------------------------------------------------------
 
     async def go_to(self, time: float, *, redo: bool) -> None:
-        """The same world at another moment, with what was done until then.
+        """Seek to `time` by replaying the actions up to that point.
 
-        What was done later is undone; with `redo` it is done again at its times, those that are
-        still to come included.
+        Later actions are undone. With `redo`, undone actions are replayed at their original times,
+        including those after `time`.
 
         Raises:
-            UsageError: If there is no such moment.
+            UsageError: If `time` is out of range.
         """
         if not 0 <= time <= SECONDS_MAX:
             raise UsageError(f"expected a time of 0 to {SECONDS_MAX:g} s, got {time:g} s")
         async with self._turn:
-            deeds = self._own_deeds()
+            actions = self._user_actions()
             if redo:
-                deeds = sorted([*deeds, *self.undone], key=lambda deed: deed.at)
-            again = [deed for deed in deeds if deed.at <= time]
-            later = [deed.again() for deed in deeds if deed.at > time]
+                actions = sorted([*actions, *self.undone], key=lambda action: action.at)
+            again = [action for action in actions if action.at <= time]
+            later = [action.again() for action in actions if action.at > time]
             stage = await self._play(self.stage.scenario, self.stage.seed, again, time)
             if redo:
                 stage.coming, self.undone = later, []
@@ -202,16 +201,16 @@ class SimSession(LabSession):
                 self.lesson.rewind(time)
             self._show(stage)
 
-    def _undo(self, deeds: Sequence[Deed]) -> None:
-        undone = [*(deed.again() for deed in deeds), *self.undone]
-        self.undone = sorted(undone, key=lambda deed: deed.at)
+    def _undo(self, actions: Sequence[Action]) -> None:
+        undone = [*(action.again() for action in actions), *self.undone]
+        self.undone = sorted(undone, key=lambda action: action.at)
 
     async def start(self, lesson: Lesson | None) -> None:
         """Discard the session, and start a lesson or the scenario that the lab was opened with."""
         async with self._turn:
             scenario, seed = self._free_play if lesson is None else (lesson.load(), lesson.seed)
             stage = await _make(scenario, seed)
-            self.undone, self.revision, self.pace = [], 0, 1.0
+            self.undone, self.revision, self.speed = [], 0, 1.0
             self.lesson = None if lesson is None else LessonProgress(lesson, stage)
             self.is_paused = False
             if lesson is not None:
@@ -223,23 +222,23 @@ class SimSession(LabSession):
         await self.start(None if self.lesson is None else self.lesson.lesson)
 
     async def change(self, settings: ChangedSettings) -> None:
-        """Play the same again with other settings, and go on with that.
+        """Replay the session with other settings, and continue from the result.
 
         Raises:
-            ConfigError: If there are no such settings.
+            ConfigError: If the settings are invalid.
         """
         async with self._turn:
             self._show(await self._play_changed(settings))
             self._record_change("settings")
 
     async def compare(self, settings: ChangedSettings) -> tuple[SimStage, Json]:
-        """Play the same again with other settings, beside this one.
+        """Replay the session with other settings, leaving the current simulation unchanged.
 
         Returns:
-            That world at this moment, and figures `before` and `after`.
+            The replay at the current time, and the `before` and `after` metrics.
 
         Raises:
-            ConfigError: If there are no such settings.
+            ConfigError: If the settings are invalid.
         """
         async with self._turn:
             other = await self._play_changed(settings)
@@ -253,19 +252,19 @@ class SimSession(LabSession):
         cluster = with_settings(stage.scenario.cluster, settings.profile, overrides)
         scenario = msgspec.structs.replace(stage.scenario, cluster=cluster)
         seed = stage.seed if settings.seed is None else settings.seed
-        return await self._play(scenario, seed, self._own_deeds(), stage.now)
+        return await self._play(scenario, seed, self._user_actions(), stage.now)
 
-    def _own_deeds(self) -> list[Deed]:
-        """What people did or want to have done: the plan does its part by itself."""
+    def _user_actions(self) -> list[Action]:
+        """Return the user's past and pending actions; the scenario replays its own steps."""
         stage = self.stage
-        return [*(deed for deed in stage.deeds if not deed.is_planned), *stage.coming]
+        return [*(action for action in stage.actions if not action.is_planned), *stage.coming]
 
     async def _play(
-        self, scenario: Scenario, seed: int, deeds: Sequence[Deed], until: float
+        self, scenario: Scenario, seed: int, actions: Sequence[Action], until: float
     ) -> SimStage:
-        """Compute a world up to a moment; the page shows the progress."""
+        """Replay a simulation up to a given time, reporting progress to the page."""
         stage = await _make(scenario, seed)
-        stage.coming = [deed.again() for deed in deeds]
+        stage.coming = [action.again() for action in actions]
 
         def tell() -> None:
             self.progress = stage.now / until if until else 0.0
@@ -278,11 +277,11 @@ class SimSession(LabSession):
         return stage
 
     def _show(self, stage: SimStage) -> None:
-        """Put another world in the place of this one."""
+        """Replace the current simulation with `stage`."""
         before, self.stage = self.stage, stage
         before.close()
         self.world += 1
-        self._debt = 0.0
+        self._backlog = 0.0
         self.packets = deque(maxlen=self.packets.maxlen)
         self.tick()
 
@@ -312,9 +311,9 @@ class SimSession(LabSession):
         """
         async with self._turn:
             step = self._open_lesson().previous(self.stage.now)
-            deeds = self._own_deeds()
-            stage = await self._play(step.scenario, step.seed, deeds[: step.actions], step.time)
-            self._undo(deeds[step.actions :])
+            actions = self._user_actions()
+            stage = await self._play(step.scenario, step.seed, actions[: step.actions], step.time)
+            self._undo(actions[step.actions :])
             self._pause_at_step()
             self._show(stage)
 
@@ -344,23 +343,23 @@ class SimSession(LabSession):
     def _pause_at_step(self) -> None:
         step = self._open_lesson().next_step
         self.is_paused = True
-        self.set_pace(1.0 if step is None else step.speed)
+        self.set_speed(1.0 if step is None else step.speed)
 
 
 async def _make(scenario: Scenario, seed: int) -> SimStage:
-    """A new world; a thousand nodes take seconds, in which the server goes on answering."""
+    """Create a simulation without blocking the server; 1,000 nodes take seconds to set up."""
     return await trio.to_thread.run_sync(SimStage, scenario, seed)
 
 
 async def _reach(stage: SimStage, time: float, between: Callable[[], None] = lambda: None) -> None:
-    """Let it be that time; the server has its turns."""
+    """Advance a simulation to `time`, yielding to the server between slices."""
     while not stage.advance(time, SLICE):
         between()
-        await trio.sleep(BREATH)
+        await trio.sleep(YIELD_SECONDS)
 
 
 def figures_of(stage: SimStage) -> Json:
-    """How a world went, in the numbers that two of them are compared by."""
+    """Return the metrics by which two simulations are compared."""
     facts = stage.facts
     closest = facts.close_calls.closest
     usage = run_to_end(stage.sim.total_usage())

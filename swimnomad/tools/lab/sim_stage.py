@@ -1,4 +1,4 @@
-"""A simulated cluster to play with: it runs up to a given moment, and can be played again."""
+"""An interactive simulated cluster that advances on demand and can be replayed."""
 
 from __future__ import annotations
 
@@ -11,19 +11,19 @@ from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.run import expects_invariants
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.tools.lab.stage import Deed, Stage
+from swimnomad.tools.lab.stage import Action, Stage
 
 SLICE = 0.025
-"""Seconds of computing after which the server must have its turn."""
+"""Seconds of computation after which the simulation yields to the server."""
 PLACES = 3
 MOMENT = 0.001
-"""Seconds between two moments at which something can be done: a file can name them all."""
+"""Time resolution of actions in seconds, so that a scenario file can state their times exactly."""
 EVENTS_BETWEEN_LOOKS = 16
-"""Things that happen between two looks at the clock: they take about as long as one look."""
+"""Number of events between clock reads, which cost about as much as this many events."""
 
 
 class SimStage(Stage):
-    """A simulated cluster. The same seed and the same deeds at the same times give the same."""
+    """A simulated cluster, deterministic given its seed and the times of its actions."""
 
     def __init__(self, scenario: Scenario, seed: int, *, has_journal: bool = False) -> None:
         super().__init__(scenario, "sim", seed)
@@ -39,15 +39,15 @@ class SimStage(Stage):
         self._tasks = self.sim.tasks
         self._tasks.start(self.play())
         self._packet = -1
-        """Number of the newest packet that was shown."""
+        """Sequence number of the last packet sent to the page."""
         self._packets_from = 0.0
 
     def close(self) -> None:
-        """End the cluster."""
+        """Shut down the cluster."""
         run_to_end(self.sim.close())
 
     def advance(self, until: float, computing: float = math.inf) -> bool:
-        """Let time pass, for so many seconds of computing at most; whether it is `until`."""
+        """Advance to `until` within a CPU budget; return whether it was reached."""
         stop = trio.current_time() + computing if computing < math.inf else math.inf
         events = 0
 
@@ -65,22 +65,22 @@ class SimStage(Stage):
                 return True
             self.do(self.coming.pop(0))
 
-    def do(self, deed: Deed) -> None:
-        """Do something at the present moment, which is that of the deed."""
-        self._tasks.start(self.carry_out(deed))
+    def do(self, action: Action) -> None:
+        """Start an action whose time is the current simulated time."""
+        self._tasks.start(self.carry_out(action))
 
     def next_moment(self) -> float:
-        """The moment at which something can be done next."""
+        """Return the earliest time at which an action can start."""
         moment = round(self.now, PLACES)
         return moment if moment >= self.now else round(moment + MOMENT, PLACES)
 
     def next_event(self) -> float:
-        """When something happens next."""
+        """Return the time of the next simulated event."""
         due = self.sim.world.schedule.next_time()
         return self.now if due is None else due
 
     def packets(self, most: int) -> list[Sequence[object]]:
-        """What has left since the last call, as the page shows it; the first `most` of it."""
+        """Return up to `most` packets sent since the last call, in the page's format."""
         start, self._packets_from = self._packets_from, self.now
         watch, numbers = self.sim.watch, self.record.numbers
         found: list[Sequence[object]] = []

@@ -1,7 +1,7 @@
-"""One cluster that somebody plays with: a scenario's plan, and what is done to it in between.
+"""An interactive cluster: a scenario's planned steps, interleaved with the user's actions.
 
-The steps are those of scenarios, carried out by the runner of scenarios. What happens is written in
-the lines of a run's record. So a story that was played can be saved as a file that repeats it.
+Actions are ordinary scenario steps, executed by the scenario runner, and events are stored as
+record lines. A session can therefore be saved as a scenario file that reproduces it.
 """
 
 from __future__ import annotations
@@ -27,41 +27,41 @@ from swimnomad.tools.report.recorder import LineMaker, header_of
 
 
 @dataclass(eq=False)
-class Deed:
-    """Something that is done to the cluster, by the scenario (`is_planned`) or by somebody."""
+class Action:
+    """A step applied to the cluster, by the scenario (`is_planned`) or by the user."""
 
     at: float
     step: TimedStep
     place: str
-    """Names its faults if the step has no id."""
+    """The name for the step's faults if the step has no ID."""
     is_planned: bool = False
     text: str = ""
-    """What it did, in a few words for people."""
+    """A short description of what the step did."""
     problem: str = ""
-    """Why it could not be done."""
+    """The reason the step failed, or empty."""
     ended: float = math.inf
-    """When it was done: a leave takes a while."""
+    """The time at which the step finished; some steps, such as `leave`, are not instant."""
     is_answered: bool = False
-    """Whether who asked for it was told that it is under way."""
+    """Whether the caller has already been notified that the step is in progress."""
 
     @property
     def name(self) -> str:
-        """What the record calls it."""
+        """The step's name in the record."""
         return self.step.id or f"step-{self.place}"
 
-    def again(self) -> Deed:
-        """The same, not done yet."""
+    def again(self) -> Action:
+        """Return a fresh copy of the action for replay."""
         return replace(self, text="", problem="", ended=math.inf, is_answered=False)
 
     def to_json(self, *, is_undone: bool = False) -> dict[str, object]:
-        """As the page shows it."""
+        """Return the action as JSON for the page."""
         length = self.step.args.length
         return {
             "at": self.at,
             "word": self.step.word,
             "text": self.text or describe_step(self.step),
             "step": self.name,
-            "ends": round(_last_act(self), 3) if length else None,
+            "ends": round(_last_effect(self), 3) if length else None,
             "is_planned": self.is_planned,
             "is_undone": is_undone,
             "problem": self.problem,
@@ -69,15 +69,15 @@ class Deed:
 
 
 class Stage:
-    """What a simulated cluster and one of real agents have in common.
+    """Base class for interactive clusters, simulated or real.
 
     Attributes:
-        scenario: What it began with; its steps are the plan.
-        head: First line of the record.
-        lines: All others so far.
-        deeds: What was done, in the order in which it began.
-        coming: What somebody wants to have done later, in the order of time.
-        failures: What could not be done, in sentences.
+        scenario: The initial scenario, whose steps are the plan.
+        head: The record's header.
+        lines: The record's lines so far.
+        actions: The actions so far, in order of their start.
+        coming: The user's pending actions, in chronological order.
+        failures: Error messages of the steps that failed.
     """
 
     def __init__(self, scenario: Scenario, backend: str, seed: int) -> None:
@@ -88,30 +88,30 @@ class Stage:
         self.record = LineMaker(self.lines.append)
         self.facts = Facts(excuse_grace(scenario))
         self.facts.observer = self.record
-        self.deeds: list[Deed] = []
-        self.coming: list[Deed] = []
+        self.actions: list[Action] = []
+        self.coming: list[Action] = []
         self.failures: list[str] = []
         self.is_open = False
-        """Whether the cluster stands: only then something can be done to it."""
+        """Whether the cluster is ready to accept actions."""
         self.changes = 0
-        """Counts what happens to the lists of deeds."""
+        """Number of changes to the lists of actions."""
         self.backend: Backend
         self.runner: Runner
         self._next_step = 0
 
     def use(self, backend: Backend) -> None:
-        """Play on this backend."""
+        """Attach the backend that runs the cluster."""
         self.backend = backend
         self.runner = Runner(self.scenario, backend, self.facts, self.seed, is_endless=True)
 
     @property
     def now(self) -> float:
-        """Seconds since the cluster stood."""
+        """Seconds since the cluster became ready."""
         return self.backend.now
 
     @property
     def planned(self) -> list[dict[str, object]]:
-        """What the scenario and others will still do, as the page shows it."""
+        """Return the remaining scenario steps and pending user actions, as JSON for the page."""
         steps: list[dict[str, object]] = [
             {
                 "at": step.at,
@@ -121,7 +121,7 @@ class Stage:
             }
             for step in self.scenario.steps[self._next_step :]
         ]
-        return [*steps, *(deed.to_json() for deed in self.coming)]
+        return [*steps, *(action.to_json() for action in self.coming)]
 
     def partition_groups(self) -> list[list[int]]:
         """Group the node numbers by their side of every active partition; empty without one."""
@@ -134,7 +134,7 @@ class Stage:
         return list(groups.values())
 
     async def play(self) -> None:
-        """Start the cluster, and do what the scenario says; then time passes without an end."""
+        """Start the cluster, run the scenario's steps, and then keep running indefinitely."""
         runner = self.runner
         await runner.open()
         self.is_open = True
@@ -149,9 +149,9 @@ class Stage:
                 self.failures.append(f"{label} of the scenario timed out on its condition")
                 continue
             self._next_step = number
-            deed = Deed(self.now, step, place, is_planned=True)
-            self._add(deed)
-            carry_out = partial(self._carry_out_planned, deed, label)
+            action = Action(self.now, step, place, is_planned=True)
+            self._add(action)
+            carry_out = partial(self._carry_out_planned, action, label)
             if step.background:
                 self.backend.start_soon(carry_out)
             else:
@@ -159,93 +159,95 @@ class Stage:
         while True:
             await runner.wait_until(math.inf)
 
-    async def _carry_out_planned(self, deed: Deed, label: str) -> None:
+    async def _carry_out_planned(self, action: Action, label: str) -> None:
         try:
-            hit = await self.runner.carry_out(deed.step, label, deed.place)
-            deed.text = deed.step.text(hit)
+            hit = await self.runner.carry_out(action.step, label, action.place)
+            action.text = action.step.text(hit)
         except StepFailed:
-            deed.problem = f"{label} of the scenario failed"
-            self.failures.append(deed.problem)
-        deed.ended = self.now
+            action.problem = f"{label} of the scenario failed"
+            self.failures.append(action.problem)
+        action.ended = self.now
         self.changes += 1
 
     def read(self, text: str, number: int) -> TimedStep:
-        """A step as scenario files have it, as JSON, that is to be done now.
+        """Parse a scenario step from JSON, to be run at the current time.
 
-        Without an id it gets one with this number, so that checks and a heal can mean it.
+        A step without an ID gets one based on `number`, so that checks and `heal` can refer to it.
 
         Raises:
-            ConfigError: If it is none, or cannot be done with this cluster.
+            ConfigError: If the step is invalid or this cluster does not support it.
         """
         step = read_step(text, self.story(), self.backend.name)
         return msgspec.structs.replace(step, id=step.id or f"{step.word}-{number}")
 
-    async def carry_out(self, deed: Deed) -> None:
-        """Do something; what comes of it stands in the deed."""
-        self._add(deed)
+    async def carry_out(self, action: Action) -> None:
+        """Run an action and record the outcome on it."""
+        self._add(action)
         try:
-            deed.text = deed.step.text(await self.runner.act(deed.step, deed.place))
+            action.text = action.step.text(await self.runner.act(action.step, action.place))
         except (UsageError, OperationError) as error:
-            deed.problem = str(error)
-            if deed.is_answered:
-                self.failures.append(deed.problem)
-        deed.ended = self.now
+            action.problem = str(error)
+            if action.is_answered:
+                self.failures.append(action.problem)
+        action.ended = self.now
         self.changes += 1
 
-    def _add(self, deed: Deed) -> None:
-        self.deeds.append(deed)
+    def _add(self, action: Action) -> None:
+        self.actions.append(action)
         self.changes += 1
 
-    def story(self) -> Scenario:
-        """All that was done so far, as a scenario that does it again.
+    def to_scenario(self) -> Scenario:
+        """Return a scenario that reproduces all actions so far.
 
-        Steps of the plan stay as they were written, until somebody interferes: from then on every
-        step has the time at which it was done, and waits for none before it.
+        Planned steps are kept as written up to the first user action. From then on, each step gets
+        an absolute start time and does not wait for earlier steps.
         """
-        done = [deed for deed in self.deeds if not deed.problem]
-        as_planned = list(takewhile(lambda deed: deed.is_planned and not deed.problem, self.deeds))
+        done = [action for action in self.actions if not action.problem]
+        as_planned = list(
+            takewhile(lambda action: action.is_planned and not action.problem, self.actions)
+        )
         steps: list[TimedStep] = []
-        for deed in done:
+        for action in done:
             changes: dict[str, object] = {
-                "background": can_overlap(deed.step) and _goes_on(deed, done)
+                "background": can_overlap(action.step) and _overlaps(action, done)
             }
-            if deed.step.args.period:
-                changes["args"] = self._without_future_rounds(deed)
-            if deed not in as_planned:
-                changes |= {"at": round(deed.at, 6), "after": None, "timeout": STEP_TIMEOUT}
-            steps.append(msgspec.structs.replace(deed.step, **changes))
+            if action.step.args.period:
+                changes["args"] = self._without_future_rounds(action)
+            if action not in as_planned:
+                changes |= {"at": round(action.at, 6), "after": None, "timeout": STEP_TIMEOUT}
+            steps.append(msgspec.structs.replace(action.step, **changes))
         return msgspec.structs.replace(self.scenario, steps=tuple(steps), duration=self.now)
 
-    def _without_future_rounds(self, deed: Deed) -> StepKind:
+    def _without_future_rounds(self, action: Action) -> StepKind:
         """Return a recurring fault with `times` set to the number of its rounds so far."""
-        args = deed.step.args
-        planned = args.injections(self.scenario.duration - deed.at)
-        started = math.floor((self.now - deed.at) / args.period) + 1
+        args = action.step.args
+        planned = args.injections(self.scenario.duration - action.at)
+        started = math.floor((self.now - action.at) / args.period) + 1
         return msgspec.structs.replace(args, times=min(planned, started))
 
 
-def _goes_on(deed: Deed, others: Sequence[Deed]) -> bool:
-    """Whether something else has happened while this was under way.
+def _overlaps(action: Action, others: Sequence[Action]) -> bool:
+    """Return whether another action overlapped with this one.
 
-    The plan's own steps hold up what earlier ones have still to do, such as the end of a fault.
+    Planned steps block the deferred effects of earlier steps, such as the end of a fault.
     """
-    if deed.is_planned:
-        return any(deed.at < other.at < deed.ended for other in others)
-    return deed.ended > deed.at and any(
-        deed.at <= _last_act(other) and other.at < deed.ended
+    if action.is_planned:
+        return any(action.at < other.at < action.ended for other in others)
+    return action.ended > action.at and any(
+        action.at <= _last_effect(other) and other.at < action.ended
         for other in others
-        if other is not deed
+        if other is not action
     )
 
 
-def _last_act(deed: Deed) -> float:
-    """When something was done last that this deed has begun: churn brings its nodes back."""
-    args = deed.step.args
-    return deed.at + (args.injections(0.0) - 1) * args.period + args.span
+def _last_effect(action: Action) -> float:
+    """Return the time of an action's last effect, such as `churn` restarting its last node."""
+    args = action.step.args
+    return action.at + (args.injections(0.0) - 1) * args.period + args.span
 
 
 def describe_step(step: TimedStep) -> str:
-    """What a step will do, in a few words: its nodes may not be known yet."""
+    """Return a short description of a planned step, whose targets may not be resolved yet."""
     args = step.args
     targets = getattr(args, "target", None) or getattr(args, "side", None) or ()
     return step.text((targets,) if isinstance(targets, str) else targets)

@@ -1,4 +1,4 @@
-"""What one tab of the page has been told, and what is new for it."""
+"""Track what each browser tab has received, and stream the updates to it."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ from swimnomad.tools.lab.session import Json, LabSession
 from swimnomad.tools.report.record import encode_lines
 
 LINES_MAX = 20_000
-"""Lines in one event: a browser takes in many at once, but not all of a long story."""
-TOLD_INTERVAL = 0.1
-"""Seconds between two reports of lines."""
+"""Maximum number of record lines per event, so that a long history does not freeze the browser."""
+SEND_INTERVAL = 0.1
+"""Minimum number of seconds between batches of record lines."""
 
 
 class TabEvents:
-    """Everything that a tab is shown, as server-sent events, without an end."""
+    """The endless stream of server-sent events for one tab."""
 
     def __init__(self, session: LabSession) -> None:
         self._session = session
@@ -29,16 +29,16 @@ class TabEvents:
         return self
 
     async def __anext__(self) -> bytes:
-        """The events of the last moments."""
+        """Wait for updates and return them as server-sent events."""
         await self._session.wait_for_news()
         while trio.current_time() < self._next:
             await self._session.wait_for_news()
-        self._next = trio.current_time() + TOLD_INTERVAL
+        self._next = trio.current_time() + SEND_INTERVAL
         return b"".join(b"data: %b\n\n" % event for event in self._tab.news())
 
 
 class Tab:
-    """One connection; each goes on from where it was, however slow it reads."""
+    """One tab's position in the session's history, independent of how fast other tabs read."""
 
     def __init__(self, session: LabSession) -> None:
         self._session = session
@@ -53,7 +53,7 @@ class Tab:
         self._progress: float | None = None
 
     def news(self) -> Iterator[bytes]:
-        """The events since the last call, each as JSON."""
+        """Yield the JSON-encoded events since the last call."""
         session = self._session
         stage = session.stage
         if session.progress != self._progress:
@@ -63,32 +63,32 @@ class Tab:
             self._world, self._lines, self._packets = session.world, 0, session.packet_count
             self._pace, self._states, self._changes, self._failures = {}, {}, -1, 0
             yield _encode(session.describe_world())
-        yield from self._tell_lines()
+        yield from self._new_lines()
         yield from self._tell_packets()
         states = session.describe_partitions(), session.describe_summary()
         for state in (*states, session.describe_lesson()):
             if state != self._states.get(state["type"]):
                 self._states[state["type"]] = state
                 yield _encode(state)
-        pace = session.describe_pace()
-        # The moment belongs to it, but changes all the time.
+        pace = session.describe_speed()
+        # The event includes the current time, which must not count as a change.
         if {**pace, "now": 0} != self._pace:
             self._pace = {**pace, "now": 0}
             yield _encode(pace)
         if stage.changes != self._changes:
             self._changes = stage.changes
-            yield _encode(session.describe_deeds())
+            yield _encode(session.describe_actions())
         for text in stage.failures[self._failures :]:
             yield _encode({"type": "failed", "text": text})
         self._failures = len(stage.failures)
 
-    def _tell_lines(self) -> Iterator[bytes]:
-        """What has happened; once also when nothing has, for the time goes on."""
+    def _new_lines(self) -> Iterator[bytes]:
+        """Yield batches of new record lines; an empty batch keeps the page's clock moving."""
         stage, is_first = self._session.stage, True
         while is_first or self._lines < len(stage.lines):
             lines = stage.lines[self._lines : self._lines + LINES_MAX]
             self._lines += len(lines)
-            # In JSON there is no line end but those between the lines.
+            # JSON escapes newlines in strings, so the only raw ones are line separators.
             listed = encode_lines(lines)[:-1].replace(b"\n", b",")
             now = lines[-1].time if self._lines < len(stage.lines) else stage.now
             head = b'{"type":"lines","world":%d,"now":%b,"lines":['

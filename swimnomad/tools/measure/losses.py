@@ -117,7 +117,7 @@ def _notes(runs: Sequence[PingRun], record: _Record, share: float, seconds: floa
     if count:
         yield f"Stalls: {count}. Assumed to affect all nodes; a single path cannot confirm this."
     else:
-        yield f"No stalls seen: fewer than one per {show_time(seconds / MISSED_MAX)} (95% confidence)."
+        yield f"No stalls: fewer than one per {show_time(seconds / MISSED_MAX)} (95% bound)."
 
 
 def show_time(seconds: float) -> str:

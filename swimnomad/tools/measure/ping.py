@@ -2,7 +2,7 @@
 
     64 bytes from 10.0.0.2: icmp_seq=1 ttl=64 time=0.045 ms
 
-Lost pings appear as gaps in the sequence numbers. A file may contain several runs, even interleaved.
+Lost pings appear as gaps in the sequence numbers. A file may hold several runs, even interleaved.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ class _Reader:
     def __init__(self, target: str, *, is_whole: bool) -> None:
         self.target = target
         self.is_whole = is_whole
-        """Whether the header line was seen, in which case pings before the first reply were lost."""
+        """Whether the header was seen; if so, pings before the first reply were lost."""
         self.trips: dict[int, float] = {}
         self.sent = 0
         self.seconds = 0.0

@@ -1,1 +1,5 @@
-"""What a run was like: its record, and the pages that show it."""
+"""Record what happens in a run, and render it as an HTML report.
+
+Start with `record.py`, the file format. `recorder.py` writes records of scenario runs,
+`following.py` records a running cluster, and `page.py` and `overview.py` render the reports.
+"""

@@ -1,4 +1,4 @@
-"""Hears of an agent of ours over its HTTP API."""
+"""Follow a swimnomad agent through its HTTP API."""
 
 from __future__ import annotations
 
@@ -18,32 +18,32 @@ from swimnomad.scenario.backends.agents.events import AgentEvent
 from swimnomad.tools.report.following import ListedMember, Look, NotThere
 
 LINE_BYTES_MAX = 1 << 20
-"""Longest line of an event stream: payloads of user events are shorter by far."""
+"""Maximum line length in an event stream, far above the size of any user event."""
 ERROR_CHARACTERS_MAX = 200
 NUMBER_DIGITS_MAX = 19
 T = TypeVar("T")
 
 
 def leader_of(own: Self) -> str | None:
-    """Address of the server that an agent follows."""
+    """Return the address of the leader that an agent reports, if any."""
     return own.stats.get("nomad", {}).get("leader_addr") or None
 
 
 def figure(own: Self, section: str, name: str) -> int:
-    """One of an agent's figures, 0 if it is not there."""
+    """Return one of an agent's statistics, or 0 if it is missing."""
     text = own.stats.get(section, {}).get(name, "")
     return int(text) if text.isdecimal() and len(text) < NUMBER_DIGITS_MAX else 0
 
 
 class AgentSource:
-    """One agent of ours.
+    """A `Source` for a swimnomad agent.
 
     Args:
-        http: Asks all agents, with the token and the trust that they need.
+        http: The client shared by all agents, configured with the token and TLS settings.
         address: `http://host:port` or `https://host:port`.
     """
 
-    tells_all = True
+    reports_everything = True
 
     def __init__(self, http: httpx.AsyncClient, address: str) -> None:
         self.address = address
@@ -51,13 +51,13 @@ class AgentSource:
 
     @asynccontextmanager
     async def events(self) -> AsyncIterator[AsyncIterator[AgentEvent | None]]:
-        """Its event stream."""
+        """Open the agent's event stream."""
         async with self._stream("/v1/swimnomad/events") as answer:
             yield self._events_in(answer)
 
     @asynccontextmanager
     async def _stream(self, path: str) -> AsyncIterator[httpx.Response]:
-        """An answer without end."""
+        """Open a streaming HTTP response."""
         timeout = httpx.Timeout(self._http.timeout.connect, read=None)
         try:
             async with self._http.stream("GET", self.address + path, timeout=timeout) as answer:
@@ -73,12 +73,12 @@ class AgentSource:
         async for chunk in answer.aiter_bytes():
             *lines, rest = (rest + chunk).split(b"\n")
             if len(rest) > LINE_BYTES_MAX:
-                raise NotThere("its events are no lines: is it an agent?")
+                raise NotThere("the event stream has an overlong line; is this an agent?")
             for line in lines:
                 yield self._read(line, AgentEvent) if line.strip() else None
 
     async def look(self) -> Look:
-        """Ask for its view of the pool and its leader."""
+        """Fetch the agent's member list and leader."""
         before = time.time()
         gossip = await self._get("/v1/swimnomad/gossip", Gossip)
         after = time.time()
@@ -94,16 +94,16 @@ class AgentSource:
             leader=leader_of(own),
             term=figure(own, "raft", "term"),
             process=gossip.time - gossip.clock if gossip.time else None,
-            # Within the time that the answer took, nobody can tell whether clocks differ.
+            # Clock skew smaller than the request's round-trip time cannot be measured.
             clock_ahead=ahead if abs(ahead) > (after - before) / 2 else 0.0,
         )
 
     async def counters(self) -> Mapping[str, int]:
-        """What it has sent."""
+        """Fetch the agent's traffic counters."""
         return (await self._get("/v1/swimnomad/gossip", Gossip)).counters
 
     def at(self, host: str) -> AgentSource:
-        """The agent with the same port on another host."""
+        """Return a source for the agent on the same port of another host."""
         return type(self)(self._http, str(httpx.URL(self.address).copy_with(host=host)))
 
     async def _members(self) -> tuple[ListedMember, ...]:
@@ -134,14 +134,14 @@ def _known(member: MemberRecord) -> ListedMember:
 
 
 def no_agent(error: Exception) -> NotThere:
-    """What answers so is no agent."""
-    return NotThere(f"it answers what no agent does ({error}): is it one?")
+    """Return the error for a response that cannot have come from an agent."""
+    return NotThere(f"unexpected response ({error}); is this an agent?")
 
 
 def _not_there(error: httpx.HTTPError) -> NotThere:
     text = " ".join(str(error).split()) or type(error).__name__
     is_gone = isinstance(error, httpx.ConnectError)
-    return NotThere(f"no connection ({text})" if is_gone else text, is_gone=is_gone)
+    return NotThere(f"cannot connect ({text})" if is_gone else text, is_gone=is_gone)
 
 
 def _refusal(answer: httpx.Response) -> NotThere:

@@ -1,7 +1,7 @@
-"""How long things took over many runs, one number a run, as histograms.
+"""Histograms of durations across many runs.
 
-Reports within one run are not independent (all wait for the same suspicion), so each run gives one
-number, as in the summary that the terminal shows.
+Failure events within a run are correlated, because they depend on the same suspicion. Each run
+therefore contributes one value, as in the terminal summary.
 """
 
 from __future__ import annotations
@@ -21,20 +21,20 @@ from swimnomad.tools.report.markup import tag
 BINS_MAX, TICKS_MAX, SEEDS_NAMED_MAX = 28, 6, 8
 WIDTH, HEIGHT = 420, 150
 LEFT, RIGHT, TOP, BOTTOM = 30, 46, 30, 26
-"""Margins; at the right stand the runs without a value, at the top the percentiles."""
+"""Chart margins. Runs without a value are drawn on the right, percentile labels at the top."""
 FLOOR = HEIGHT - BOTTOM
 
 
 @dataclass(frozen=True)
 class Distribution:
-    """Seconds of one kind, for each run that has them.
+    """The values of one duration metric across runs.
 
     Attributes:
-        title: What took so long.
-        values: Seed to seconds.
-        without: Seeds of the runs in which it never came to that.
+        title: Name of the metric.
+        values: Duration in seconds, by seed.
+        without: Seeds of the runs in which the event never occurred.
         failed: Seeds of the runs that failed.
-        shares: Which percentiles tell most; the lower ones where little time is bad.
+        shares: The quantiles to mark; low ones if small values are the bad case.
     """
 
     title: str
@@ -45,13 +45,13 @@ class Distribution:
 
     @cached_property
     def percentiles(self) -> Mapping[str, Percentile]:
-        """Their names and values, with intervals."""
+        """The marked percentiles with their confidence intervals, by name."""
         found = list(self.values.values())
         return {f"p{share * 100:g}": percentile(found, share) for share in self.shares}
 
 
 def distributions_of(results: Sequence[Result]) -> list[Distribution]:
-    """What the runs of one scenario can be compared by; each figure once."""
+    """Return the distributions to plot for the runs of one scenario, without duplicates."""
     failed = frozenset(result.seed for result in results if not result.passed)
     found: list[Distribution] = []
 
@@ -93,9 +93,9 @@ def _is_same(one: Mapping[int, float], other: Mapping[int, float]) -> bool:
 
 
 def _timed_checks(results: Sequence[Result]) -> Iterator[tuple[int, str]]:
-    """The checks that had to hold within a time: their places, from the end, and their titles.
+    """Yield the negative index and title of each check that has a time limit.
 
-    From the end, because a step that could not be done stands before the checks.
+    Indexes count from the end because failed steps are listed before the checks.
     """
     seen: dict[int, str] = {}
     for result in results:
@@ -111,7 +111,7 @@ def _time_of(result: Result, place: int) -> float | None:
 
 
 def nice_step(span: float, parts_max: int) -> float:
-    """The smallest of 1, 2, 5, 10, … times a power of ten that cuts a span into so many parts."""
+    """Return the smallest step of 1, 2 or 5 times a power of ten for at most `parts_max` parts."""
     rough = span / parts_max
     power = 10.0 ** math.floor(math.log10(rough))
     return next(power * part for part in (1, 2, 5, 10) if power * part >= rough * (1 - 1e-9))
@@ -120,12 +120,12 @@ def nice_step(span: float, parts_max: int) -> float:
 def histogram(
     distribution: Distribution, pages: Container[int], address_of: Callable[[int], str]
 ) -> Element:
-    """The picture: runs that passed and failed, percentiles, and runs without a value.
+    """Draw a histogram of passed and failed runs, with percentiles and runs without a value.
 
     Args:
-        distribution: What to draw; at least one run has a value.
-        pages: Seeds of the runs that have a page: a bar leads to the first of them.
-        address_of: Gives the address of that.
+        distribution: The data; at least one run must have a value.
+        pages: Seeds of the runs that have a report. Each bar links to its first one.
+        address_of: Returns the URL of a seed's report.
     """
     values, without = distribution.values, sorted(distribution.without)
     low, high = min(values.values()), max(values.values())
@@ -178,7 +178,7 @@ def _axis(low: float, high: float, across: Callable[[float], float]) -> Iterator
 
 
 def _marks(found: Mapping[str, Percentile], across: Callable[[float], float]) -> Iterator[Element]:
-    """A line for each percentile; names that would overlap move on to the right."""
+    """Draw a line for each percentile, shifting labels right to avoid overlap."""
     free = 0.0
     for name, one in found.items():
         x = across(one.value)
@@ -210,5 +210,5 @@ def _runs(count: int) -> str:
 
 
 def _short(seconds: float, step: float) -> str:
-    """With as many decimals as the step has."""
+    """Format a duration with as many decimal places as `step` has."""
     return f"{seconds:.{max(0, -math.floor(math.log10(step) + 1e-9))}f}"

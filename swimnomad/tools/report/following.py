@@ -1,10 +1,10 @@
-"""Follows agents that run, and tells a watcher what they see: as of a run in which nobody acts.
+"""Follow the agents of a running cluster and record it like a scenario run without steps.
 
-Each agent has a source, which gives a sign of life every second. One that falls silent stands still
-or cannot be reached: nobody can tell from here. One that hangs up and takes no call any more has
-ended. Neither is an error, and who comes back is followed again.
+Each agent's source sends a heartbeat every second. A silent agent is either paused or unreachable,
+which cannot be distinguished from here. An agent that disconnects and refuses new connections has
+exited. Neither is an error, and an agent that comes back is followed again.
 
-The other agents are found in the member lists of those that are followed.
+Further agents are discovered from the member lists of those already followed.
 """
 
 from __future__ import annotations
@@ -38,28 +38,30 @@ from swimnomad.tools.report.log_events import longest_suspicion
 from swimnomad.tools.report.record import VERSION, Header
 
 SILENCE_MAX = 3.0
-"""Seconds without a sign of life after which an agent counts as paused."""
+"""Seconds without a heartbeat after which an agent is considered paused."""
 RETRY = 1.0
-"""Seconds until an agent that is not there is tried again."""
+"""Seconds between attempts to reconnect to an unreachable agent."""
 GONE_AFTER = 0.5
-"""Seconds from the end of a connection until it is tried whether the agent is still there.
+"""Seconds to wait after a disconnect before checking whether the agent has exited.
 
-By then the others have reported whether it left.
+This gives its peers time to report whether it left gracefully.
 """
 TRAFFIC_INTERVAL = 5.0
 AGENTS_MAX = 500
-"""Agents that are followed: each costs a connection."""
+"""Maximum number of agents to follow, each of which needs a connection."""
 MEMBERS_MAX = 10_000
-"""Members that a record may name; an untrusted agent can invent any number."""
+"""Maximum number of members in a record; an untrusted agent can invent any number."""
 
 
 _SEEN_BY_STATUS = {"alive": "alive", "leaving": "alive", "left": "left", "failed": "failed"}
 
 
 class NotThere(SwimnomadError):
-    """An agent cannot be followed now.
+    """An agent is currently unavailable.
 
-    `is_gone`: nothing listens at its address. `is_unknown`: it does not know what it was asked.
+    Attributes:
+        is_gone: Whether nothing is listening at its address.
+        is_unknown: Whether the agent does not support the request.
     """
 
     def __init__(self, text: str, *, is_gone: bool = False, is_unknown: bool = False) -> None:
@@ -69,7 +71,7 @@ class NotThere(SwimnomadError):
 
 
 class ListedMember(Value, frozen=True):
-    """A member of the pool as an agent lists it; `servers` are its addresses as a Nomad server."""
+    """An entry in an agent's member list. `servers` holds its Nomad server addresses."""
 
     name: str
     status: str
@@ -79,19 +81,19 @@ class ListedMember(Value, frozen=True):
 
 
 class Look(Value, frozen=True):
-    """What an agent says when it is asked.
+    """A snapshot of an agent's state.
 
     Attributes:
-        name: Its own.
-        members: Everybody it knows, itself included.
-        suspects: The members that it suspects, with the incarnation.
+        name: The agent's node name.
+        members: Its member list, including itself.
+        suspects: The incarnation of each member that it suspects.
         health: Its health score.
-        counters: What it has counted since its start, as `Source.counters`.
-        leader: Address of the server that it follows; None for nobody.
-        term: Of that leader; 0 if it has no part in elections.
-        process: A number that stays within a second of this for as long as the process lives, and
-            is another one for the next process; None if not known.
-        clock_ahead: Seconds by which its clock is ahead of ours.
+        counters: Its traffic counters; see `Source.counters`.
+        leader: Address of its Raft leader, or None if it has none.
+        term: The leader's term, or 0 if the agent does not take part in elections.
+        process: A value that identifies the process to within one second and changes on restart;
+            None if unknown.
+        clock_ahead: Seconds by which its clock is ahead of the local one.
     """
 
     name: str
@@ -106,57 +108,57 @@ class Look(Value, frozen=True):
 
 
 class Source(Protocol):
-    """One agent, and how to hear of it. Its methods raise `NotThere`."""
+    """A connection to one agent. All methods raise `NotThere` if it is unavailable."""
 
     address: str
-    """For people, and to know it again."""
-    tells_all: bool
-    """Whether its events report ended suspicions and the leader; logs do not."""
+    """The agent's address, used in messages and as its identity."""
+    reports_everything: bool
+    """Whether the events include resolved suspicions and leader changes, which logs omit."""
 
     def events(self) -> AbstractAsyncContextManager[AsyncIterator[AgentEvent | None]]:
-        """What it reports, with the time on its clock; None is a sign of life.
+        """Open a stream of events, timestamped by the agent's clock; None is a heartbeat.
 
-        The first comes when nothing will be missed from there on.
+        No events are missed after the first item.
         """
 
     async def look(self) -> Look:
-        """Ask how things are."""
+        """Fetch a snapshot of the agent's state."""
 
     async def counters(self) -> Mapping[str, int]:
-        """What it has sent since its start, as `Traffic.read` takes it."""
+        """Fetch the agent's cumulative traffic counters, in the format of `Traffic.read`."""
 
     def at(self, host: str) -> Source:
-        """The source of an agent that is run the same way on another host."""
+        """Return a source for an identically configured agent on another host."""
 
 
 @dataclass(eq=False, repr=False)
 class _Agent:
-    """What is known of a followed agent."""
+    """The tracked state of a followed agent."""
 
     source: Source
     name: str = ""
     life: Life = "absent"
     heard: float = 0.0
-    """When the last sign of life came."""
+    """Time of the last heartbeat."""
     is_heard: bool = False
-    """Whether its events are being read."""
+    """Whether the agent's event stream is open."""
     process: float | None = None
     clock_ahead: float = 0.0
     trouble: str = ""
-    """Why it could not be followed, as last reported."""
+    """The last reported reason why the agent could not be followed."""
     suspected: dict[str, float] = field(default_factory=dict)
     """When its log last showed a suspicion of each member. Empty if it reports recoveries."""
 
 
 def describe_recording(first: str, nodes: int) -> Header:
-    """The first line of the record of a cluster that runs.
+    """Return the record header for a running cluster.
 
     Args:
-        first: Address of the agent that names the others.
-        nodes: How many members are alive.
+        first: Address of the agent used to discover the others.
+        nodes: Number of live members.
     """
     begin = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    text = f"A running cluster, from {begin} on, followed through {first}"
+    text = f"A running cluster, recorded from {begin} via {first}"
     return Header(
         VERSION,
         program=__version__,
@@ -168,37 +170,37 @@ def describe_recording(first: str, nodes: int) -> Header:
 
 
 class Following:
-    """Follows agents for as long as `run` goes on.
+    """A follower that collects events from a cluster's agents while `run` is active.
 
     Args:
         watcher: The observer to notify.
-        tell: Called with a line for people when an agent comes or goes.
-        finds_others: Whether members of the pool are followed that nobody has named.
-        clock: Seconds since the epoch.
+        notify: Called with a status message when an agent connects or disconnects.
+        finds_others: Whether to also follow agents discovered in member lists.
+        clock: Returns the seconds since the epoch.
     """
 
     def __init__(
         self,
         watcher: RunObserver,
-        tell: Callable[[str], None],
+        notify: Callable[[str], None],
         *,
         finds_others: bool = True,
         clock: Callable[[], float] = time.time,
     ) -> None:
         self._clock = clock
         self._watcher = watcher
-        self._tell = tell
+        self._notify = notify
         self._finds_others = finds_others
         self._zero = clock()
         self._agents: dict[str, _Agent] = {}
         self._is_full = False
         self._regions: dict[str, str] = {}
-        """Every member that was named, and its region."""
+        """The region of each member seen so far."""
         self._servers: dict[str, str] = {}
-        """Address of a server to its name."""
+        """Server names by address."""
         self._views: dict[str, dict[str, str]] = {}
         self._departed: set[str] = set()
-        """Members that have left by themselves, and not come back."""
+        """Members that left gracefully and have not rejoined."""
         self._traffic = Traffic()
         self._teller = EventTranslator(
             watcher, self._known, lambda address: self._servers.get(address, address), self._region
@@ -206,12 +208,12 @@ class Following:
 
     @property
     def now(self) -> float:
-        """Seconds since the beginning."""
+        """Seconds since the recording started."""
         return self._clock() - self._zero
 
     @property
     def followed(self) -> list[str]:
-        """Names of all agents that could be followed, if only for a while."""
+        """Names of all agents that were followed at any time."""
         return [agent.name for agent in self._agents.values() if agent.name]
 
     async def run(self, sources: Sequence[Source]) -> None:
@@ -227,13 +229,13 @@ class Following:
             return
         if len(self._agents) == AGENTS_MAX:
             self._is_full = True
-            self._tell(f"{AGENTS_MAX} agents are followed, as many as can be")
+            self._notify(f"reached the limit of {AGENTS_MAX} followed agents")
             return
         agent = self._agents[source.address] = _Agent(source)
         self._nursery.start_soon(self._follow, agent)
 
     async def _follow(self, agent: _Agent) -> None:
-        """Read an agent's events again and again, whatever becomes of it."""
+        """Read an agent's events, reconnecting whenever the stream ends."""
         while True:
             try:
                 async with agent.source.events() as events:
@@ -241,7 +243,7 @@ class Following:
                         if not agent.is_heard and not await self._begin(agent):
                             return
                         await self._note(agent, event)
-                error = NotThere("it has ended the connection")
+                error = NotThere("the agent closed the connection")
             except NotThere as found:
                 error = found
             if agent.is_heard:
@@ -253,22 +255,22 @@ class Following:
             await trio.sleep(RETRY)
 
     def _missed(self, agent: _Agent, error: NotThere) -> None:
-        """An agent could not be reached."""
+        """Handle a failed attempt to reach an agent."""
         if error.is_gone and agent.life in ("running", "paused"):
             has_left = agent.name in self._departed
             self._set_life(agent, agent.heard, "left" if has_left else "killed")
-            self._tell(f"{agent.name} {'has left' if has_left else 'is gone'}")
+            self._notify(f"{agent.name} {'has left' if has_left else 'is gone'}")
         elif agent.life == "running":
             self._fell_silent(agent)
         elif agent.life == "absent" and agent.trouble != str(error):
             agent.trouble = str(error)
-            self._tell(f"{agent.source.address} cannot be followed: {error}")
+            self._notify(f"cannot follow {agent.source.address}: {error}")
 
     async def _begin(self, agent: _Agent) -> bool:
-        """Take in the present state of an agent whose events are reported from now on.
+        """Record the current state of an agent whose event stream has just opened.
 
         Returns:
-            Whether it is to be followed: not if it is at another address already.
+            False if the agent is already followed at another address.
         """
         look = await agent.source.look()
         twins = [one for one in self._agents.values() if one.name == look.name and one is not agent]
@@ -277,7 +279,7 @@ class Following:
         agent.is_heard = True
         agent.name, agent.clock_ahead = look.name, look.clock_ahead
         if not _is_same_process(agent.process, look.process):
-            if agent.life in ("running", "paused"):  # so quickly that nobody missed it
+            if agent.life in ("running", "paused"):  # it restarted before its exit was noticed
                 self._set_life(agent, agent.heard, "killed")
             self._views.pop(agent.name, None)
             agent.suspected.clear()
@@ -288,19 +290,20 @@ class Following:
         self._departed.discard(agent.name)
         self._take_members(agent, look)
         if agent.life != "running":
-            self._tell(f"{agent.name} is {'followed' if agent.life == 'absent' else 'back'}")
+            is_new = agent.life == "absent"
+            self._notify(f"following {agent.name}" if is_new else f"{agent.name} is back")
             self._set_life(agent, agent.heard, "running")
         self._take_views(agent, look)
         return True
 
     def _take_members(self, agent: _Agent, look: Look) -> None:
-        """Name the members of a list, and follow those that nobody has followed yet."""
+        """Register the members in an agent's list, and start following the new ones."""
         for member in look.members:
             if member.name not in self._regions and len(self._regions) < MEMBERS_MAX:
                 self._regions[member.name] = member.region
                 self._watcher(LifeChanged(self.now, member.name, member.region, "absent"))
             if member.name not in self._regions:
-                continue  # there are too many
+                continue  # over the member limit
             self._servers.update(dict.fromkeys(member.servers, member.name))
             is_other = member.name != look.name and member.status == "alive" and member.host
             if self._finds_others and is_other:
@@ -309,7 +312,7 @@ class Following:
                     self._add(agent.source.at(member.host))
 
     def _take_views(self, agent: _Agent, look: Look) -> None:
-        """Tell what is different from what is known of an agent."""
+        """Report the differences between a snapshot and the agent's last known state."""
         now, name = agent.heard, agent.name
         for member in look.members:
             # HashiCorp's agents list a suspect as alive.
@@ -332,10 +335,10 @@ class Following:
             self._teller.leaders.named(now, look.name, region, leader or None, look.term)
 
     async def _note(self, agent: _Agent, event: AgentEvent | None) -> None:
-        """Take in a sign of life, and what it says."""
+        """Handle a heartbeat or an event from an agent."""
         agent.heard = self.now
         if agent.life == "paused":
-            self._tell(f"{agent.name} answers again")
+            self._notify(f"{agent.name} is responding again")
             self._set_life(agent, agent.heard, "running")
             # Its timers did not fire during the pause, so the deadlines start again.
             agent.suspected = dict.fromkeys(agent.suspected, agent.heard)
@@ -343,7 +346,7 @@ class Following:
         if event is None:
             self._expire_suspicions(agent)
             return
-        if event.event == "node-suspected" and not agent.source.tells_all:
+        if event.event == "node-suspected" and not agent.source.reports_everything:
             view = self._views.get(agent.name, {}).get(event.node)
             if view in ("failed", "left") or event.node not in self._regions:
                 return  # A probe that was already running ends after the member is gone.
@@ -390,7 +393,7 @@ class Following:
             self._watcher(ViewChanged(now, agent.name, subject, "alive"))
 
     def _sees(self, observer: str, subject: str, seen: str) -> bool:
-        """Remember a view; tell whether it is news."""
+        """Record an observer's view of a member, and return whether it changed."""
         views = self._views.setdefault(observer, {})
         is_news = observer != subject and subject in self._regions and views.get(subject) != seen
         if is_news:
@@ -413,7 +416,7 @@ class Following:
 
     def _fell_silent(self, agent: _Agent) -> None:
         self._set_life(agent, agent.heard, "paused")
-        self._tell(f"{agent.name} does not answer")
+        self._notify(f"{agent.name} is not responding")
 
     async def _read_traffic(self) -> None:
         while True:
@@ -426,8 +429,8 @@ class Following:
             self._watcher(TrafficSampled(self.now, self._traffic.take()))
 
     async def _count(self, agent: _Agent) -> None:
-        with suppress(NotThere):  # which its events will tell, too
-            if agent.source.tells_all:
+        with suppress(NotThere):  # the event stream reports the failure too
+            if agent.source.reports_everything:
                 self._traffic.read(agent.name, await agent.source.counters())
             else:
                 self._take_leader(self.now, await agent.source.look())

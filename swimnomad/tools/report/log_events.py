@@ -1,4 +1,4 @@
-"""What the log of an agent of HashiCorp tells: Serf's own, or that of a Nomad server.
+"""Parse membership events from the logs of Serf agents and Nomad servers.
 
 The log shows the suspicions that the agent raises itself, but neither those it hears from peers nor
 their refutation. `longest_suspicion` bounds when one must have ended. Written for Serf 0.8 and
@@ -35,7 +35,7 @@ _REFUTES = re.compile(r"memberlist: Refuting an? (\w+) message \(from: ([^)]*)\)
 
 
 def read_line(line: str, agent: str) -> AgentEvent | None:
-    """The event that a line of the log of `agent` tells of, if it does."""
+    """Return the event described by a line of `agent`'s log, or None."""
     if found := _MEMBER.search(line):
         return AgentEvent(_MEMBER_WORDS[found[1]], node=found[3], forced=found[2] is not None)
     if found := _SUSPECTS.search(line):

@@ -1,4 +1,4 @@
-"""HTML and SVG as trees: text from results and files can never become markup."""
+"""Build HTML and SVG as element trees, so that untrusted text is always escaped."""
 
 from __future__ import annotations
 
@@ -11,13 +11,13 @@ Child: TypeAlias = Element | str | None
 
 
 def tag(name: str, *children: Child, **attributes: str | float | None) -> Element:
-    """An element.
+    """Create an element.
 
     Args:
-        name: Of the element.
-        children: What is in it; None is left out.
-        attributes: `class_` and others that are words of Python end with an underscore, which is
-            dropped; inner ones become hyphens. None is left out.
+        name: The tag name.
+        children: Child elements and text; None is skipped.
+        attributes: Attribute values; None is skipped. A trailing underscore is dropped, as in
+            `class_`, and other underscores become hyphens.
     """
     element = Element(name)
     for key, value in attributes.items():
@@ -41,7 +41,7 @@ def _add_text(element: Element, text: str) -> None:
 
 
 def document(title: str, css: str, *body: Child) -> str:
-    """A whole page that loads nothing and runs no script."""
+    """Return a self-contained HTML document without scripts."""
     policy = "default-src 'none'; style-src 'unsafe-inline'; base-uri 'none'; form-action 'none'"
     head = tag(
         "head",

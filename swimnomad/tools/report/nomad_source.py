@@ -1,4 +1,4 @@
-"""Hears of a server of HashiCorp's Nomad over its HTTP API, by its log; see `log_events`."""
+"""Follow a HashiCorp Nomad server by streaming its log over HTTP; see `log_events`."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from swimnomad.tools.report.log_events import read_line, stamped
 
 
 class NomadSource(AgentSource):
-    """One server of a real Nomad cluster."""
+    """A `Source` for a server in a real Nomad cluster."""
 
-    tells_all = False
+    reports_everything = False
 
     def __init__(self, http: httpx.AsyncClient, address: str) -> None:
         super().__init__(http, address)
@@ -33,7 +33,7 @@ class NomadSource(AgentSource):
 
     @asynccontextmanager
     async def events(self) -> AsyncIterator[AsyncIterator[AgentEvent | None]]:
-        """What its log tells from now on."""
+        """Open a stream of the events in the server's log, starting now."""
         async with self._stream("/v1/agent/monitor?log_level=debug") as answer:
             yield self._events_in(answer)
 
@@ -49,15 +49,15 @@ class NomadSource(AgentSource):
                 if event := read_line(text.decode("utf-8", "replace"), self._name):
                     yield stamped(event)
             if len(frames.rest) + len(line) > LINE_BYTES_MAX:
-                raise NotThere("its log has no lines: is it an agent?")
+                raise NotThere("the log stream has an overlong line; is this an agent?")
 
     async def look(self) -> Look:
-        """Ask for its members and its leader."""
+        """Fetch the server's member list and leader."""
         members = await self._members()
         own = await self._get("/v1/agent/self", Self)
         self._name = own.member.get("Name", "")
         if not members or self._name not in [member.name for member in members]:
-            raise NotThere("it is no server, and does not gossip")
+            raise NotThere("the agent is not a server, so it does not take part in gossip")
         return Look(
             self._name,
             members,
@@ -67,5 +67,5 @@ class NomadSource(AgentSource):
         )
 
     async def counters(self) -> Mapping[str, int]:
-        """Nomad does not tell by kind."""
+        """Return no counters, because Nomad does not report traffic by message type."""
         return {}

@@ -1,7 +1,7 @@
-"""The page that sums up many runs: `index.html` in the folder of `run --seeds … --report`.
+"""Render the summary page, `index.html`, for `run --seeds … --report`.
 
-It is made of results alone and needs no script: every run as a small square, how long things took
-as histograms, the checks, and the runs that deserve a look, with a link to the page of each.
+The page is built from results alone and needs no JavaScript. It shows a square for each run,
+histograms of durations, the checks, and links to the reports of notable runs.
 """
 
 from __future__ import annotations
@@ -24,12 +24,12 @@ from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.report.page import page_style
 
 SQUARES_MAX = 2000
-"""More runs than this share squares."""
+"""Maximum number of squares; beyond this, each square represents several runs."""
 NUMBERED_MAX = 200
-"""So many squares have room for the seed."""
+"""Maximum number of squares that can be labelled with their seed."""
 FLAP_ROWS_MAX = 10
 DETAIL_MAX = 600
-"""Characters of what went wrong in one run."""
+"""Maximum length of one run's failure description, in characters."""
 LEGEND = (
     "Ranges in parentheses are 95% confidence intervals: Wilson's for the pass rate, and from order"
     " statistics for percentiles over runs."
@@ -41,15 +41,15 @@ class RunSet:
     """The runs of one scenario.
 
     Attributes:
-        name: Of the scenario.
-        description: What the scenario says of itself.
-        backend: Where they ran.
-        total: How many there were to be; after Ctrl-C there are fewer.
-        results: In the order of the seeds.
-        reasons: Seeds that deserve a look, with the reasons, the worst first.
-        pages: Seeds of the runs that have a page.
-        address_of: Gives the address of a run's page, or of its report as text.
-        repeat: Gives the command that repeats a run.
+        name: The scenario's name.
+        description: The scenario's description.
+        backend: The backend that ran it.
+        total: Number of runs requested; there are fewer results after Ctrl-C.
+        results: The results, ordered by seed.
+        reasons: Why each notable seed was selected, worst first.
+        pages: Seeds of the runs that have an HTML report.
+        address_of: Returns the URL of a run's HTML or text report.
+        repeat: Returns the command that reproduces a run.
     """
 
     name: str
@@ -64,12 +64,12 @@ class RunSet:
 
     @property
     def passed(self) -> int:
-        """How many passed."""
+        """Number of runs that passed."""
         return sum(result.passed for result in self.results)
 
 
 def overview_page(runs: RunSet) -> str:
-    """The page of one scenario that ran with many seeds; at least one result is there."""
+    """Render the summary of one scenario across seeds. There must be at least one result."""
     charts = [
         tag(
             "figure",
@@ -101,7 +101,7 @@ def overview_page(runs: RunSet) -> str:
 
 
 def scenarios_page(sets: Sequence[RunSet], addresses: Sequence[str]) -> str:
-    """The page that lists several scenarios, with the address of what there is to see of each."""
+    """Render an index of several scenarios, with a link to each one's report."""
     rows = []
     for runs, address in zip(sets, addresses, strict=True):
         count = len(runs.results)
@@ -133,7 +133,7 @@ def scenarios_page(sets: Sequence[RunSet], addresses: Sequence[str]) -> str:
 
 
 def overview_style() -> str:
-    """The styles of this page, with those that it shares."""
+    """Return the CSS for the summary page, including the shared styles."""
     return page_style() + Path(__file__).with_name("overview.css").read_text(encoding="utf-8")
 
 
@@ -204,7 +204,7 @@ def _key() -> Element:
 
 
 def _squares(runs: RunSet) -> Element:
-    """A square for each run, or for several neighbours."""
+    """Draw a square for each run, or for each group of consecutive runs."""
     size = -(-len(runs.results) // SQUARES_MAX)
     groups = [runs.results[at : at + size] for at in range(0, len(runs.results), size)]
     is_numbered = len(groups) <= NUMBERED_MAX
@@ -232,7 +232,7 @@ def _square(runs: RunSet, group: Sequence[Result], *, is_numbered: bool) -> Elem
         class_=f"{kind} paged" if has_page else kind,
         href=runs.address_of(shown.seed),
         title=title,
-        tabindex=None if has_page else "-1",  # thousands of them would bar the way
+        tabindex=None if has_page else "-1",  # thousands of tab stops would block keyboard users
     )
 
 
@@ -267,9 +267,9 @@ def _what_failed(result: Result) -> str:
 
 
 def _checks(results: Sequence[Result]) -> Element:
-    """Each check with how often it held.
+    """Return a table of the checks and how often each passed.
 
-    Checks are identified by name and text, since steps that could not be done are among them.
+    Checks are matched by name and text, not position, because the list includes failed steps.
     """
     held: Counter[tuple[str, str]] = Counter()
     counts: Counter[tuple[str, str]] = Counter()
@@ -286,7 +286,7 @@ def _checks(results: Sequence[Result]) -> Element:
 
 
 def _table(headings: Sequence[str], rows: Sequence[Sequence[Element | str]]) -> Element:
-    """A table whose rows become blocks on narrow screens, where each cell has its own heading."""
+    """Return a table whose rows collapse into labelled blocks on narrow screens."""
     head = tag("tr", *(tag("th", text, scope="col") for text in headings))
     body = (
         tag(
@@ -303,6 +303,6 @@ def _percentiles(found: Mapping[str, Percentile]) -> Element:
     return tag("p", *parts, class_="percentiles")
 
 
-def run_address(folder: str, path: str) -> str:
-    """The address of a file in a folder beside the page; names of folders may hold anything."""
-    return f"{quote(folder)}/{path}"
+def run_address(directory: str, path: str) -> str:
+    """Return the relative URL of a file in a sibling directory, escaping the directory name."""
+    return f"{quote(directory)}/{path}"

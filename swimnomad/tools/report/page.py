@@ -1,8 +1,8 @@
-"""Puts the record of a run into a page: one file that needs no network and works from a disk.
+"""Render a run's record as a self-contained HTML file that works offline.
 
-The page's sources stand in `page/`, and in `drawing/` those that the agent's page uses too. Its
-scripts are ordinary modules, which a browser does not load from a disk, so they are put into one,
-each in a scope of its own.
+The sources are in `page/`, and those shared with the agent's page in `drawing/`. Browsers do not
+load JavaScript modules from `file:` URLs, so the modules are bundled into one script, each in its
+own scope.
 """
 
 from __future__ import annotations
@@ -31,18 +31,18 @@ from swimnomad.tools.report.record import (
 )
 
 PACKED_MAX = 2_900_000
-"""Characters of the record in a page; with more than that the packets are left out."""
+"""Maximum size of the embedded record in characters; above it, packets are omitted."""
 
 _QUICK, _SMALLEST = 4, 9
-"""Levels of gzip: the first takes a fifth of the time, and gives a fifth more bytes."""
+"""Gzip levels. The first is five times faster and produces 20% more bytes."""
 _SOURCES = Path(__file__).parent / "page"
-# With "\n" in place of "^" these are found many times faster.
+# Matching "\n" instead of "^" makes these searches many times faster.
 _IMPORT = re.compile(r'\nimport (\{[^}]*\}) from "\./([\w-]+\.js)";')
 _EXPORT = re.compile(r"\nexport (?=(?:const|class|function|async function) (\w+))")
 
 
 def make_page(record: RunRecord) -> str:
-    """The page that shows a run."""
+    """Return the HTML report for a run."""
     data = _encode(record)
     for level in (_QUICK, _SMALLEST):
         if len(packed := _pack(data, level)) <= PACKED_MAX:
@@ -52,24 +52,24 @@ def make_page(record: RunRecord) -> str:
 
 
 def write_page(record: Path, page: Path, *, is_trusted: bool = False) -> None:
-    """Write the page of the record in a file.
+    """Read a record file and write its HTML report.
 
     Args:
-        record: The file.
-        page: Where to write.
-        is_trusted: This program has just written all of the record. Its lines are then not checked,
-            which would take most of the time.
+        record: Path of the record.
+        page: Path of the report.
+        is_trusted: Skip validation, which takes most of the time. Use only for a complete record
+            that this process has just written.
 
     Raises:
-        UsageError: If it is no record.
-        OSError: If the page cannot be written.
+        UsageError: If the file is not a valid record.
+        OSError: If the report cannot be written.
     """
     text = _page_unchecked(record) if is_trusted else None
     page.write_text(text or make_page(read_record(record)), encoding="utf-8", newline="\n")
 
 
 def _page_unchecked(record: Path) -> str | None:
-    """What `make_page` gives; None if the record is too large for a page as it is."""
+    """Render the report without validating the record; return None if it is too large."""
     data = read_record_bytes(record)
     packed = _pack(data, _QUICK)
     if len(packed) > PACKED_MAX:
@@ -82,7 +82,7 @@ def _fill_template(header: Header, packed: str, left_out: str = "") -> str:
     log_lines = {kind: text.log_line for kind, text in WARNING_TEXTS.items()}
     parts = {
         "title": html.escape(printable(header.scenario) or "Unnamed run"),
-        # Names and texts in a record come from the network: no script runs but the page's own.
+        # Text in a record comes from the network, so allow only the page's own script.
         "policy": "default-src 'none'; img-src data:; base-uri 'none'; form-action 'none'; "
         f"script-src '{_digest(script)}'; style-src '{_digest(style)}'",
         "style": style,
@@ -97,7 +97,7 @@ def _fill_template(header: Header, packed: str, left_out: str = "") -> str:
 
 
 def page_style() -> str:
-    """The styles of the page, those that all pages share first."""
+    """Return the report's CSS, starting with the styles shared by all pages."""
     return _source(COMMON_STYLE) + _source("page.css")
 
 
@@ -113,7 +113,7 @@ def _encode(record: RunRecord, without: type | tuple[type, ...] = ()) -> bytes:
 
 
 def _pack(lines: bytes, level: int) -> str:
-    # One text of JSON: a browser reads it three times faster.
+    # Embed a single JSON document, which browsers parse three times faster.
     data = b"[" + lines.rstrip(b"\n").replace(b"\n", b",") + b"]"
     return base64.b64encode(gzip.compress(data, level, mtime=0)).decode()
 
@@ -124,7 +124,7 @@ def _digest(source: str) -> str:
 
 @cache
 def _script(main: str) -> str:
-    """A module and everything that it imports, as one."""
+    """Bundle a JavaScript module and its imports into one script."""
     parts = ["const modules = {};"]
     done: set[str] = set()
 
@@ -136,7 +136,7 @@ def _script(main: str) -> str:
                 add(found[2])
         names = ", ".join(_EXPORT.findall(source))
         body = _EXPORT.sub("\n", _IMPORT.sub(r'\nconst \1 = modules["\2"];', source))
-        # The main module waits for things, which only the outermost scope can.
+        # The main module uses top-level await, so it cannot be wrapped in a function.
         scope = body if name == main else f"(() => {{{body}\nreturn {{ {names} }};\n}})();"
         parts.append(scope if name == main else f'modules["{name}"] = {scope}')
 

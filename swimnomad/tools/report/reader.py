@@ -1,4 +1,4 @@
-"""Reads a record, whole or cut short."""
+"""Read record files, including truncated ones."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ RECORD_BYTES_MAX = 512 * 1024 * 1024
 
 
 def read_record(path: Path) -> RunRecord:
-    """The record in a file. A last line that was torn off is left out.
+    """Read a record file, ignoring an incomplete last line.
 
     Raises:
-        UsageError: If it is no record that can be read; names the file, and the line if it is one.
+        UsageError: If the record is invalid. The message names the file and any offending line.
     """
     numbered = enumerate(read_record_bytes(path).splitlines(), 1)
     rows = [(number, row) for number, row in numbered if row.strip()]
     if not rows:
-        raise UsageError(f"{path}: found an empty file; allowed is the record of a run")
+        raise UsageError(f"{path}: expected a run record, got an empty file")
     number, first = rows[0]
     try:
         header = decode_header(first)
@@ -44,22 +44,22 @@ def read_record(path: Path) -> RunRecord:
 
 
 def read_record_bytes(path: Path) -> bytes:
-    """What is in the file of a record, in UTF-8.
+    """Return the contents of a record file as UTF-8.
 
     Raises:
-        UsageError: If it cannot be read or is too large.
+        UsageError: If the file is unreadable or too large.
     """
     try:
         if path.exists() and not path.is_file():  # a pipe might never end
-            raise UsageError(f"{path}: found something else; allowed is a file")
+            raise UsageError(f"{path}: not a regular file")
         with path.open("rb") as file:
             data = file.read(RECORD_BYTES_MAX + 1)
-    except (OSError, ValueError) as error:  # ValueError: such a name no file can have
+    except (OSError, ValueError) as error:  # ValueError: the path is invalid
         found = getattr(error, "strerror", None) or error
-        raise UsageError(f"{path}: {found}; allowed is a file that can be read") from None
+        raise UsageError(f"{path}: cannot read the file: {found}") from None
     if len(data) > RECORD_BYTES_MAX:
-        raise UsageError(f"{path}: found more than the {RECORD_BYTES_MAX} bytes allowed")
+        raise UsageError(f"{path}: the file exceeds the limit of {RECORD_BYTES_MAX} bytes")
     if data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         data = decode_text(data, path).encode()
-    # After a power cut a file may end in zeros that were never written.
+    # After a power failure, a file may end in NUL bytes where data was never written.
     return data.removeprefix(codecs.BOM_UTF8).rstrip(b"\0")

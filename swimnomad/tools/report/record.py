@@ -1,7 +1,7 @@
-"""The record of a run: one class for each kind of line, and how lines are written and read.
+"""The record format: a class for each kind of line, with encoding and decoding.
 
-A record is a JSON Lines file: an object that says what was run, then one array for each thing that
-happened, `[time, kind, …]`, then an object with the result. See `docs/reference/records.md`.
+A record is a JSON Lines file: a header object, one array `[time, kind, …]` per event, and a final
+object with the result. See `docs/reference/records.md`.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 
 VERSION = 1
-"""Of the format. New kinds of lines, and new fields at their ends, need no new number."""
+"""The format version. Adding a kind of line or a trailing field does not change it."""
 
 Seen = Literal["alive", "suspect", "failed", "left", "none"]
 Transport = Literal["udp", "tcp"]
@@ -24,7 +24,7 @@ OperationOutcome = Literal["ok", "failed", "indeterminate"]
 
 
 class Header(Value, frozen=True, rename={"version": "swimnomad-record"}):
-    """The first line: what was run. `nodes`: how many there are at the beginning."""
+    """The first line of a record, which describes the run. `nodes` is the initial cluster size."""
 
     version: int
     program: str = ""
@@ -37,21 +37,21 @@ class Header(Value, frozen=True, rename={"version": "swimnomad-record"}):
 
 
 class Ending(Value, frozen=True):
-    """The last line: when the run ended, and its result as `run --json` writes it."""
+    """The last line of a record: the end time, and the result as written by `run --json`."""
 
     end: float
     result: dict[str, Any] | None = None
 
 
 class RecordLine(Value, frozen=True, array_like=True, gc=False):
-    """Something that happened; `time` in seconds since the cluster stood."""
+    """An event in a record. `time` is in seconds since the cluster became ready."""
 
     kind: ClassVar[str]
     time: float
 
 
 class NodeLine(RecordLine, frozen=True, array_like=True):
-    """A node gets its number, by which all other lines name it."""
+    """Assigns a node the number by which other lines refer to it."""
 
     kind = "node"
     number: int
@@ -60,7 +60,7 @@ class NodeLine(RecordLine, frozen=True, array_like=True):
 
 
 class LifeLine(RecordLine, frozen=True, array_like=True):
-    """What a node's process is from now on."""
+    """A change in the state of a node's process."""
 
     kind = "life"
     node: int
@@ -68,7 +68,7 @@ class LifeLine(RecordLine, frozen=True, array_like=True):
 
 
 class CutLine(RecordLine, frozen=True, array_like=True):
-    """A partition or a blocked link cuts a node off, or no longer does."""
+    """A node became isolated by a partition or blocked link, or was reconnected."""
 
     kind = "cut"
     node: int
@@ -76,7 +76,7 @@ class CutLine(RecordLine, frozen=True, array_like=True):
 
 
 class StepLine(RecordLine, frozen=True, array_like=True):
-    """The scenario did something: `text` in a few words, `until` when it ends by itself."""
+    """A scenario step ran. `text` describes it, and `until` is when its effect expires."""
 
     kind = "step"
     id: str
@@ -87,14 +87,14 @@ class StepLine(RecordLine, frozen=True, array_like=True):
 
 
 class OverLine(RecordLine, frozen=True, array_like=True):
-    """What a step did has ended: it was healed, or its time was up."""
+    """A step's effect ended, because it was healed or expired."""
 
     kind = "over"
     id: str
 
 
 class CheckLine(RecordLine, frozen=True, array_like=True):
-    """A check was decided."""
+    """A check passed or failed."""
 
     kind = "check"
     name: str
@@ -104,9 +104,9 @@ class CheckLine(RecordLine, frozen=True, array_like=True):
 
 
 class MeetsLine(RecordLine, frozen=True, array_like=True):
-    """`observer` sees all of these as alive from now on.
+    """`observer` marked all the `subjects` alive.
 
-    Null stands for each of them: so a cluster begins whose nodes know one another.
+    A null observer means every one of the subjects, as when a cluster starts converged.
     """
 
     kind = "meets"
@@ -115,7 +115,7 @@ class MeetsLine(RecordLine, frozen=True, array_like=True):
 
 
 class SeesLine(RecordLine, frozen=True, array_like=True):
-    """A view changed. `accuser` is a node, a name that belongs to no node, or null."""
+    """A member's status changed at an observer. `accuser` is a node, an unknown name, or null."""
 
     kind = "sees"
     observer: int
@@ -126,10 +126,11 @@ class SeesLine(RecordLine, frozen=True, array_like=True):
 
 
 class SuspicionLine(RecordLine, frozen=True, array_like=True):
-    """A suspicion is over at this observer.
+    """A suspicion ended at an observer.
 
-    `seconds_left`: how much later it would have declared the member failed.
-    `is_close_call`: whether the result counts it as one; null if the record does not say.
+    Attributes:
+        seconds_left: Time that remained before the member would have been marked failed.
+        is_close_call: Whether the result counts it as a close call; null if not recorded.
     """
 
     kind = "suspicion"
@@ -142,7 +143,7 @@ class SuspicionLine(RecordLine, frozen=True, array_like=True):
 
 
 class RefutesLine(RecordLine, frozen=True, array_like=True):
-    """A node answered a wrong claim about itself."""
+    """A node refuted a false claim about itself."""
 
     kind = "refutes"
     node: int
@@ -152,7 +153,7 @@ class RefutesLine(RecordLine, frozen=True, array_like=True):
 
 
 class HealthLine(RecordLine, frozen=True, array_like=True):
-    """A node's own local health; 0 is healthy."""
+    """A node's Lifeguard health score changed; 0 is healthy."""
 
     kind = "health"
     node: int
@@ -160,7 +161,7 @@ class HealthLine(RecordLine, frozen=True, array_like=True):
 
 
 class LeadsLine(RecordLine, frozen=True, array_like=True):
-    """The leader of a region from now on, null for none."""
+    """A region's leader changed; null means that it has no leader."""
 
     kind = "leads"
     node: int | None
@@ -179,7 +180,7 @@ class OperationLine(RecordLine, frozen=True, array_like=True):
 
 
 class SentLine(RecordLine, frozen=True, array_like=True):
-    """What all nodes sent since the last such line: kind to messages and bytes."""
+    """Cluster-wide message and byte counts by message type, since the previous such line."""
 
     kind = "sent"
     kinds: dict[str, tuple[int, int]]
@@ -197,7 +198,7 @@ class MessageLine(RecordLine, frozen=True, array_like=True):
 
 
 class ErrorLine(RecordLine, frozen=True, array_like=True):
-    """Something failed, at a node or in the run."""
+    """An error at a node or in the run itself."""
 
     kind = "error"
     node: int | None
@@ -207,15 +208,15 @@ class ErrorLine(RecordLine, frozen=True, array_like=True):
 KINDS = {cls.kind: cls for cls in RecordLine.__subclasses__()}
 """The class for each kind of line."""
 _ROWS = {cls: attrgetter("time", "kind", *cls.__struct_fields__[1:]) for cls in KINDS.values()}
-"""Makes of a line what stands in the file."""
+"""For each line class, a function that returns the fields in file order."""
 _ENCODER = msgspec.json.Encoder()
 
 
 class RunRecord(Value, frozen=True):
-    """A record that was read.
+    """A parsed record.
 
-    `ending` is None if the run was cut short. `lines` are in the order of the file: by time, except
-    messages, which are written when their fate is known.
+    `ending` is None if the run was interrupted. `lines` are in file order, which is chronological
+    except for messages: those are written when they are delivered or lost.
     """
 
     header: Header
@@ -224,32 +225,32 @@ class RunRecord(Value, frozen=True):
 
     @property
     def names(self) -> dict[int, str]:
-        """Number of each node to its name."""
+        """Node names by number."""
         return {line.number: line.name for line in self.lines if isinstance(line, NodeLine)}
 
 
 def encode_line(line: RecordLine | Header | Ending) -> bytes:
-    """The line as it stands in the file, without its end."""
+    """Encode one line as JSON, without a trailing newline."""
     return encode_lines([line])[:-1] if isinstance(line, RecordLine) else _ENCODER.encode(line)
 
 
 def encode_lines(lines: Collection[RecordLine]) -> bytes:
-    """Lines as they stand in the file, each with its end."""
+    """Encode lines as JSON, each followed by a newline."""
     return _ENCODER.encode_lines([_ROWS[type(line)](line) for line in lines])
 
 
 def decode_line(data: bytes) -> RecordLine | Ending | None:
-    """A line after the first; None for a kind that a later version has added.
+    """Decode any line but the header; return None for a kind added by a later version.
 
     Raises:
-        UsageError: If it is none; says what is wrong.
+        UsageError: If the line is malformed.
     """
     try:
         found = msgspec.json.decode(data)
         if isinstance(found, dict):
             return msgspec.convert(found, Ending)
         if not (isinstance(found, list) and len(found) > 1 and isinstance(found[1], str)):
-            raise UsageError("found no array that begins with a time and a word")
+            raise UsageError("expected an array that starts with a time and an event kind")
         cls = KINDS.get(found[1])
         return None if cls is None else msgspec.convert([found[0], *found[2:]], cls)
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
@@ -257,19 +258,17 @@ def decode_line(data: bytes) -> RecordLine | Ending | None:
 
 
 def decode_header(data: bytes) -> Header:
-    """The first line.
+    """Decode the first line of a record.
 
     Raises:
-        UsageError: If this is no record, or one of a later version.
+        UsageError: If the line is not a record header, or the version is unsupported.
     """
     try:
         header = msgspec.json.decode(data, type=Header)
     except (msgspec.DecodeError, UnicodeDecodeError):
-        raise UsageError(
-            "this is not the record of a run: its first line does not say so"
-        ) from None
+        raise UsageError("not a run record: the first line is not a record header") from None
     if not 1 <= header.version <= VERSION:
         raise UsageError(
-            f"this record has version {header.version} of the format; readable are 1 to {VERSION}"
+            f"unsupported record format version {header.version}; the latest supported is {VERSION}"
         )
     return header

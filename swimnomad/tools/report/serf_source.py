@@ -1,7 +1,7 @@
-"""Hears of a real Serf agent on its RPC port: by its log, which tells more than its event stream.
+"""Follow a real Serf agent by streaming its log over RPC; see `log_events`.
 
-Serf's events come in batches, seconds late; its log tells at once, see `log_events`. It begins with
-old lines. The agent also logs that we have connected: what follows is new.
+Serf's event stream is batched and seconds late, whereas its log is immediate and more detailed. The
+log stream starts with buffered lines; the entry for our own connection marks where new ones start.
 """
 
 from __future__ import annotations
@@ -26,15 +26,15 @@ from swimnomad.tools.report.log_events import read_line, stamped
 PORT: Final = 7373
 ANSWER_TIME: Final = 10.0
 HEARTBEAT: Final = 1.0
-"""Seconds between two questions that show whether it is alive."""
+"""Seconds between the requests that check whether the agent is alive."""
 READ_BYTES: Final = 65_536
 _CONNECTED: Final = "agent.ipc: Accepted client: "
 _QUESTION, _MONITOR, _SIGN = 0, 1, 2
-"""Numbers of requests: of those with one answer, of that for the log, and of the signs of life."""
+"""RPC sequence numbers for one-off requests, the log stream and heartbeats."""
 
 
 class _Connection:
-    """A conversation with an agent. What fails is a `NotThere`."""
+    """An RPC connection to a Serf agent. All failures raise `NotThere`."""
 
     def __init__(self, stream: trio.SocketStream) -> None:
         self._stream = stream
@@ -44,39 +44,39 @@ class _Connection:
 
     @property
     def own_address(self) -> str:
-        """Ours, as the agent logs it."""
+        """The local address of the connection, as it appears in the agent's log."""
         host, port = self._stream.socket.getsockname()[:2]
         return str(Address(host, port))
 
     async def send(self, command: str, seq: int, **body: object) -> None:
-        """Ask; the answer has the same number."""
+        """Send a request, whose response will carry the same sequence number."""
         data = pack({"Command": command, "Seq": seq}) + (pack(body) if body else b"")
         try:
             async with self._lock:
                 await self._stream.send_all(data)
         except (trio.BrokenResourceError, trio.ClosedResourceError):
-            raise NotThere("it has ended the connection") from None
+            raise NotThere("the agent closed the connection") from None
 
     async def read(self) -> Any:  # noqa: ANN401 - whatever it says
-        """The next object."""
+        """Read the next MessagePack object."""
         while not self._objects:
             try:
                 data = await self._stream.receive_some(READ_BYTES)
                 if not data:
-                    raise NotThere("it has ended the connection")
+                    raise NotThere("the agent closed the connection")
                 found = self._splitter.receive(bytes(data))
                 self._objects += map(load_untrusted, found)
             except (trio.BrokenResourceError, trio.ClosedResourceError):
-                raise NotThere("it has ended the connection") from None
+                raise NotThere("the agent closed the connection") from None
             except MalformedMessage as error:
-                raise NotThere(f"it does not speak Serf's RPC ({error})") from None
+                raise NotThere(f"the response is not valid Serf RPC ({error})") from None
         return self._objects.popleft()
 
     async def read_header(self) -> int:
-        """The number of the request that the next object belongs to."""
+        """Read a response header and return its sequence number."""
         header = await self.read()
         if not isinstance(header, dict) or not isinstance(header.get(b"Seq"), int):
-            raise NotThere("it does not speak Serf's RPC")
+            raise NotThere("the response is not valid Serf RPC")
         if error := _text(header.get(b"Error")):
             raise NotThere(error)
         return cast("int", header[b"Seq"])
@@ -95,14 +95,14 @@ class _Connection:
 
 
 class SerfSource:
-    """One real Serf agent.
+    """A `Source` for a real Serf agent.
 
     Args:
-        place: Where it answers, `host:port`.
-        key: What it wants to hear first (`-rpc-auth`); empty if nothing.
+        place: The agent's RPC address, `host:port`.
+        key: The RPC auth token (`-rpc-auth`), or empty.
     """
 
-    tells_all = False
+    reports_everything = False
 
     def __init__(self, place: Address, key: str = "") -> None:
         self.address = f"serf at {place}"
@@ -112,7 +112,7 @@ class SerfSource:
 
     @asynccontextmanager
     async def events(self) -> AsyncIterator[AsyncIterator[AgentEvent | None]]:
-        """What its log tells from now on."""
+        """Open a stream of the events in the agent's log, starting now."""
         async with self._connected() as connection, plain_nursery() as nursery:
             await connection.ask("monitor", _MONITOR, has_body=False, LogLevel="DEBUG")
             nursery.start_soon(_keep_asking, connection)
@@ -120,7 +120,7 @@ class SerfSource:
             nursery.cancel_scope.cancel()
 
     async def look(self) -> Look:
-        """Ask for its members and figures."""
+        """Fetch the agent's member list and statistics."""
         async with self._connected() as connection:
             listed = await connection.ask("members")
             stats = await connection.ask("stats")
@@ -132,11 +132,11 @@ class SerfSource:
         return Look(self._name, members, health=_health_in(stats))
 
     async def counters(self) -> Mapping[str, int]:
-        """Serf does not tell."""
+        """Return no counters, because Serf does not report its traffic."""
         return {}
 
     def at(self, host: str) -> SerfSource:
-        """The agent with the same port on another host."""
+        """Return a source for the agent on the same port of another host."""
         return SerfSource(Address(host, self._place.port), self._key)
 
     @asynccontextmanager
@@ -145,9 +145,9 @@ class SerfSource:
             with trio.fail_after(ANSWER_TIME):
                 stream = await trio.open_tcp_stream(*self._place)
         except OSError as error:
-            raise NotThere(f"no connection ({error})", is_gone=True) from None
+            raise NotThere(f"cannot connect ({error})", is_gone=True) from None
         except trio.TooSlowError:
-            raise NotThere("no connection in time") from None
+            raise NotThere("connection timed out") from None
         async with stream:
             connection = _Connection(stream)
             await connection.ask("handshake", has_body=False, Version=1)
@@ -156,7 +156,7 @@ class SerfSource:
             yield connection
 
     async def _events_in(self, connection: _Connection) -> AsyncIterator[AgentEvent | None]:
-        """Events, and a sign of life a second; nothing before the old lines are over."""
+        """Yield events and a heartbeat every second, after skipping the buffered log lines."""
         arrival, is_new, signs = _CONNECTED + connection.own_address, False, 0
         health = 0
         while True:
@@ -171,7 +171,7 @@ class SerfSource:
                     yield None
                 continue
             signs += 1
-            # Perhaps the log does not tell who connects; old lines do not take a second.
+            # The log may omit our connection. The buffered lines arrive within a second.
             is_new = is_new or signs > 1
             if is_new:
                 yield None
@@ -181,7 +181,7 @@ class SerfSource:
 
 
 async def _keep_asking(connection: _Connection) -> None:
-    with suppress(NotThere):  # who reads finds out as well
+    with suppress(NotThere):  # the reader sees the failure too
         while True:
             await connection.send("stats", _SIGN)
             await trio.sleep(HEARTBEAT)
@@ -198,7 +198,7 @@ def _read_member(record: Any) -> ListedMember:  # noqa: ANN401 - whatever the ag
 
 
 def _health_in(stats: Any) -> int:  # noqa: ANN401 - as above
-    """The health score among an agent's figures; earlier versions have none."""
+    """Extract the health score from an agent's statistics; older Serf versions have none."""
     text = _text(stats.get(b"serf", {}).get(b"health_score")) if isinstance(stats, dict) else ""
     return int(text) if text.isdecimal() and len(text) < 10 else 0
 

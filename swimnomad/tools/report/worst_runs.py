@@ -1,7 +1,7 @@
-"""Which of many runs deserve a look: those that failed, and the worst by each figure.
+"""Select the notable runs in a batch: the failures, and the worst by each metric.
 
-They are chosen while results come in, so that the records of all others can be dropped at once. The
-choice depends on the results alone, not on the order in which they come.
+Runs are selected as results arrive, so that all other records can be deleted immediately. The
+selection does not depend on the order of arrival.
 """
 
 from __future__ import annotations
@@ -13,12 +13,12 @@ from collections.abc import Callable, Mapping
 from swimnomad.scenario.runtime.result import Result
 
 FAILED_MAX = 100
-"""Failed runs that are kept, those with the lowest seeds: a page may have 3 MB."""
+"""Maximum number of failed runs to keep, lowest seeds first; a report can be 3 MB."""
 WORST_MAX = 3
-"""Runs that are kept for each figure."""
+"""Number of worst runs to keep per metric."""
 
 SLOW = 1.0
-"""Seconds until all views were true below which nobody asks why."""
+"""Convergence time in seconds below which a run is never considered slow."""
 
 
 def _closest(result: Result) -> float | None:
@@ -38,24 +38,24 @@ REASONS: Mapping[str, Callable[[Result], float | None]] = {
     "slow convergence": _slowness,
     "close call": _closest,
 }
-"""Why a run may deserve a look, to how much it does; None: it does not."""
+"""For each reason to keep a run, a function that returns its severity or None."""
 
 
 class WorstRuns:
-    """The runs of one scenario that are worth a page.
+    """The runs of one scenario that should get their own report.
 
     Args:
-        total: How many runs there are to be. Few are all kept.
+        total: Expected number of runs. In a small batch, all are kept.
     """
 
     def __init__(self, total: int) -> None:
         self._keeps_all = total <= WORST_MAX
         self._ranks: dict[str, list[tuple[float, int]]] = {reason: [] for reason in REASONS}
-        """Reason to badness (negative, so that the worst comes first) and seed."""
+        """For each reason, (negated severity, seed) pairs, so that the worst run sorts first."""
         self._kept: Counter[int] = Counter()
 
     def add(self, result: Result) -> set[int]:
-        """Take in one more run; return the seeds that are not worth a page, or no longer."""
+        """Add a result, and return the seeds whose records can now be discarded."""
         dropped = {result.seed}
         for reason, badness_of in REASONS.items():
             badness = badness_of(result)
@@ -72,7 +72,7 @@ class WorstRuns:
         return set() if self._keeps_all else {seed for seed in dropped if seed not in self._kept}
 
     def reasons(self) -> dict[int, list[str]]:
-        """Seeds that are worth a page, the failed first and then the worst, with the reasons."""
+        """The reasons for keeping each selected seed: failed runs first, then the worst."""
         found: dict[int, list[str]] = {}
         for reason, rank in self._ranks.items():
             for _, seed in rank:

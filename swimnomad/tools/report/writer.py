@@ -1,4 +1,4 @@
-"""Writes a record as a run goes on, so that one that is killed leaves all but its last moments."""
+"""Write a record incrementally, so that a killed run loses only its most recent events."""
 
 from __future__ import annotations
 
@@ -8,25 +8,25 @@ from time import monotonic  # noqa: TID251 - decides when lines are written, not
 from swimnomad.tools.report.record import Ending, Header, RecordLine, encode_line, encode_lines
 
 FLUSH_INTERVAL = 1.0
-"""Seconds of real time that lines may wait. In a simulation that is minutes of cluster time."""
+"""Maximum real seconds that lines are buffered, which can be minutes of simulated time."""
 PENDING_MAX = 1_000
-"""Lines that wait to be encoded: many at once take half the time of one by one."""
+"""Number of buffered lines that triggers a write; encoding in batches is twice as fast."""
 
 
 class RecordWriter:
-    """A record under way. Once a line could not be written, nothing more is tried.
+    """A buffered writer for a record file. It stops writing after the first error.
 
     Attributes:
-        add: Takes a line in less time than `write`; it waits until `write_due` or `write`.
+        add: A faster alternative to `write` that buffers a line until `write_due` or `write`.
 
     Raises:
-        OSError: If the file cannot be made.
+        OSError: If the file cannot be created.
     """
 
     def __init__(self, path: Path, header: Header) -> None:
         self.path = path
         self.problem: OSError | None = None
-        """Why the record is not whole."""
+        """The write error that left the record incomplete, if any."""
         self._file = path.open("wb")
         self._pending: list[RecordLine] = []
         self.add = self._pending.append
@@ -39,14 +39,14 @@ class RecordWriter:
         self.write_due()
 
     def write_due(self) -> None:
-        """Write the lines that wait, if they are many or old."""
+        """Flush the buffered lines if the size or time limit has been reached."""
         now = monotonic()
         if now > self._flush_at or len(self._pending) >= PENDING_MAX:
             self._flush_at = now + FLUSH_INTERVAL
             self._write_pending()
 
     def close(self, ending: Ending | None = None) -> None:
-        """End the record; without an ending it tells that the run was cut short."""
+        """Close the record. Omitting `ending` marks the run as interrupted."""
         if self._file.closed:
             return
         self._write_pending()
@@ -63,7 +63,7 @@ class RecordWriter:
         self._write(data)
 
     def _write(self, data: bytes) -> None:
-        """Give bytes to the system."""
+        """Write bytes to the file, remembering any error."""
         if self.problem is None:
             try:
                 self._file.write(data)

@@ -213,18 +213,18 @@ def _value_node(key: str, text: str) -> yaml.Node:
     return node  # type: ignore[no-any-return]  # types-PyYAML leaves mapping values untyped
 
 
-def _mark(node: yaml.Node, folder: Path = Path()) -> None:
+def _mark(node: yaml.Node, directory: Path = Path()) -> None:
     """Mark a node tree as substituted, and set the directory in which to find trace files."""
     node.start_mark = _MARK
     if isinstance(node, yaml.MappingNode):
         for name, value in node.value:
             if name.value in TRACES and isinstance(value, yaml.ScalarNode):
-                value.value = str(folder / value.value)
-            _mark(name, folder)
-            _mark(value, folder)
+                value.value = str(directory / value.value)
+            _mark(name, directory)
+            _mark(value, directory)
     elif isinstance(node, yaml.SequenceNode):
         for one in node.value:
-            _mark(one, folder)
+            _mark(one, directory)
 
 
 def _replaced(
@@ -265,12 +265,12 @@ def _standard(key: str) -> str:
     return STANDARD_KEYS.get(key, key)
 
 
-def _with_network(root: yaml.Node, folder: Path) -> yaml.Node:
+def _with_network(root: yaml.Node, directory: Path) -> yaml.Node:
     """Inline the network description if the scenario refers to one by name."""
     for name, named in _pairs(root, "network", ""):
         is_network = isinstance(name, yaml.ScalarNode) and name.value == "network"
         if is_network and isinstance(named, yaml.ScalarNode) and not is_empty(named):
-            path, network = network_tree(folder / named.value)
+            path, network = network_tree(directory / named.value)
             _mark(network, path.parent.absolute())
             return _replaced(root, ["network"], network, "")
     return root

@@ -29,7 +29,7 @@ class RecordedRun(Value, frozen=True):
 
     scenario: Scenario
     seed: int
-    folder: Path
+    directory: Path
     about: str
 
 
@@ -43,7 +43,7 @@ class SlowestRuns:
     """
 
     def __init__(self, report: Path) -> None:
-        self._folder = report / FOLDER
+        self._directory = report / FOLDER
         self.pages: dict[int, str] = {}
         """URL of each report relative to the sweep's page, by combination index."""
 
@@ -66,13 +66,14 @@ class SlowestRuns:
         self._remove_others(set(names.values()))
         missing = []
         for number, name in names.items():
-            if (self._folder / name / PAGE).exists():
+            if (self._directory / name / PAGE).exists():
                 self.pages[number] = f"{FOLDER}/{name}/{PAGE}"
                 yield number
             else:
                 missing.append(number)
         jobs = (
-            RecordedRun(*runs[one][:2], self._folder / names[one], runs[one][2]) for one in missing
+            RecordedRun(*runs[one][:2], self._directory / names[one], runs[one][2])
+            for one in missing
         )
         with closing(engine.run(write_run, jobs)) as done:
             for job, _ in done:
@@ -82,9 +83,9 @@ class SlowestRuns:
 
     def _remove_others(self, names: set[str]) -> None:
         """Remove the reports of earlier sweeps that are no longer linked."""
-        for folder in self._folder.glob("*-*"):
-            if _OURS.fullmatch(folder.name) and folder.name not in names:
-                shutil.rmtree(folder, ignore_errors=True)
+        for directory in self._directory.glob("*-*"):
+            if _OURS.fullmatch(directory.name) and directory.name not in names:
+                shutil.rmtree(directory, ignore_errors=True)
 
 
 def write_run(run: RecordedRun) -> None:
@@ -93,18 +94,18 @@ def write_run(run: RecordedRun) -> None:
     Raises:
         OperationError: If a file cannot be written.
     """
-    record, part = run.folder / "record.jsonl", run.folder / f"{PAGE}.part"
+    record, part = run.directory / "record.jsonl", run.directory / f"{PAGE}.part"
     try:
-        run.folder.mkdir(parents=True, exist_ok=True)
-        (run.folder / SCENARIO).write_text(to_yaml(run.scenario, run.about), encoding="utf-8")
+        run.directory.mkdir(parents=True, exist_ok=True)
+        (run.directory / SCENARIO).write_text(to_yaml(run.scenario, run.about), encoding="utf-8")
         recorder = Recorder(record)
         run_scenario(run.scenario, run.seed, has_journal=False, watched_by=recorder)
         if recorder.problem is not None:
             raise recorder.problem
         # An existing report is assumed to be complete, so it must appear atomically.
         write_page(record, part, is_trusted=True)
-        part.replace(run.folder / PAGE)
+        part.replace(run.directory / PAGE)
         record.unlink()
     except OSError as error:
-        text = f"cannot write to {run.folder}: {error_text(error)}"
+        text = f"cannot write to {run.directory}: {error_text(error)}"
         raise OperationError(text, may_have_happened=False) from None

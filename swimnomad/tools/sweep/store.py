@@ -57,7 +57,7 @@ class RunStore:
     Once it is open, a failed read is a cache miss and a failed write loses only the cache entry.
 
     Args:
-        folder: The directory; created if it is missing.
+        directory: The directory; created if it is missing.
         warn: Called with a message for the first failed read and the first failed write.
 
     Raises:
@@ -65,20 +65,20 @@ class RunStore:
         UsageError: If the directory is not writable, or its cache file is not a database.
     """
 
-    def __init__(self, folder: Path, warn: Callable[[str], None] = lambda text: None) -> None:
-        self.path = folder / FILE_NAME
+    def __init__(self, directory: Path, warn: Callable[[str], None] = lambda text: None) -> None:
+        self.path = directory / FILE_NAME
         self._version = simulation_version()
         self._warn = warn
         self._can_read = self._can_write = True
         try:
-            folder.mkdir(parents=True, exist_ok=True)
+            directory.mkdir(parents=True, exist_ok=True)
             # SQLite does not say why it cannot create a file.
             if not self.path.exists():
                 self.path.touch()
             self._database = sqlite3.connect(self.path, BUSY_SECONDS, isolation_level=None)
         except OSError as error:
             kind = CacheUnavailable if error.errno in _DISK_ERRNOS else UsageError
-            raise kind(f"{folder} cannot keep results: {error_text(error)}") from None
+            raise kind(f"{directory} cannot keep results: {error_text(error)}") from None
         except sqlite3.Error as error:
             raise UsageError(f"cannot open {self.path}: {error}") from None
         try:

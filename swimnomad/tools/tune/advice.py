@@ -132,7 +132,8 @@ def _reason(best: Choice, search: SettingsSearch) -> Iterator[str]:
     else:
         parts = ranking.parts(best.figures)
         most = max(parts, key=lambda name: parts[name])
-        yield f"Best of {candidates}. All targets are met; {display_name(most)} has the smallest margin."
+        name = display_name(most)
+        yield f"Best of {candidates}. All targets are met; {name} has the smallest margin."
     if best is not search.usual:
         lasts, usually = (
             one.timings.suspicion_least(targets.members) for one in (best, search.usual)

@@ -6,6 +6,8 @@ import math
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
+import msgspec
+
 from swimnomad.base.names import Value
 from swimnomad.tools.tune.targets import MONTH, Targets
 from swimnomad.tools.tune.timings import Timings

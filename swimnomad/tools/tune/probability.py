@@ -28,7 +28,7 @@ TAIL_SHARE = 5
 """The tail is fitted to the 1 / TAIL_SHARE of the trials with the smallest reserves."""
 TAIL_MIN = 3
 TRUST = 1000.0
-"""Largest factor by which extrapolation may lower the counted bound; other effects then dominate."""
+"""Maximum factor by which extrapolation may lower the counted bound; other effects take over."""
 STEPS = 60
 """Number of bisection steps, enough to exhaust the precision of a float."""
 

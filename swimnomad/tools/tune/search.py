@@ -305,9 +305,9 @@ class SettingsSearch:
             yield _Request(choice, evidence, purpose, run)
 
     def _do(self, requests: Iterable[_Request], share: float) -> set[int]:
-        """Execute the requests until the fraction `share` of the time limit has elapsed.
+        """Execute the requests in order until `share` of the time limit has elapsed.
 
-        Results are recorded in request order. Return the `id()` of each candidate with missing runs.
+        Record the results in request order; return the `id()` of each candidate with missing runs.
         """
         wanted = list(requests)
         results: dict[int, Result] = {}

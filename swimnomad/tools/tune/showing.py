@@ -97,7 +97,7 @@ def progress_text(search: SettingsSearch, progress: TuneProgress, left: float) -
         false_positives = false_positives_text(figures)
         kind = "best so far (rough estimate)" if best.is_rough else "best so far"
         text += (
-            f"\n{kind}: {settings_text(best.timings)}\n{detection_text(figures)}, {false_positives} false"
-            f" positives per month, {figures.bandwidth:,.0f} B/s"
+            f"\n{kind}: {settings_text(best.timings)}\n{detection_text(figures)},"
+            f" {false_positives} false positives per month, {figures.bandwidth:,.0f} B/s"
         )
     return text

@@ -225,15 +225,13 @@ def _from_file(path: Path) -> dict[str, Any]:
             known = [display_name(one) for one in _KEYS]
             source.reader.fail(node, key, f"unknown key; expected one of {choices(key, known)}")
         if name in found:
-            source.reader.fail(
-                node, key, f"{_RELEASED_KEY} is an alias of {_STANDARD_KEY}; set one"
-            )
+            source.reader.fail(node, key, f"{_RELEASED_KEY} is an alias of {_STANDARD_KEY}")
         found[name] = _KEYS[name](source, node, key)
     return found
 
 
 def _from_option(key: str, text: str) -> object:
-    name = "option"
+    name, flag = "option", f"--{display_name(key)}"
     try:
         root = compose(f"{key}: {text}".encode(errors="surrogatepass"), name)
         source = _Source(Reader(name, Path()), Path())
@@ -246,7 +244,7 @@ def _from_option(key: str, text: str) -> object:
     except ConfigError as error:
         # Line numbers are meaningless for an option.
         problem = re.sub(rf"^{name}:\d+: ", "", str(error)).removeprefix(f"{key}: ")
-        raise UsageError(f"--{display_name(key)}: {problem}") from None
+        raise UsageError(f"{flag}: {problem}") from None
 
 
 def _check_possible(targets: Targets) -> None:

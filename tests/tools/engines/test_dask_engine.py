@@ -114,7 +114,7 @@ def test_a_job_that_ends_its_workers_is_named_and_so_is_a_cluster_without_any(
     monkeypatch.setattr(dask_engine, "CHECK_INTERVAL", 0.05)
     told: list[str] = []
     with dask_cluster(tmp_path, workers=2, deaths_max=0) as cluster:
-        with open_engine(cluster=cluster.address, tell=told.append) as engine:
+        with open_engine(cluster=cluster.address, notify=told.append) as engine:
             with pytest.raises(WorkerDied, match="1 in a row") as caught:
                 list(engine.run(die_or_square, range(20)))
             assert caught.value.number == 7
@@ -126,7 +126,7 @@ def test_a_job_that_ends_its_workers_is_named_and_so_is_a_cluster_without_any(
         assert "lost all workers" in told[-1]
         with (
             pytest.raises(OperationError, match="has had no workers"),
-            open_engine(cluster=cluster.address, tell=told.append),
+            open_engine(cluster=cluster.address, notify=told.append),
         ):
             pass
         assert "has no workers yet" in told[-1]

@@ -14,7 +14,7 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.lab.settings import plain_scenario
 from swimnomad.tools.lab.sim_stage import SimStage
-from swimnomad.tools.lab.stage import Deed
+from swimnomad.tools.lab.stage import Action
 from swimnomad.tools.report.record import LifeLine, RecordLine, RefutesLine, SeesLine, SuspicionLine
 from swimnomad.tools.report.recorder import LineMaker
 
@@ -26,13 +26,13 @@ def new_stage(nodes: int = 8, seed: int = 3) -> SimStage:
     return SimStage(plain_scenario(nodes, None, "sim"), seed, has_journal=True)
 
 
-def do(stage: SimStage, at: float, **step: object) -> Deed:
+def do(stage: SimStage, at: float, **step: object) -> Action:
     """Do something at a time."""
     assert stage.advance(at)
-    number = len(stage.deeds) + 1
-    deed = Deed(at, stage.read(json.dumps(step), number), f"deed-{number}")
-    stage.do(deed)
-    return deed
+    number = len(stage.actions) + 1
+    action = Action(at, stage.read(json.dumps(step), number), f"deed-{number}")
+    stage.do(action)
+    return action
 
 
 def news(lines: Sequence[RecordLine], until: float) -> list[RecordLine]:
@@ -40,7 +40,7 @@ def news(lines: Sequence[RecordLine], until: float) -> list[RecordLine]:
 
 
 def played() -> SimStage:
-    """A story with a deed that takes time, one that ends by itself, and one that draws."""
+    """A story with a action that takes time, one that ends by itself, and one that draws."""
     stage = new_stage()
     do(stage, 1.25, kill={"target": ["node-3"]})
     do(stage, 4.001, leave="node-5")
@@ -53,32 +53,32 @@ def played() -> SimStage:
 
 def test_the_same_deeds_at_the_same_times_give_the_same_world() -> None:
     first, second = played(), new_stage()
-    second.coming = [deed.again() for deed in first.deeds]
+    second.coming = [action.again() for action in first.actions]
     # In other portions: what is shown in between changes nothing.
     for moment in range(1, 401):
         assert second.advance(moment / 10)
     assert second.lines == first.lines
     assert second.sim.journal_sha256() == first.sim.journal_sha256()
-    assert [deed.text for deed in second.deeds] == [deed.text for deed in first.deeds]
-    assert "" not in [deed.text for deed in second.deeds]
+    assert [action.text for action in second.actions] == [action.text for action in first.actions]
+    assert "" not in [action.text for action in second.actions]
 
 
 def test_time_goes_on_while_a_node_leaves() -> None:
     stage = new_stage()
-    deed = do(stage, 2.0, leave="node-5")
+    action = do(stage, 2.0, leave="node-5")
     assert stage.now == 2.0
-    assert not deed.text
+    assert not action.text
     stage.advance(30.0)
-    assert "node-5" in deed.text
-    assert 2.5 < deed.ended < 10
+    assert "node-5" in action.text
+    assert 2.5 < action.ended < 10
 
 
 def test_what_makes_no_sense_is_refused_and_changes_nothing() -> None:
     stage, calm = new_stage(), new_stage()
     do(stage, 1.0, kill="node-3")
     do(calm, 1.0, kill="node-3")
-    deed = do(stage, 2.0, kill="node-3")
-    assert deed.problem == "node-3 is killed; it must be running or paused"
+    action = do(stage, 2.0, kill="node-3")
+    assert action.problem == "node-3 is killed; it must be running or paused"
     for step, words in (
         ({"kill": "node-99"}, "kill.target: found 'node-99'; allowed are names of nodes"),
         ({"kil": "node-3"}, "kil"),

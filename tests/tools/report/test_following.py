@@ -42,9 +42,9 @@ T = TypeVar("T", bound=RecordLine)
 class World:
     """Agents by host; `pool` is what each of them lists."""
 
-    def __init__(self, *, tells_all: bool = True) -> None:
+    def __init__(self, *, reports_everything: bool = True) -> None:
         self.agents = {name: ScriptedAgent(self, name) for name in SERVERS}
-        self.tells_all = tells_all
+        self.reports_everything = reports_everything
         self.leader, self.term = "a:4647", 2
 
     def members(self) -> tuple[ListedMember, ...]:
@@ -67,8 +67,8 @@ class ScriptedAgent:
         self.sent = 0
 
     @property
-    def tells_all(self) -> bool:
-        return self._world.tells_all
+    def reports_everything(self) -> bool:
+        return self._world.reports_everything
 
     def say(self, word: str, **fields: object) -> None:
         event = AgentEvent(word, trio.current_time(), **fields)  # type: ignore[arg-type]
@@ -239,7 +239,7 @@ async def test_who_refutes_is_well_for_agents_that_do_not_say_so(tmp_path, autoj
         world.agents["b"].say("self-refuted", node="b", claim="suspect", accuser="a")
         await trio.sleep(0.5)
 
-    lines = await record(tmp_path / "record.jsonl", story, World(tells_all=False))
+    lines = await record(tmp_path / "record.jsonl", story, World(reports_everything=False))
     seen = [(line.observer, line.subject, line.seen) for line in of(SeesLine, lines)]
     assert seen == [(0, 1, "suspect")]
     (*_, last) = of(MeetsLine, lines)
@@ -251,14 +251,14 @@ async def test_agents_that_do_not_tell_who_leads_are_asked(tmp_path, autojump_cl
         world.leader, world.term = "b:4647", 3
         await trio.sleep(2 * TRAFFIC_INTERVAL)
 
-    lines = await record(tmp_path / "record.jsonl", story, World(tells_all=False))
+    lines = await record(tmp_path / "record.jsonl", story, World(reports_everything=False))
     assert [(line.node, line.term) for line in of(LeadsLine, lines)] == [(0, 2), (1, 3)]
 
 
 async def views_from_log(tmp_path, story):
     """Return how agent a's view of b changed: seconds since the first change, and the status."""
     views = []
-    for line in await record(tmp_path / "record.jsonl", story, World(tells_all=False)):
+    for line in await record(tmp_path / "record.jsonl", story, World(reports_everything=False)):
         if isinstance(line, SeesLine) and (line.observer, line.subject) == (0, 1):
             views.append((line.time, line.seen))
         elif views and isinstance(line, MeetsLine) and (line.observer, line.subjects) == (0, (1,)):

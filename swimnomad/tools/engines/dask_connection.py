@@ -145,7 +145,8 @@ def check_versions(versions: Mapping[str, Any]) -> None:
             if _release(package, theirs[package]) != _release(package, ours[package]):
                 raise UsageError(
                     f"{name} of the Dask cluster has {package} {_release(package, theirs[package])}"
-                    f", but this machine has {_release(package, ours[package])}; versions must match"
+                    f", but this machine has {_release(package, ours[package])}"
+                    "; versions must match"
                 )
 
 

@@ -114,7 +114,7 @@ def create_lab(session: LabSession, guard: Guard) -> Starlette:
             get("/api/scenario", api.scenario),
             post("/api/do", api.do),
             post("/api/watch", api.watch),
-            post("/api/pace", api.pace),
+            post("/api/pace", api.speed),
             post("/api/pause", api.pause),
             post("/api/step", api.step),
             post("/api/back", api.back),
@@ -218,7 +218,7 @@ class _Api:
         self._session.wants_packets = (await _read(request, PacketsRequest)).packets
         return _json({})
 
-    async def pace(self, request: Request) -> Response:
+    async def speed(self, request: Request) -> Response:
         """Set the simulation speed."""
         self._sim.set_speed((await _read(request, SpeedRequest)).pace)
         return _json({})

@@ -177,7 +177,7 @@ class Stage:
         Raises:
             ConfigError: If the step is invalid or this cluster does not support it.
         """
-        step = read_step(text, self.story(), self.backend.name)
+        step = read_step(text, self.to_scenario(), self.backend.name)
         return msgspec.structs.replace(step, id=step.id or f"{step.word}-{number}")
 
     async def carry_out(self, action: Action) -> None:

@@ -45,7 +45,7 @@ class Tab:
         self._world: int | None = None
         self._lines = 0
         self._packets = session.packet_count
-        self._pace: Json = {}
+        self._speed: Json = {}
         self._states: dict[str, Json] = {}
         """The last event sent of each type that is only sent when it changes."""
         self._changes = -1
@@ -61,7 +61,7 @@ class Tab:
             yield _encode({"type": "progress", "share": session.progress})
         if session.world != self._world:
             self._world, self._lines, self._packets = session.world, 0, session.packet_count
-            self._pace, self._states, self._changes, self._failures = {}, {}, -1, 0
+            self._speed, self._states, self._changes, self._failures = {}, {}, -1, 0
             yield _encode(session.describe_world())
         yield from self._new_lines()
         yield from self._tell_packets()
@@ -70,11 +70,11 @@ class Tab:
             if state != self._states.get(state["type"]):
                 self._states[state["type"]] = state
                 yield _encode(state)
-        pace = session.describe_speed()
+        speed = session.describe_speed()
         # The event includes the current time, which must not count as a change.
-        if {**pace, "now": 0} != self._pace:
-            self._pace = {**pace, "now": 0}
-            yield _encode(pace)
+        if {**speed, "now": 0} != self._speed:
+            self._speed = {**speed, "now": 0}
+            yield _encode(speed)
         if stage.changes != self._changes:
             self._changes = stage.changes
             yield _encode(session.describe_actions())

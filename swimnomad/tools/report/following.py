@@ -202,7 +202,7 @@ class Following:
         self._departed: set[str] = set()
         """Members that left gracefully and have not rejoined."""
         self._traffic = Traffic()
-        self._teller = EventTranslator(
+        self._translator = EventTranslator(
             watcher, self._known, lambda address: self._servers.get(address, address), self._region
         )
 
@@ -332,7 +332,7 @@ class Following:
         if look.term:
             leader = look.leader and self._servers.get(look.leader, look.leader)
             region = self._region(look.name)
-            self._teller.leaders.named(now, look.name, region, leader or None, look.term)
+            self._translator.leaders.named(now, look.name, region, leader or None, look.term)
 
     async def _note(self, agent: _Agent, event: AgentEvent | None) -> None:
         """Handle a heartbeat or an event from an agent."""
@@ -369,7 +369,7 @@ class Following:
             if seen != "suspect":
                 agent.suspected.pop(event.node, None)
         at = max(event.time - agent.clock_ahead - self._zero, 0.0)
-        self._teller.note(at, agent.name, event)
+        self._translator.note(at, agent.name, event)
         if event.event == "self-refuted":
             self._clear(at, agent.name)
 
@@ -404,7 +404,7 @@ class Following:
         agent.life = life
         self._watcher(LifeChanged(now, agent.name, self._region(agent.name), life))
         if life != "running":
-            self._teller.leaders.gone(now, agent.name)
+            self._translator.leaders.gone(now, agent.name)
 
     async def _watch_silence(self) -> None:
         while True:

@@ -164,7 +164,7 @@ class Trials:
     ) -> None:
         self._on = on
         self._is_rough = is_rough
-        self._wishes = targets
+        self._targets = targets
         self._timings = timings
         self._members = min(targets.members, FULL_MEMBERS_MAX)
         if is_rough:
@@ -191,7 +191,7 @@ class Trials:
         small = self._small(purpose, seed)
         if self.simulator(purpose) == "sim":
             return small
-        members, settings = self._wishes.members, self._timings.settings
+        members, settings = self._targets.members, self._timings.settings
         cluster = msgspec.structs.replace(small.cluster, nodes=members, overrides=settings)
         network = _without_bursts(small.network)
         return msgspec.structs.replace(small, cluster=cluster, network=network)
@@ -200,10 +200,10 @@ class Trials:
         if purpose == "crashes":
             return self._crashes()
         if purpose == "quiet":
-            return self._scenario(min(self._wishes.members, FULL_MEMBERS_MAX), QUIET_SECONDS)
+            return self._scenario(min(self._targets.members, FULL_MEMBERS_MAX), QUIET_SECONDS)
         assert isinstance(purpose, FalsePositiveCause)
         if purpose.stall is None:
-            network = with_loss_raised(self._wishes.network)
+            network = with_loss_raised(self._targets.network)
             seconds = CALM_ROUNDS * self._timings.probe_interval
             return self._scenario(self._members, seconds, network=network)
         stall, length = purpose.stall, purpose.length(seed)
@@ -221,7 +221,7 @@ class Trials:
         return min(max(self._members // MEMBERS_A_CRASH, 1), CRASHES_MAX)
 
     def _longest(self) -> ConvergenceBound:
-        targets = self._wishes
+        targets = self._targets
         return convergence_bound(targets.members, targets.profile, 1.0, self._timings.settings)
 
     def _crashes(self) -> Scenario:
@@ -243,7 +243,7 @@ class Trials:
         expect: tuple[Expectation, ...] = (),
         network: NetworkSpec | None = None,
     ) -> Scenario:
-        wanted = self._wishes.members
+        wanted = self._targets.members
         settings = self._timings.settings_in(wanted, members)
         if members < wanted and not expect:
             # A suspect refutes when its accuser probes it again, one probe round later. Rounds are
@@ -254,11 +254,11 @@ class Trials:
             description="",
             cluster=ScenarioCluster(
                 nodes=members,
-                profile=self._wishes.profile,
+                profile=self._targets.profile,
                 overrides=settings,
                 start="converged",
             ),
-            network=network or msgspec.structs.replace(self._wishes.network, stalls=()),
+            network=network or msgspec.structs.replace(self._targets.network, stalls=()),
             steps=steps,
             expect=expect,
             duration=duration,

@@ -88,7 +88,7 @@ def test_what_makes_no_sense_is_refused_and_changes_nothing() -> None:
     ):
         with pytest.raises(ConfigError, match=words):
             stage.read(json.dumps(step), 9)
-    assert [step.word for step in stage.story().steps] == ["kill"]
+    assert [step.word for step in stage.to_scenario().steps] == ["kill"]
     assert stage.advance(20.0)
     assert calm.advance(20.0)
     assert stage.lines == calm.lines
@@ -118,7 +118,7 @@ def test_a_plan_goes_on_although_somebody_interferes() -> None:
     }
     assert stage.planned == []
     assert stage.failures == ["step 2 of the scenario failed"]
-    told = [(step.word, step.at) for step in stage.story().steps]
+    told = [(step.word, step.at) for step in stage.to_scenario().steps]
     assert told == [("pause", 1.0), ("kill", 3.0), ("kill", 7.0)]
 
 
@@ -133,7 +133,7 @@ def test_the_plan_stays_as_written_until_somebody_interferes() -> None:
     scenario: Scenario = load_text(text)
     stage = SimStage(scenario, 1)
     assert stage.advance(60.0)
-    assert stage.story().steps == scenario.steps
+    assert stage.to_scenario().steps == scenario.steps
 
 
 @pytest.mark.parametrize("name", ["cascading-pause", "leader-frozen", "rolling-restart", "churn"])

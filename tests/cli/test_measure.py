@@ -54,9 +54,9 @@ def test_json_has_the_network_and_where_it_is_from(swimnomad: CommandLine) -> No
 @pytest.mark.parametrize(
     ("words", "status", "complaint"),
     [
-        (("--ping", "capture.txt"), 2, "capture.txt: found no output of ping"),
+        (("--ping", "capture.txt"), 2, "capture.txt: no ping output found"),
         (("--ping", "nowhere"), 2, "nowhere: No such file"),
-        (("--capture", "ping.txt"), 2, "ping.txt: found no column tcp.stream; allowed is what"),
+        (("--capture", "ping.txt"), 2, "ping.txt: missing column tcp.stream; expected the"),
         (("--from", "agent:port"), 2, "of a Serf agent, got 'agent:port'"),
         (("--from", "http://"), 2, "or https://HOST:PORT, got 'http://'"),
         (("--ping", "ping.txt", "--interval", "0s"), 2, "must be greater than 0s"),

@@ -57,7 +57,7 @@ def connected(address: str, notify: Notify) -> Iterator[Client]:
         raise UsageError(text) from None
     _check_reachable(address)
     # Silence Dask's tracebacks for errors that are reported here in one line.
-    for name in ("distributed", "distributed.client"):  # each has its own level
+    for name in ("distributed", "distributed.client"):  # each logger has its own level
         logging.getLogger(name).setLevel(logging.CRITICAL)
     try:
         with warnings.catch_warnings():

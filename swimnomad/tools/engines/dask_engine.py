@@ -24,6 +24,7 @@ from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Any
 
 from swimnomad.errors import OperationError, UsageError
+from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.engines.dask_connection import WORKERS_TIMEOUT, Notify, no_workers
 from swimnomad.tools.engines.dask_worker import Piece, PieceDone, do_piece, program_code, stop_run
 from swimnomad.tools.engines.engine import Answer, Job, JobFailure, WorkerDied
@@ -181,7 +182,7 @@ class _Run:
                 self._suspects.extend([one] for one in piece)
                 return
             deaths = error.allowed_failures + 1
-            text = f"one of the jobs killed {deaths} workers in a row"
+            text = f"one of the jobs killed {plural(deaths, 'worker')} in a row"
             raise WorkerDied(piece[0][0], text) from None
         except Exception as error:
             # The scheduler reports a missing module or function with a different exception.

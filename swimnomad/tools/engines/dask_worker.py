@@ -94,7 +94,7 @@ def _done(data: bytes) -> bytes:
     try:
         piece: Piece = pickle.loads(data)
         for job in piece.jobs:
-            answers.append(pickle.dumps(piece.work(job)))  # noqa: PERF401 - those before a failure count
+            answers.append(pickle.dumps(piece.work(job)))  # noqa: PERF401 - keep the results before a failure
     except Exception as error:
         answers.append(pickle.dumps(JobFailure(error)))
     return pickle.dumps(PieceDone(program_code(), answers, time.perf_counter() - start))

@@ -101,7 +101,7 @@ class LessonProgress:
         return self.checkpoints[-1]
 
     def to_json(self, now: float) -> dict[str, object]:
-        """Return the position as the page needs it."""
+        """Return the reader's position as JSON for the page."""
         return {
             "name": self.lesson.name,
             "step": len(self.checkpoints) - 1,

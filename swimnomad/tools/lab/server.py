@@ -88,7 +88,7 @@ class PacketsRequest(msgspec.Struct):
 
 
 class LessonWanted(msgspec.Struct):
-    """`{name: crash}`; null for free play."""
+    """The request body for starting a lesson: `{name: crash}`, or null for free play."""
 
     name: str | None
 

@@ -63,9 +63,9 @@ class LabSession(ABC):
         self._summary_version = (-1, -1)
         """The values of `world` and `stage.changes` that the cached summary belongs to."""
         self._summary_time = 0.0
-        """Its simulated time."""
+        """Simulated time of the cached summary."""
         self._summary_due = 0.0
-        """Real time of its next update while the clock runs."""
+        """Real time of the next summary update while the clock runs."""
         self._revisions = 0
         self._number = 0
         """Number of user actions so far, including undone ones."""

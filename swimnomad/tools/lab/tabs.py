@@ -25,7 +25,6 @@ class TabEvents:
         self._next = 0.0
 
     def __aiter__(self) -> TabEvents:
-        """Itself."""
         return self
 
     async def __anext__(self) -> bytes:

@@ -107,7 +107,7 @@ def _some(names: Sequence[str]) -> list[str]:
     return [names[int(place * step)] for place in range(min(len(names), NODES_MAX))]
 
 
-def _read_coordinate(answer: Any) -> Coordinate | None:  # noqa: ANN401 - whatever the agent says
+def _read_coordinate(answer: Any) -> Coordinate | None:  # noqa: ANN401 - untrusted input
     """Decode a coordinate; return None if it is missing or was never updated."""
     if not answer[b"Ok"]:
         return None

@@ -9,7 +9,7 @@ Further agents are discovered from the member lists of those already followed.
 
 from __future__ import annotations
 
-import time  # noqa: TID251 - real agents live in real time
+import time  # noqa: TID251 - real agents run in real time
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, suppress
 from dataclasses import dataclass, field
@@ -147,7 +147,7 @@ class _Agent:
     trouble: str = ""
     """The last reported reason why the agent could not be followed."""
     suspected: dict[str, float] = field(default_factory=dict)
-    """When its log last showed a suspicion of each member. Empty if it reports recoveries."""
+    """Last logged suspicion time per member; empty if the source reports refutations."""
 
 
 def describe_recording(first: str, nodes: int) -> Header:

@@ -8,7 +8,7 @@ Nomad 1.0, and later.
 from __future__ import annotations
 
 import re
-import time  # noqa: TID251 - lines are from when they come: their own times may be whole seconds
+import time  # noqa: TID251 - log timestamps may be whole seconds, so use the arrival time
 from typing import Final
 
 import msgspec

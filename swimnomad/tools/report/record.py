@@ -187,7 +187,7 @@ class SentLine(RecordLine, frozen=True, array_like=True):
 
 
 class MessageLine(RecordLine, frozen=True, array_like=True):
-    """One packet; `arrived` is null if it was lost."""
+    """A single packet. `arrived` is null if it was lost."""
 
     kind = "message"
     source: int

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator, Mapping
 from contextlib import asynccontextmanager, suppress
 from typing import Any, Final, cast
 
-import trio  # noqa: TID251 - real agents live in real time
+import trio  # noqa: TID251 - real agents run in real time
 
 from swimnomad.base.names import Address, host_of_ip
 from swimnomad.errors import MalformedMessage
@@ -57,7 +57,7 @@ class _Connection:
         except (trio.BrokenResourceError, trio.ClosedResourceError):
             raise NotThere("the agent closed the connection") from None
 
-    async def read(self) -> Any:  # noqa: ANN401 - whatever it says
+    async def read(self) -> Any:  # noqa: ANN401 - untrusted input
         """Read the next MessagePack object."""
         while not self._objects:
             try:
@@ -187,7 +187,7 @@ async def _keep_asking(connection: _Connection) -> None:
             await trio.sleep(HEARTBEAT)
 
 
-def _read_member(record: Any) -> ListedMember:  # noqa: ANN401 - whatever the agent says
+def _read_member(record: Any) -> ListedMember:  # noqa: ANN401 - untrusted input
     ip, tags = record[b"Addr"], record[b"Tags"] or {}
     return ListedMember(
         name=_text(record[b"Name"]),

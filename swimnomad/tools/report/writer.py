@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from pathlib import Path
-from time import monotonic  # noqa: TID251 - decides when lines are written, not what they say
+from time import monotonic  # noqa: TID251 - affects only when lines are flushed, not their content
 
 from swimnomad.tools.report.record import Ending, Header, RecordLine, encode_line, encode_lines
 

@@ -1,4 +1,4 @@
-"""The answer of a sweep in a few sentences, for the terminal and the page."""
+"""Summarize the results of a sweep in a few sentences, for the terminal and the report."""
 
 from __future__ import annotations
 
@@ -9,11 +9,11 @@ from swimnomad.tools.sweep.measures import DETECTION, FLAPS, MEASURES, TRAFFIC, 
 from swimnomad.tools.sweep.outcomes import Combination, SweepTable
 
 NOTABLE_TRAFFIC_RATIO = 1.2
-"""Highest traffic over lowest traffic from which the conclusion mentions it."""
+"""Minimum ratio of the highest to the lowest traffic for the conclusion to mention it."""
 
 
 def conclusion(table: SweepTable, headings: Mapping[str, str]) -> list[str]:
-    """Return the sentences: flaps, then detection time, traffic and checks.
+    """Return sentences that summarize flaps, detection time, traffic and checks.
 
     Args:
         table: The results, with at least one combination.

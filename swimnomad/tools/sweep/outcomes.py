@@ -165,7 +165,12 @@ class Outcomes:
     def _slowest(self, runs: NDArray[np.float64]) -> int:
         import numpy as np
 
-        order = ("close_calls", "false_positives", FLAPS, DETECTION)  # the last decides first
+        order = (
+            "close_calls",
+            "false_positives",
+            FLAPS,
+            DETECTION,
+        )  # the last key has the highest priority
         known = np.nan_to_num(runs, nan=-1.0, posinf=np.finfo(float).max)
         ranks = [-known[:, _column(name)] for name in order]
         return int(self.seeds[int(np.lexsort(ranks)[0])])

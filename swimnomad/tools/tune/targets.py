@@ -237,9 +237,7 @@ def _from_option(key: str, text: str) -> object:
         source = _Source(Reader(name, Path()), Path())
         pairs = source.reader.pairs(root, "")
         if list(pairs) != [key]:
-            raise UsageError(
-                f"--{display_name(key)}: expected a single value, got {printable(text)!r}"
-            )
+            raise UsageError(f"{flag}: expected a single value, got {printable(text)!r}")
         return _KEYS[key](source, pairs[key], key)
     except ConfigError as error:
         # Line numbers are meaningless for an option.

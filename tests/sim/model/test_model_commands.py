@@ -55,10 +55,10 @@ def test_the_exact_simulator_points_to_the_model(swimnomad) -> None:
 
 def test_a_large_sweep_uses_the_model_and_says_so(swimnomad) -> None:
     done = swimnomad(*SWEEP, "cluster.nodes=10,2000", "--report", "pages")
-    assert done.err.startswith("on the model of large clusters")
+    assert done.err.startswith("using the large-cluster model")
     assert done.json()["backend"] == "model"
     assert [one["passed"]["value"] for one in done.json()["combinations"]] == [1, 1]
-    assert "model of large clusters" in Path("pages/index.html").read_text()
+    assert "large-cluster model" in Path("pages/index.html").read_text()
 
 
 def test_kept_results_of_the_two_simulators_do_not_mix(swimnomad) -> None:
@@ -105,10 +105,10 @@ def test_tune_says_when_it_used_the_model(members, backend) -> None:
     search.run()
     advice = advice_of(search)
     assert advice.backend == backend
-    assert ("model of large clusters" in " ".join(advice.notes)) == (backend == "model")
+    assert ("large-cluster model" in " ".join(advice.notes)) == (backend == "model")
 
 
 def test_tune_takes_bursts_but_no_large_cluster_on_sim() -> None:
     assert choose_simulator(targets_for(5000, network="three-regions"), "auto") == "model"
-    with pytest.raises(UsageError, match="--on sim: found 5000"):
+    with pytest.raises(UsageError, match=r"--on sim: expected at most [0-9]+ members, got 5000"):
         choose_simulator(targets_for(5000), "sim")

@@ -115,7 +115,7 @@ def test_a_job_that_ends_its_workers_is_named_and_so_is_a_cluster_without_any(
     told: list[str] = []
     with dask_cluster(tmp_path, workers=2, deaths_max=0) as cluster:
         with open_engine(cluster=cluster.address, notify=told.append) as engine:
-            with pytest.raises(WorkerDied, match="1 in a row") as caught:
+            with pytest.raises(WorkerDied, match="killed 1 worker in a row") as caught:
                 list(engine.run(die_or_square, range(20)))
             assert caught.value.number == 7
             # Only now: the second worker may still be starting when the first one dies.
@@ -123,7 +123,7 @@ def test_a_job_that_ends_its_workers_is_named_and_so_is_a_cluster_without_any(
             monkeypatch.setattr(dask_connection, "WORKERS_TIMEOUT", 0.1)
             with pytest.raises(OperationError, match="has had no workers"):
                 list(engine.run(square, range(2)))
-        assert "lost all workers" in told[-1]
+        assert "lost all its workers" in told[-1]
         with (
             pytest.raises(OperationError, match="has had no workers"),
             open_engine(cluster=cluster.address, notify=told.append),
@@ -170,12 +170,12 @@ def test_what_is_no_scheduler_is_said_at_once(monkeypatch: pytest.MonkeyPatch) -
     with socket.create_server((HOST, 0)) as mute:
         address = f"{HOST}:{mute.getsockname()[1]}"
         with (
-            pytest.raises(OperationError, match="does not answer as a Dask scheduler"),
+            pytest.raises(OperationError, match="is not a Dask scheduler"),
             open_engine(cluster=address),
         ):
             pass
     with (
-        pytest.raises(OperationError, match=f"reached at tcp://{address}: connection refused"),
+        pytest.raises(OperationError, match=f"scheduler at tcp://{address}: connection refused"),
         open_engine(cluster=address),
     ):
         pass
@@ -183,7 +183,7 @@ def test_what_is_no_scheduler_is_said_at_once(monkeypatch: pytest.MonkeyPatch) -
 
 @pytest.mark.parametrize("text", ["", "scheduler", "http://one:8786", "tcp://one:0", "a b:1"])
 def test_what_is_no_address_is_refused(text: str) -> None:
-    with pytest.raises(UsageError, match="allowed is tcp://HOST:PORT"):
+    with pytest.raises(UsageError, match="expected a Dask scheduler address"):
         scheduler_address(text)
 
 
@@ -222,9 +222,9 @@ def test_addresses_may_lack_the_scheme() -> None:
 @pytest.mark.parametrize(
     ("changed", "text"),
     [
-        ({"swimnomad": None}, "worker tcp://one:1 of the Dask cluster has no swimnomad"),
-        ({"swimnomad": "0.0.9"}, f"has swimnomad 0.0.9, this machine {__version__}"),
-        ({"python": "3.12.1.final.0"}, "has python 3.12, this machine 3.11: both"),
+        ({"swimnomad": None}, "swimnomad is missing on worker tcp://one:1"),
+        ({"swimnomad": "0.0.9"}, f"has swimnomad 0.0.9, but this machine has {__version__}"),
+        ({"python": "3.12.1.final.0"}, "has python 3.12, but this machine has 3.11; versions"),
     ],
 )
 def test_other_versions_are_named(changed: dict[str, Any], text: str) -> None:
@@ -242,9 +242,11 @@ def test_a_piece_that_arrives_after_its_run_was_stopped_is_not_done() -> None:
 
 def test_other_code_of_one_version_is_named() -> None:
     check_code({"tcp://one:1": program_code()})
-    with pytest.raises(UsageError, match="on worker tcp://one:1 of the Dask cluster is code 0;"):
+    with pytest.raises(
+        UsageError, match="on worker tcp://one:1 of the Dask cluster is code 0, but"
+    ):
         check_code({"tcp://one:1": "code 0"})
-    with pytest.raises(UsageError, match="lacks a part: No module"):
+    with pytest.raises(UsageError, match=r"is incomplete \(No module"):
         check_code(
             {"tcp://one:1": ModuleNotFoundError("No module named 'swimnomad.tools.engines'")}
         )

@@ -106,7 +106,7 @@ def test_a_site_is_called_after_the_region_that_it_is() -> None:
 
 
 def test_without_coordinates_there_is_nothing_to_describe() -> None:
-    with pytest.raises(UsageError, match="agent-1: knows no two nodes with coordinates"):
+    with pytest.raises(UsageError, match="agent-1: fewer than two nodes have coordinates"):
         describe_estimates([("agent-1", Estimates({}, {}))])
 
 

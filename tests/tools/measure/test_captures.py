@@ -36,10 +36,10 @@ def test_handshakes_tell_round_trips_and_repeated_segments_losses(separator: str
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ("", ": found no column tcp.stream; allowed is what `tshark -r FILE"),
-        ("UDP Conversations\nFilter:<No Filter>\n", ": found no column tcp.stream"),
-        (HEAD, ": found no TCP connection that began in it"),
-        (f"{HEAD}0\t10\t\t\n", ": found no TCP connection that began in it"),
+        ("", ": missing column tcp.stream; expected the output of `tshark -r FILE"),
+        ("UDP Conversations\nFilter:<No Filter>\n", ": missing column tcp.stream"),
+        (HEAD, ": no TCP handshake found"),
+        (f"{HEAD}0\t10\t\t\n", ": no TCP handshake found"),
         (f"{HEAD}0\tmany\t0.1\t\n", ":2: found '0\\tmany"),
         (f"{HEAD}0\t10\t0.1\t\n0\n", ":3: found '0'; allowed are 4 columns"),
     ],

@@ -100,17 +100,17 @@ def test_numbers_begin_again_after_65535() -> None:
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ("", "found no output of ping"),
-        ("hello\nworld 5 ms\n", "found no output of ping"),
+        ("", "no ping output found"),
+        ("hello\nworld 5 ms\n", "no ping output found"),
         (
             "PING db (10.0.0.2) 56(84) bytes of data.\n\n--- db ping statistics ---\n"
             "5 packets transmitted, 0 received, 100% packet loss, time 4081ms\n",
-            "found no answer to 5 pings of db",
+            r"no ping replies found \(5 sent to db\)",
         ),
         (
             "PING db (10.0.0.2) 56(84) bytes of data.\n\n--- db ping statistics ---\n"
             "5 packets transmitted, 5 received, 0% packet loss, time 4081ms\n",
-            "found only the summary of ping; run it without -q and -f",
+            "only the ping summary was found; run ping without -q and -f",
         ),
     ],
 )
@@ -162,7 +162,7 @@ def test_a_quiet_path_has_no_stalls_and_says_how_rare_they_may_be() -> None:
     found = study_pings([run])
     assert found.network.latency == Latency("constant", 0.0005)
     assert (found.network.loss, found.network.stalls) == (0.0, ())
-    assert "No stalls: they are rarer than one in 20 min (95 %)." in found.notes
+    assert "No stalls: fewer than one per 20 min (95% bound)." in found.notes
 
 
 def test_where_the_output_does_not_tell_the_interval_it_can_be_given() -> None:

@@ -135,13 +135,13 @@ def test_records_that_an_editor_saved_are_read(path, change):
 @pytest.mark.parametrize(
     ("data", "said"),
     [
-        (b"", "found an empty file"),
-        (b"{}\n", "not the record of a run"),
-        (b'{"version":1,"seed":1}\n', "not the record of a run"),
-        (b"\x89PNG\r\n\x1a\n", "not the record of a run"),
-        (b'{"swimnomad-record":2}\n', "has version 2 of the format; readable are 1 to 1"),
+        (b"", "got an empty file"),
+        (b"{}\n", "not a run record"),
+        (b'{"version":1,"seed":1}\n', "not a run record"),
+        (b"\x89PNG\r\n\x1a\n", "not a run record"),
+        (b'{"swimnomad-record":2}\n', "version 2; the latest supported is 1"),
         (b'{"swimnomad-record":1}\n[0,"health",0]\n[1,"health",0,1]\n', ":2: "),
-        (b'{"swimnomad-record":1}\n[0]\n[1,"health",0,1]\n', ":2: found no array"),
+        (b'{"swimnomad-record":1}\n[0]\n[1,"health",0,1]\n', ":2: expected an array"),
     ],
 )
 def test_what_is_no_record_is_refused_in_a_sentence(path, data, said):
@@ -153,7 +153,7 @@ def test_what_is_no_record_is_refused_in_a_sentence(path, data, said):
 
 
 def test_a_missing_record_is_refused(path):
-    with pytest.raises(UsageError, match="allowed is a file that can be read"):
+    with pytest.raises(UsageError, match="cannot read the file"):
         read_record(path)
 
 

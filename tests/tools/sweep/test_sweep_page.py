@@ -66,7 +66,7 @@ def test_more_settings_have_a_map_for_each_of_their_values(file: Path) -> None:
         "network.loss=0,1%,2%,3%",
         "expect[0].within=60s,61s,62s,63s",
     )
-    assert f"{MAPS_MAX} of 16 heat maps are shown" in page.text
+    assert f"Showing {MAPS_MAX} of 16 heat maps" in page.text
 
 
 def test_one_setting_makes_curves(file: Path) -> None:

@@ -76,4 +76,4 @@ def test_bad_input_is_named(
 def test_an_agent_that_does_not_answer_is_named(swimnomad: CommandLine, agent: str) -> None:
     outcome = swimnomad("measure", "--from", agent)
     assert outcome.status == 1
-    outcome.assert_one_line("cannot query ", "127.0.0.1:9: no connection")
+    outcome.assert_one_line("cannot query ", "127.0.0.1:9: cannot connect")

@@ -53,7 +53,7 @@ def _stops_when_followed(monkeypatch: pytest.MonkeyPatch) -> None:
 
     def echo_and_interrupt(text: str, *, err: bool = False) -> None:
         echo_line(text, err=err)
-        if text.endswith("is followed"):
+        if text.startswith("following "):
             signal.raise_signal(signal.SIGINT)
 
     monkeypatch.setattr("swimnomad.cli.common.output.echo_line", echo_and_interrupt)
@@ -74,7 +74,7 @@ def test_what_an_agent_shows_is_written_and_the_next_step_is_said(
         outcome = swimnomad(*words, "--token", "secret")
         assert {request.headers["X-Nomad-Token"] for request in agent.requests} == {"secret"}
     assert outcome.status == 0
-    assert outcome.err == "s1.global is followed\n"
+    assert outcome.err == "following s1.global\n"
     recorded, advice = outcome.out.splitlines()
     assert recorded.startswith("recorded 1 agent for ")
     assert advice == f"to view it: swimnomad report {path} --open"
@@ -104,7 +104,7 @@ def test_a_real_nomad_server_is_followed_by_its_log(swimnomad: CommandLine, tmp_
     with fake_agent({**answers, "GET /v1/agent/monitor": log}) as agent:
         words = "record", "--address", agent.address, "--alone", "-o", str(path)
         outcome = swimnomad(*words)
-    assert (outcome.status, outcome.err) == (0, "s1.global is followed\n")
+    assert (outcome.status, outcome.err) == (0, "following s1.global\n")
     told = read_record(path).lines
     assert [
         (line.observer, line.subject, line.seen) for line in told if isinstance(line, SeesLine)

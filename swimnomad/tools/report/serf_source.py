@@ -128,7 +128,7 @@ class SerfSource:
             members = tuple(map(_read_member, listed[b"Members"] or ()))
             self._name = _text(stats[b"agent"][b"name"])
         except (TypeError, KeyError, AttributeError):
-            raise NotThere("it answers what no Serf agent does") from None
+            raise NotThere("the response is not valid Serf RPC") from None
         return Look(self._name, members, health=_health_in(stats))
 
     async def counters(self) -> Mapping[str, int]:

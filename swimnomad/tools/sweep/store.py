@@ -78,7 +78,7 @@ class RunStore:
             self._database = sqlite3.connect(self.path, BUSY_SECONDS, isolation_level=None)
         except OSError as error:
             kind = CacheUnavailable if error.errno in _DISK_ERRNOS else UsageError
-            raise kind(f"{directory} cannot keep results: {error_text(error)}") from None
+            raise kind(f"cannot use {directory} as a cache: {error_text(error)}") from None
         except sqlite3.Error as error:
             raise UsageError(f"cannot open {self.path}: {error}") from None
         try:
@@ -91,7 +91,7 @@ class RunStore:
             text = f"cannot use {self.path} as a cache: {error}"
             if error.sqlite_errorcode & 0xFF in _DISK_CODES:  # the low byte is the primary code
                 raise CacheUnavailable(text) from None
-            raise UsageError(f"{text}; delete it or name another folder") from None
+            raise UsageError(f"{text}; delete it or use another directory") from None
         # Deleting needs disk space too. If there is none, the first write reports it.
         with suppress(sqlite3.Error):
             self._delete_old()

@@ -161,7 +161,7 @@ async def test_a_real_serf_agent_is_asked_for_the_coordinate_of_each_living_memb
     answers = [members, place(0.0), place(0.02), place(0.5, error=1.5)]
     found = await AskedSerf(answers).estimate()
     assert found.trips == {("a", "b"): pytest.approx(0.0202)}
-    with pytest.raises(NotThere, match="no Serf agent"):
+    with pytest.raises(NotThere, match="not valid Serf RPC"):
         await AskedSerf([{b"Members": [{}]}]).estimate()
 
 

@@ -111,7 +111,7 @@ def test_names_do_not_count() -> None:
 def test_a_file_that_is_no_store_is_refused_and_kept(tmp_path: Path) -> None:
     file = tmp_path / FILE_NAME
     file.write_text("my own notes, which are longer than the header of a database would be" * 20)
-    with pytest.raises(UsageError, match=r"runs\.sqlite cannot keep results: .*another folder"):
+    with pytest.raises(UsageError, match=r"runs\.sqlite as a cache: .*another directory"):
         RunStore(tmp_path)
     assert file.read_text().startswith("my own notes")
     with pytest.raises(UsageError, match=r"cannot keep results: (not a directory|file exists)"):

@@ -143,11 +143,11 @@ def test_what_cannot_be_done_is_said_before_anything_runs(
     swimnomad(*lab, "--set", "cluster.nodes=3,x").assert_usage_error("cluster.nodes: found 'x'")
     swimnomad(*lab, "--set", "cluster.nodes").assert_usage_error("KEY=VALUE")
     swimnomad(*lab, "--set", PROBES, "--seeds", "1..900000").assert_usage_error(
-        "2 combinations with 900,000 seeds are 1,800,000 runs; allowed are 1,000,000"
+        "2 combinations with 900,000 seeds need 1,800,000 runs; the limit is 1,000,000"
     )
     swimnomad(*lab, "--set", PROBES, "--csv", "-", "--json", "-").assert_usage_error("--csv")
     swimnomad(*lab, "--set", PROBES, "--parquet", "-").assert_usage_error("--parquet")
-    swimnomad(*lab, "--set", PROBES, "--keep", "lab.yaml/x").assert_usage_error("cannot keep")
+    swimnomad(*lab, "--set", PROBES, "--keep", "lab.yaml/x").assert_usage_error("as a cache")
 
 
 def test_a_cache_that_cannot_be_written_is_no_reason_to_stop(

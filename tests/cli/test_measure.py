@@ -32,17 +32,17 @@ def test_a_description_goes_to_a_file_that_scenarios_can_name(
 ) -> None:
     assert swimnomad("measure", "--ping", "ping.txt", "-o", "office.yaml").status == 0
     text = (tmp_path / "office.yaml").read_text()
-    assert text.startswith("# Measured by swimnomad.\n#\n# 6 pings of db in 1.2 s, 3 answers.\n")
+    assert text.startswith("# Measured by swimnomad.\n#\n# 6 pings to db in 1.2 s, 3 replies.\n")
     assert read_network(tmp_path / "office.yaml").loss == pytest.approx(0.3, abs=0.2)
 
 
 def test_files_may_be_saved_in_other_ways_and_come_on_standard_input(
     swimnomad: CommandLine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert "3 pings of 10.0.0.2" in swimnomad("measure", "--ping", "wide.txt").out
+    assert "3 pings to 10.0.0.2" in swimnomad("measure", "--ping", "wide.txt").out
     stdin = io.TextIOWrapper(io.BytesIO(BUSYBOX.encode()))
     monkeypatch.setattr(sys, "stdin", stdin)
-    assert "3 pings of 10.0.0.2" in swimnomad("measure", "--ping", "-").out
+    assert "3 pings to 10.0.0.2" in swimnomad("measure", "--ping", "-").out
 
 
 def test_json_has_the_network_and_where_it_is_from(swimnomad: CommandLine) -> None:

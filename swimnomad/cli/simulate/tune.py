@@ -36,7 +36,7 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
     "file", metavar="[FILE]", required=False, type=click.Path(path_type=Path, dir_okay=False)
 )
 @_input("members", "N", "Cluster size.")
-@_input("latency", "TIME", "One-latency latency, such as 80ms or {normal: [80ms, 5ms]}.")
+@_input("latency", "TIME", "One-way latency, such as 80ms or {normal: [80ms, 5ms]}.")
 @_input("loss", "RATE", "Packet loss rate, such as 1%.")
 @_input("stalls", "FOR/EVERY", "Duration and interval of total network stalls, such as 5s/10m.")
 @_input("network", "FILE", "Network description, instead of --latency, --loss and --stalls.")

@@ -41,7 +41,7 @@ PERIODS: Final[Mapping[str, float]] = {
 """Length of each period, in seconds."""
 MONTH: Final = PERIODS["month"]
 WAN_LATENCY: Final = 0.05
-"""One-latency latency in seconds at or above which the WAN profile is the default."""
+"""One-way latency in seconds at or above which the WAN profile is the default."""
 SAMPLES = 1000
 
 _RATE = re.compile(r"(\d+(?:\.\d+)?)\s*/\s*([a-z]+)")

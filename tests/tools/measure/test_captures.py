@@ -41,7 +41,7 @@ def test_handshakes_tell_round_trips_and_repeated_segments_losses(separator: str
         (HEAD, ": no TCP handshake found"),
         (f"{HEAD}0\t10\t\t\n", ": no TCP handshake found"),
         (f"{HEAD}0\tmany\t0.1\t\n", ":2: expected 4 columns matching the header, got '0\\tmany"),
-        (f"{HEAD}0\t10\t0.1\t\n0\n", ":3: found '0'; allowed are 4 columns"),
+        (f"{HEAD}0\t10\t0.1\t\n0\n", ":3: expected 4 columns matching the header, got '0'"),
     ],
 )
 def test_what_is_no_list_of_segments_is_refused(text: str, complaint: str) -> None:

@@ -114,7 +114,7 @@ def test_a_file_that_is_no_store_is_refused_and_kept(tmp_path: Path) -> None:
     with pytest.raises(UsageError, match=r"runs\.sqlite as a cache: .*another directory"):
         RunStore(tmp_path)
     assert file.read_text().startswith("my own notes")
-    with pytest.raises(UsageError, match=r"cannot keep results: (not a directory|file exists)"):
+    with pytest.raises(UsageError, match=r"as a cache: (not a directory|file exists)"):
         RunStore(file)
 
 

@@ -1,1 +1,4 @@
-"""Hosts of one machine: network namespaces with addresses, wires and faults of their own."""
+"""Emulates separate hosts on one Linux machine, with network namespaces and kernel-level faults.
+
+Read `network.py` first, then `isolation.py`.
+"""

@@ -1,15 +1,14 @@
-"""Control groups of Linux that give processes a small share of a processor.
+"""Linux cgroups that limit processes to a fraction of one CPU.
 
-The kernel lets the processes of a group run for `share` of each period and then stops them until
-the next one begins. Version 1 of control groups and version 2 say the same in different files.
+The kernel runs a group's processes for a fraction of each period, then throttles them until the
+next one. Cgroups v1 and v2 expose the same settings in different files.
 
 In a container, the root of the version 2 mount is an ordinary group with processes of its own.
 Enabling the CPU controller there makes it the root of a threaded subtree, whose groups are unusable
 until they are marked as threaded (Linux, Documentation/admin-guide/cgroup-v2.rst, "Threads").
 
-A group outlives its processes, so the command that makes the folder of a run's groups starts a
-cleaner first: a process that waits until the command has ended, in whatever way, and then removes
-the folder.
+A cgroup outlives its processes, so the command that creates a run's cgroup directory also starts a
+cleanup process, which removes the directory when the command exits for any reason.
 """
 
 from __future__ import annotations
@@ -27,11 +26,11 @@ from pathlib import Path, PurePosixPath
 from swimnomad.errors import OperationError, UsageError
 
 PERIOD = 100_000
-"""Microseconds of a period: the kernel's default."""
+"""The kernel's default period, in microseconds."""
 QUOTA_MIN, PERIOD_MAX = 1_000, 1_000_000
-"""Microseconds: the least that the kernel lets a group run in a period, and the longest period."""
+"""The kernel's minimum quota and maximum period, in microseconds."""
 SHARE_MIN = QUOTA_MIN / PERIOD_MAX
-"""The smallest share of a processor that a group can have."""
+"""The smallest fraction of a CPU that a cgroup can be limited to."""
 _OWN_GROUPS = Path("/proc/self/cgroup")
 _REMOVAL_TIME = 30.0
 _POLL = 0.05
@@ -43,9 +42,9 @@ _REMEDIES = {
 
 
 def quota_of(share: float) -> tuple[int, int]:
-    """Microseconds that a group may run in each period, and those of the period.
+    """Return the quota and period in microseconds for a fraction of a CPU.
 
-    Shares too small for a period of the usual length get a longer one.
+    A fraction too small for the default period gets a longer period.
     """
     period = min(PERIOD_MAX, max(PERIOD, round(QUOTA_MIN / share)))
     return max(QUOTA_MIN, round(share * period)), period
@@ -55,10 +54,10 @@ class CpuGroup:
     """The control group of one host.
 
     Args:
-        folder: Of the group; it is made if it is not there.
+        folder: The cgroup's directory, created if necessary.
 
     Raises:
-        OperationError: If the system refuses it.
+        OperationError: If the cgroup cannot be created.
     """
 
     def __init__(self, folder: Path) -> None:
@@ -67,18 +66,18 @@ class CpuGroup:
             _make_group(folder)
 
     def add(self, pid: int) -> None:
-        """Put a process in, with all its threads; what it starts later belongs to it as well."""
+        """Move a process into the cgroup, with all its threads and future children."""
         with _explained("fill"):
             (self._folder / "cgroup.procs").write_text(str(pid))
 
     def limit(self, share: float | None) -> None:
-        """Let all its processes together have so much of one processor; None: no limit."""
+        """Limit the cgroup to a fraction of one CPU, or remove the limit if it is None."""
         quota, period = (None, PERIOD) if share is None else quota_of(share)
         with _explained("limit"):
             if (both := self._folder / "cpu.max").exists():
                 both.write_text(f"{'max' if quota is None else quota} {period}")
                 return
-            # Without a limit in between, an old quota could be out of range for the new period.
+            # Clear the quota first: the old one could be out of range for the new period.
             (self._folder / "cpu.cfs_quota_us").write_text("-1")
             (self._folder / "cpu.cfs_period_us").write_text(str(period))
             if quota is not None:
@@ -87,10 +86,10 @@ class CpuGroup:
 
 @contextmanager
 def group_folder(mounts: Path = Path("/proc/self/mountinfo")) -> Iterator[Path]:
-    """A folder in which `CpuGroup`s can be made; it vanishes, however this process ends.
+    """Provide a directory for `CpuGroup`s that is removed however this process exits.
 
     Raises:
-        UsageError: If this machine allows no such groups, with the reason.
+        UsageError: If CPU cgroups cannot be created on this machine.
     """
     folder = _parent(mounts) / f"swimnomad-{os.getpid()}-{secrets.token_hex(4)}"
     try:
@@ -101,7 +100,7 @@ def group_folder(mounts: Path = Path("/proc/self/mountinfo")) -> Iterator[Path]:
         if isinstance(error, OSError) and error.errno in _REMEDIES:
             why = f"{why}; {_REMEDIES[error.errno]}"
         raise UsageError(f"cannot create CPU cgroups in {folder.parent}: {why}") from None
-    # A session of its own, so that Ctrl-C does not reach it.
+    # Start it in its own session, so that Ctrl-C does not reach it.
     command = [sys.executable, "-m", "swimnomad.live.hosts.cpu_groups", str(folder)]
     cleaner = subprocess.Popen(command, stdin=subprocess.PIPE, start_new_session=True)
     try:
@@ -113,7 +112,7 @@ def group_folder(mounts: Path = Path("/proc/self/mountinfo")) -> Iterator[Path]:
 
 
 def remove_folder(folder: Path, patience: float = _REMOVAL_TIME) -> None:
-    """Remove a folder of groups as soon as their processes have ended, or give up in the end."""
+    """Remove a cgroup directory once its processes have exited, giving up after a timeout."""
     deadline = time.monotonic() + patience
     while folder.exists():
         with suppress(OSError):
@@ -162,7 +161,7 @@ def _make(folder: Path) -> None:
 
 
 def _parent(mounts: Path) -> Path:
-    """The folder in which groups can be made that share out processor time.
+    """Return the directory in which CPU cgroups can be created.
 
     Raises:
         UsageError: If there is none.
@@ -173,13 +172,13 @@ def _parent(mounts: Path) -> Path:
         kind, (root, mount_point) = rest.split(" ")[0], fields.split(" ")[3:5]
         place = Path(mount_point)
         if kind == "cgroup" and "cpu" in rest.split(" ")[-1].split(","):
-            # Inside of our own group, so that a limit on this command holds for its hosts as well.
+            # Nest under our own cgroup, so that a limit on this command also covers its hosts.
             own = place / _own_group(root)
             return own if own.exists() else place
         if kind == "cgroup2" and "cpu" in (place / "cgroup.controllers").read_text().split():
             places.append(place)
     if not places:
-        raise UsageError("this machine has no control groups for processors: see cgroups(7)")
+        raise UsageError("this machine has no CPU cgroup controller: see cgroups(7)")
     return places[0]
 
 
@@ -197,7 +196,7 @@ def _own_group(root: str) -> str:
 
 @contextmanager
 def _explained(action: str) -> Iterator[None]:
-    """Turn errors of the system into sentences."""
+    """Convert an `OSError` into an `OperationError` that names the action."""
     try:
         yield
     except OSError as error:
@@ -206,7 +205,7 @@ def _explained(action: str) -> Iterator[None]:
 
 
 def main() -> None:
-    """The cleaner: wait for the end of the command that holds our input, then remove its folder."""
+    """Wait for EOF on standard input, which means the parent exited, then remove its cgroups."""
     while os.read(0, 4096):
         pass
     remove_folder(Path(sys.argv[1]))

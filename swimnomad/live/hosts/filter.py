@@ -1,8 +1,8 @@
-"""Faults as rules of the kernel's packet filter (nftables).
+"""Translates link faults into nftables rules.
 
-Whatever passes between two hosts comes to one chain before it is routed, there to the chain of its
-sender and to that of its receiver. A rule drops a packet, always or as often as is wanted, or marks
-it for the forwarder, which does what the filter cannot.
+Each packet between two hosts enters one prerouting chain, which jumps to the sender's chain and the
+receiver's. A rule either drops the packet, always or with some probability, or marks it for the
+packet forwarder, which implements the faults that nftables cannot.
 """
 
 from __future__ import annotations
@@ -15,18 +15,18 @@ from swimnomad.base.faults import LinkFault
 
 TABLE = "ip swimnomad"
 MARK = 1
-"""Of packets that the forwarder is to have."""
+"""The firewall mark that routes a packet to the forwarder."""
 _PARTS = 1_000_000
-"""A probability is a whole number of these."""
+"""The denominator with which probabilities are expressed as integers."""
 
 
 def first_rules(hosts: Sequence[str], router: str, device: str) -> str:
-    """The table without any fault.
+    """Return the initial nftables ruleset, with no faults.
 
     Args:
         hosts: The hosts' addresses.
-        router: Address of the router, whose own traffic has no faults.
-        device: The forwarder's; what comes from there has been judged before.
+        router: The router's address; faults never apply to its traffic.
+        device: The forwarder's TUN device, whose packets have already been filtered.
     """
     chains = "\n".join(f"  chain {chain_of(host)} {{ }}" for host in hosts)
     jumps = ", ".join(f"{host} : jump {chain_of(host)}" for host in hosts)
@@ -43,7 +43,7 @@ def first_rules(hosts: Sequence[str], router: str, device: str) -> str:
 
 
 def host_rules(host: str, faults: Mapping[str, LinkFault]) -> str:
-    """Commands that put the faults of one host in force, and no others of it."""
+    """Return the nft commands that replace a host's rules with `faults`."""
     chain = f"{TABLE} {chain_of(host)}"
     lines = [f"flush chain {chain}"]
     for fault in faults.values():
@@ -53,7 +53,7 @@ def host_rules(host: str, faults: Mapping[str, LinkFault]) -> str:
 
 
 def carriers_part(fault: LinkFault) -> LinkFault | None:
-    """What is left of a fault for the forwarder; None if the filter does it all."""
+    """Return the part of a fault that the forwarder must apply, or None if there is none."""
     rest = msgspec.structs.replace(fault, blocked=False, loss=0.0)
     idle = LinkFault(
         hosts=fault.hosts,
@@ -66,12 +66,12 @@ def carriers_part(fault: LinkFault) -> LinkFault | None:
 
 
 def chain_of(host: str) -> str:
-    """The name of the chain for a host's faults."""
+    """Return the name of the chain for a host's faults."""
     return "host-" + host.replace(".", "-")
 
 
 def _matches(host: str, fault: LinkFault) -> list[str]:
-    """What a packet must be like for a fault to concern it: one text a direction."""
+    """Return the nft match expressions for a fault, one per direction."""
     transport = "" if fault.transport == "both" else f"ip protocol {fault.transport} "
     remotes = "{ " + ", ".join(fault.hosts) + " }"
     found = []

@@ -1,9 +1,9 @@
-"""A place that vanishes with the command that made it: own processes, network and mounts.
+"""A sandbox of PID, network and mount namespaces that disappears with its parent command.
 
-The command starts one process inside, the first of a new process namespace, and holds its standard
-input open. However the command ends, the input ends with it, that process follows, and the kernel
-ends every other process of the namespace, the network devices and the mounts. Nothing is ever left,
-unless somebody has stopped that first process by a signal; `find_leftovers` finds such a one.
+The command starts the init process of a new PID namespace and holds its standard input open. When
+the command exits for any reason, init sees EOF and exits, and the kernel removes all other
+processes, network devices and mounts in the sandbox. Something is left behind only if init was
+stopped by a signal; `find_leftovers` detects that case.
 """
 
 from __future__ import annotations
@@ -23,35 +23,35 @@ from swimnomad.live.runtime.processes import ProcessMark, mark_of
 
 _ENTER = ("unshare", "--pid", "--fork", "--kill-child", "--mount-proc", "--net", "--mount")
 _OWNER = "--isolated-for"
-"""Flag of every first process; its value is the mark of the command that made the place."""
+"""Flag on every sandbox's init process; its value identifies the parent command."""
 _END_TIME = 10.0
 _POLL = 0.02
 
 
 def check_possible(tools: Sequence[str] = ()) -> None:
-    """Check that this machine can have such places.
+    """Check that this machine can create sandboxes.
 
     Args:
-        tools: Programs that are wanted inside.
+        tools: Programs that are needed inside the sandbox.
 
     Raises:
-        UsageError: Saying what is missing.
+        UsageError: If a requirement is not met.
     """
     if sys.platform != "linux":
-        raise UsageError("hosts are network namespaces, which only Linux has")
+        raise UsageError("hosts are network namespaces, which require Linux")
     if os.geteuid() != 0:
-        raise UsageError("hosts are network namespaces, which only root can make: run it as root")
+        raise UsageError("hosts are network namespaces, which require root: run it as root")
     for tool in ("unshare", "mount", *tools):
         if shutil.which(tool) is None:
-            raise UsageError(f"the program {tool} is missing; hosts need it")
+            raise UsageError(f"the program {tool} is missing; install it to run hosts")
     tried = subprocess.run([*_ENTER, "true"], capture_output=True, text=True)
     if tried.returncode:
         why = tried.stderr.strip().removeprefix("unshare: ") or f"status {tried.returncode}"
-        raise UsageError(f"this machine allows no network namespaces: {why}")
+        raise UsageError(f"cannot create network namespaces on this machine: {why}")
 
 
 def isolated(module: str, *arguments: str) -> list[str]:
-    """The command that runs a Python module as the first process of a new place.
+    """Return the command that runs a Python module as the init process of a new sandbox.
 
     Start it with a pipe as its standard input; the module must call `end_with_the_command`.
     """
@@ -61,7 +61,7 @@ def isolated(module: str, *arguments: str) -> list[str]:
 
 
 def end_with_the_command() -> None:
-    """In the first process: end at once when our standard input does."""
+    """Make the sandbox's init process exit as soon as its standard input is closed."""
 
     def wait() -> None:
         while os.read(0, 4096):
@@ -72,7 +72,7 @@ def end_with_the_command() -> None:
 
 
 def find_leftovers() -> list[ProcessMark]:
-    """First processes of places whose command is gone; other people's are never among them."""
+    """Return the init processes of swimnomad sandboxes whose parent command has exited."""
     found = []
     for entry in Path("/proc").iterdir():
         if not entry.name.isdecimal() or (owner := _owner_of(entry)) is None:
@@ -84,13 +84,13 @@ def find_leftovers() -> list[ProcessMark]:
 
 
 def _owner_of(entry: Path) -> ProcessMark | None:
-    """The command that a process says it was made for, if it is a first process of ours."""
+    """Return the parent command of a sandbox's init process, or None for any other process."""
     try:
         words = (entry / "cmdline").read_bytes().decode(errors="replace").split("\0")
         namespaces = (entry / "status").read_text().partition("NSpid:")[2].partition("\n")[0]
-    except OSError:  # it has ended meanwhile
+    except OSError:  # the process has exited
         return None
-    # One number more would mean that its command is in a container, where numbers are others.
+    # Deeper nesting means that its parent is in a container, where PIDs differ.
     if "-m" not in words or _OWNER not in words or namespaces.split()[1:] != ["1"]:
         return None
     pid, _, start = words[words.index(_OWNER) + 1].partition(":")
@@ -98,10 +98,10 @@ def _owner_of(entry: Path) -> ProcessMark | None:
 
 
 def remove_leftovers() -> list[int]:
-    """End what an earlier command left, with everything in it; return the process numbers.
+    """Kill the sandboxes left by earlier commands and return their PIDs.
 
     Raises:
-        UsageError: If one does not end.
+        UsageError: If one does not exit.
     """
     left = find_leftovers()
     for mark in left:
@@ -110,6 +110,6 @@ def remove_leftovers() -> list[int]:
     for mark in left:
         while mark_of(mark.pid) == mark:
             if time.monotonic() > deadline:
-                raise UsageError(f"process {mark.pid}, left by an earlier run, does not end")
+                raise UsageError(f"cannot kill process {mark.pid}, left by an earlier run")
             time.sleep(_POLL)
     return [mark.pid for mark in left]

@@ -1,8 +1,8 @@
-"""The network between hosts of one machine: a namespace and a wire each, a router in the middle.
+"""The virtual network: a namespace and a veth pair per host, connected by a router.
 
-All of it is made inside a place of its own (`isolation`), whose network has no way out: the
-addresses clash with nobody's. Each host knows one neighbour, the router, so that the kernel's table
-of neighbours, which all namespaces share, holds two entries a host and not one a pair.
+It is built inside a sandbox (`isolation.py`) with no outside connectivity, so its addresses cannot
+conflict with others. Each host's only neighbour is the router. The kernel's neighbour table, which
+all namespaces share, therefore needs two entries per host instead of one per pair.
 """
 
 from __future__ import annotations
@@ -22,39 +22,39 @@ from swimnomad.live.hosts.packet_forwarder import Change
 
 HOSTS_MAX = 250
 ROUTER = "10.77.255.254"
-"""The address from which this process talks to the hosts; no fault touches that."""
+"""The address from which this process reaches the hosts, unaffected by faults."""
 TOOLS = ("ip", "nft")
 _DEVICE = "carried0"
 _QUEUE = 10_000
-"""Packets that may wait for the forwarder: what a machine that stands still for a second sends."""
+"""Length of the forwarder's packet queue, enough for a one-second stall of the machine."""
 _ROUTES = 100
 """Number of the routing table for packets that go to the forwarder."""
 _SETTINGS = Path("/proc/sys/net/ipv4")
 
 
 def address_of(number: int) -> str:
-    """The address of a host, numbered from 0."""
+    """Return the address of a host, numbered from 0."""
     return f"10.77.0.{number + 1}"
 
 
 def namespace_of(number: int) -> str:
-    """The name of its network namespace."""
+    """Return the name of a host's network namespace."""
     return f"host{number}"
 
 
 def inside(number: int) -> tuple[str, ...]:
-    """What stands before a command that is to run on a host."""
+    """Return the command prefix that runs a program on a host."""
     return ("ip", "netns", "exec", namespace_of(number))
 
 
 class HostNetwork:
-    """The hosts and the faults of their links. Make it inside of an isolated place only.
+    """The hosts and their link faults. Create this only inside a sandbox.
 
     Args:
-        count: How many hosts.
+        count: Number of hosts.
 
     Raises:
-        OperationError: If the system refuses something.
+        OperationError: If a setup command fails.
     """
 
     def __init__(self, count: int) -> None:
@@ -62,7 +62,7 @@ class HostNetwork:
         self.hosts = [address_of(number) for number in range(count)]
         self._faults = {host: FaultTable() for host in self.hosts}
         self._carrier: subprocess.Popen[bytes] | None = None
-        # Named namespaces are files there, and the machine's own must not see them.
+        # Named namespaces are files under /run; keep ours hidden from the real machine.
         _run(["mount", "-t", "tmpfs", "tmpfs", "/run"])
         self._lay_wires()
         _run(["nft", "-f", "-"], first_rules(self.hosts, ROUTER, _DEVICE))
@@ -90,27 +90,27 @@ class HostNetwork:
             _run(["ip", "-netns", namespace_of(number), "-batch", "-"], "\n".join(commands))
 
     def set_fault(self, host: str, name: str, fault: LinkFault) -> None:
-        """Put a fault on a host's links, or replace the one of that name.
+        """Add a fault to a host's links, replacing any fault with the same name.
 
         Args:
-            host: The host's address; the fault's `hosts` are addresses of others.
-            name: Of the fault.
-            fault: What happens to packets; all of it works here, for TCP as well.
+            host: The host's address; the fault's `hosts` are the remote addresses.
+            name: The fault's name.
+            fault: The fault. All its effects are supported, for both UDP and TCP.
 
         Raises:
-            UsageError: If a field is not allowed, or there are too many faults.
-            OperationError: If the system refuses it.
+            UsageError: If a field is invalid or there are too many faults.
+            OperationError: If the rules cannot be applied.
         """
         self._faults[host].set_fault(name, fault)
-        # First, so that no packet comes to a forwarder that does not know what to do with it.
-        self._tell_carrier(Change(host, name, carriers_part(fault)))
+        # Update the forwarder first, so that it knows the fault before marked packets arrive.
+        self._update_forwarder(Change(host, name, carriers_part(fault)))
         self._filter(host)
 
     def clear_fault(self, host: str, name: str) -> None:
-        """Remove a fault; an unknown one does not matter."""
+        """Remove a fault if it exists."""
         if self._faults[host].clear_faults(name):
             self._filter(host)
-            self._tell_carrier(Change(host, name, None))
+            self._update_forwarder(Change(host, name, None))
 
     def clear_faults(self, host: str) -> None:
         """Remove all faults of a host."""
@@ -120,7 +120,7 @@ class HostNetwork:
     def _filter(self, host: str) -> None:
         _run(["nft", "-f", "-"], host_rules(host, self._faults[host].list_faults()))
 
-    def _tell_carrier(self, change: Change) -> None:
+    def _update_forwarder(self, change: Change) -> None:
         if self._carrier is None:
             if change.fault is None:
                 return
@@ -130,12 +130,12 @@ class HostNetwork:
             self._carrier.stdin.write(msgspec.json.encode(change) + b"\n")
         except OSError:
             raise OperationError(
-                "the process that carries packets has ended", may_have_happened=True
+                "the packet forwarder has exited", may_have_happened=True
             ) from None
 
 
 def _start_carrier() -> subprocess.Popen[bytes]:
-    """Start the process that carries packets, and lead the marked ones to it."""
+    """Start the packet forwarder and route marked packets to it."""
     forwarder = subprocess.Popen(
         [sys.executable, "-m", "swimnomad.live.hosts.packet_forwarder", _DEVICE],
         stdin=subprocess.PIPE,
@@ -147,26 +147,26 @@ def _start_carrier() -> subprocess.Popen[bytes]:
     assert forwarder.stderr is not None
     if forwarder.stdout.readline() != b"ready\n":
         last = forwarder.stderr.read().decode(errors="replace").strip().splitlines()[-1:]
-        why = "; ".join(last) or "it ended"
-        raise OperationError(f"no process can carry packets: {why}", may_have_happened=False)
+        why = "; ".join(last) or "it exited"
+        raise OperationError(f"cannot start the packet forwarder: {why}", may_have_happened=False)
     commands = [
         f"link set {_DEVICE} txqueuelen {_QUEUE} up",
         f"route add default dev {_DEVICE} table {_ROUTES}",
         f"rule add fwmark {MARK} lookup {_ROUTES}",
     ]
     _run(["ip", "-batch", "-"], "\n".join(commands))
-    # What the forwarder delivers comes from addresses that are elsewhere: that is its purpose.
+    # The forwarder reinjects packets with other hosts' source addresses.
     for device in ("all", _DEVICE):
-        with suppress(FileNotFoundError):  # a kernel without the filter
+        with suppress(FileNotFoundError):  # a kernel without reverse-path filtering
             (_SETTINGS / "conf" / device / "rp_filter").write_text("0")
     return forwarder
 
 
 def _run(command: Sequence[str], given: str = "") -> None:
-    """Run a program of the system.
+    """Run a system command.
 
     Raises:
-        OperationError: With its own words, if it fails.
+        OperationError: If it fails, with the first line of its error output.
     """
     done = subprocess.run(command, input=given, capture_output=True, text=True)
     if done.returncode:

@@ -1,12 +1,12 @@
-"""Carries packets whose links have faults that the kernel's filter cannot make.
+"""A user-space packet forwarder for the faults that nftables cannot implement.
 
-Delays, bursts, duplicates, damage: not every kernel has netem, and its distributions are not those
-of `swimnomad.base.faults`. So the kernel sends the packets concerned, and no others, to a TUN device;
-this process gives each the verdict of the fault table, and writes it back when its time has come.
-UDP packets may overtake each other, TCP ones between two hosts keep their order.
+These are delays, loss bursts, duplication and corruption. Not every kernel has netem, and its
+distributions differ from those in `swimnomad.base.faults`. The kernel routes only the affected
+packets to a TUN device; this process applies the fault table and writes each back when it is due.
+UDP packets may be reordered; TCP packets between two hosts keep their order.
 
-Run as `python -m swimnomad.live.hosts.packet_forwarder DEVICE`; it says `ready`, then takes
-changes, one JSON object a line, on its standard input, and ends with that.
+Run as `python -m swimnomad.live.hosts.packet_forwarder DEVICE`. It prints `ready`, then reads fault
+changes as JSON lines from standard input until EOF.
 """
 
 from __future__ import annotations
@@ -28,7 +28,7 @@ from swimnomad.base.names import Value
 from swimnomad.live.hosts.packets import IpPacket, parse_packet
 
 UNDER_WAY_MAX = 100_000
-"""Packets held back at one time; more are lost."""
+"""Maximum packets delayed at once; any more are dropped."""
 _READ_AT_ONCE = 64
 _PACKET_BYTES_MAX = 65_536
 _TUNSETIFF = 0x400454CA
@@ -36,7 +36,7 @@ _IFF_TUN, _IFF_NO_PI = 0x0001, 0x1000
 
 
 class Change(Value, frozen=True):
-    """A fault of a host to be set, or removed if `fault` is None."""
+    """A request to set a host's fault, or to remove it if `fault` is None."""
 
     host: str
     name: str
@@ -44,23 +44,23 @@ class Change(Value, frozen=True):
 
 
 class PacketForwarder:
-    """The faults of all hosts, and the packets under way."""
+    """The fault tables of all hosts and the packets in flight."""
 
     def __init__(self, rng: random.Random) -> None:
         self._rng = rng
         self._tables: dict[tuple[str, Transport], FaultTable] = {}
         self._under_way: list[tuple[float, int, bytes]] = []
         self._held: dict[str, list[bytes]] = {}
-        """Host to the packets that wait until its faults let them pass."""
+        """Packets held until a fault is removed, by host."""
         self._taken = 0
         self._streams: dict[tuple[str, str], float] = {}
-        """When the last TCP packet from one host to another is due."""
+        """Due time of the latest TCP packet for each source and destination host."""
 
     def change(self, change: Change) -> None:
         """Set or remove a fault.
 
-        A segment of TCP is a packet like any other here, so that it can be lost as well: the table
-        is asked about datagrams only.
+        TCP segments are treated as plain packets here, so that they can be lost too. All faults
+        are therefore stored and looked up as UDP faults.
         """
         transports: tuple[Transport, ...] = ("udp", "tcp")
         for transport in transports:
@@ -72,12 +72,12 @@ class PacketForwarder:
                 table.set_fault(change.name, msgspec.structs.replace(fault, transport="udp"))
 
     def release(self, host: str, now: float) -> None:
-        """The faults of a host have changed: what they held goes on, if they let it."""
+        """Retry the packets held by a host, after its faults have changed."""
         for data in self._held.pop(host, ()):
             self.take(data, now)
 
     def take(self, data: bytes, now: float) -> None:
-        """Decide what becomes of a packet, and hold it back for as long as it takes."""
+        """Apply the faults to a packet and schedule its delivery."""
         packet = parse_packet(data)
         if packet is None:
             self._hold(now, data)
@@ -87,7 +87,7 @@ class PacketForwarder:
             if len(held) < UNDER_WAY_MAX:
                 held.append(data)
             return
-        for delay, payload in self._verdict(packet, now):
+        for delay, payload in self._deliveries(packet, now):
             due = now + delay
             if packet.transport == "tcp":
                 way = packet.source, packet.target
@@ -95,7 +95,7 @@ class PacketForwarder:
             self._hold(due, packet.with_payload(payload))
 
     def _holder(self, packet: IpPacket) -> str | None:
-        """The host whose faults let the packet wait until they are gone; None if it may pass."""
+        """Return the host whose faults hold this packet, or None if it may pass."""
         ends = ((packet.source, packet.target, False), (packet.target, packet.source, True))
         for host, remote, is_inbound in ends:
             table = self._tables.get((host, packet.transport))
@@ -104,7 +104,7 @@ class PacketForwarder:
         return None
 
     def take_due(self, now: float) -> list[bytes]:
-        """The packets whose time has come."""
+        """Remove and return the packets that are due."""
         due = []
         while self._under_way and self._under_way[0][0] <= now:
             due.append(heapq.heappop(self._under_way)[2])
@@ -112,11 +112,11 @@ class PacketForwarder:
 
     @property
     def next_due(self) -> float | None:
-        """When the next packet is to be delivered."""
+        """The time at which the next packet is due."""
         return self._under_way[0][0] if self._under_way else None
 
-    def _verdict(self, packet: IpPacket, now: float) -> list[tuple[float, bytes]]:
-        """Delay and payload of each delivery: what the sender's links do, then the receiver's."""
+    def _deliveries(self, packet: IpPacket, now: float) -> list[tuple[float, bytes]]:
+        """Apply the sender's and receiver's faults; return each delivery's delay and payload."""
         found = [(0.0, packet.payload)]
         ends = ((packet.source, packet.target, False), (packet.target, packet.source, True))
         for host, remote, is_inbound in ends:
@@ -137,10 +137,10 @@ class PacketForwarder:
 
 
 def open_device(name: str) -> int:
-    """Make a TUN device; what the system sends there is read from the descriptor.
+    """Create a TUN device and return its file descriptor.
 
     Raises:
-        OSError: If the kernel has none, or we may not.
+        OSError: If TUN is unavailable or permission is denied.
     """
     device = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
     fcntl.ioctl(device, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | _IFF_NO_PI))
@@ -148,13 +148,13 @@ def open_device(name: str) -> int:
 
 
 def carry(forwarder: PacketForwarder, device: int, changes: int) -> None:
-    """Carry packets until the descriptor `changes` ends."""
+    """Forward packets until the descriptor `changes` reaches EOF."""
     decoder = msgspec.json.Decoder(Change)
     rest = b""
     while True:
         due = forwarder.next_due
         patience = None if due is None else max(0.0, due - time.monotonic())
-        # Not epoll: that one wakes at whole milliseconds only.
+        # Use select, because epoll timeouts have only millisecond resolution.
         ready, _, _ = select.select((changes, device), (), (), patience)
         if changes in ready:
             if not (data := os.read(changes, _PACKET_BYTES_MAX)):
@@ -179,11 +179,11 @@ def _read_waiting(forwarder: PacketForwarder, device: int) -> None:
 
 
 def main() -> None:
-    """Make the device, say so, and carry."""
-    # A network does not compete for processors with those who talk over it. With a fair share only,
-    # it lost half of all packets on a busy machine; the agents then suspected each other, which
-    # kept the machine busy for good. A nice value would count within our session only.
-    with suppress(PermissionError):  # in some containers root may not
+    """Create the TUN device, print `ready` and forward packets."""
+    # Use real-time priority: a real network does not compete with its hosts for CPU. At normal
+    # priority, half of all packets were lost on a busy machine, and the resulting suspicions kept
+    # the machine busy indefinitely. A nice value would only count within our own session.
+    with suppress(PermissionError):  # denied even to root in some containers
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(1))
     device = open_device(sys.argv[1])
     print("ready", flush=True)

@@ -1,4 +1,4 @@
-"""What a forwarder must know of IPv4 packets (RFC 791, 768)."""
+"""Minimal IPv4 and UDP parsing for the packet forwarder (RFC 791, RFC 768)."""
 
 from __future__ import annotations
 
@@ -10,11 +10,11 @@ from swimnomad.base.names import Value
 _TCP, _UDP = 6, 17
 _UDP_HEADER_BYTES = 8
 _FRAGMENT = 0x3FFF
-"""More fragments follow, or this is not the first one."""
+"""Mask for the More Fragments flag and the fragment offset."""
 
 
 class IpPacket(Value, frozen=True):
-    """One IPv4 packet. `payload` is the datagram's, of all others everything after the header."""
+    """An IPv4 packet. `payload` follows the UDP header for datagrams, else the IP header."""
 
     source: str
     target: str
@@ -22,19 +22,19 @@ class IpPacket(Value, frozen=True):
     head: bytes
     payload: bytes
     is_datagram: bool
-    """Whether it is a whole UDP datagram; else a segment of TCP, or a fragment."""
+    """Whether this is a complete UDP datagram rather than a TCP segment or a fragment."""
 
     def with_payload(self, payload: bytes) -> bytes:
-        """The packet's bytes with a payload of the same length, which may be damaged."""
+        """Return the packet's bytes with a possibly corrupted payload of the same length."""
         if payload == self.payload or not self.is_datagram:
-            # A damaged segment is dropped by the receiver's system and sent again: as in real life.
+            # The receiving kernel drops a corrupt segment and TCP retransmits it, as in reality.
             return self.head + payload
-        # Without a checksum, or that system would drop what the agent is to see.
+        # Clear the UDP checksum, or the kernel would drop the packet before the agent sees it.
         return self.head[:-2] + bytes(2) + payload
 
 
 def parse_packet(data: bytes) -> IpPacket | None:
-    """Read what comes from a device; None for what is neither TCP nor UDP on IPv4."""
+    """Parse an IPv4 TCP or UDP packet; return None for anything else."""
     if len(data) < 20 or data[0] >> 4 != 4 or data[9] not in (_TCP, _UDP):
         return None
     length = 4 * (data[0] & 0x0F)

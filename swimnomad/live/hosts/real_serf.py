@@ -1,6 +1,6 @@
-"""Real Serf agents on hosts: started, watched by what they log, asked by their own command line.
+"""Runs real Serf agents on hosts, observing their logs and querying them with the `serf` CLI.
 
-They have no HTTP API and no faults inside. Written for Serf 0.8 and later (Debian package serf).
+They have no HTTP API or built-in fault injection. Requires Serf 0.8 or later (Debian package serf).
 """
 
 from __future__ import annotations
@@ -29,15 +29,15 @@ _LINE_BYTES_MAX = 65_536
 
 @dataclass(eq=False, repr=False)
 class RealSerf:
-    """One agent, which may be started several times.
+    """A real Serf agent that can be restarted.
 
     Args:
-        name: In the pool.
-        address: Where it gossips.
-        enter: What stands before a command to run it on the agent's host.
-        flags: For `serf agent`, beyond names and addresses.
-        folder: Where it keeps the members it knows, and its keys.
-        key: The first of these in Base64; empty if it does not encrypt.
+        name: The member name.
+        address: The gossip address.
+        enter: The command prefix that runs a program on the agent's host.
+        flags: Extra flags for `serf agent`.
+        folder: The directory for its snapshot and keyring.
+        key: The primary encryption key in Base64, or empty for no encryption.
     """
 
     name: str
@@ -48,28 +48,27 @@ class RealSerf:
     key: str = ""
 
     def __post_init__(self) -> None:
-        """It does not run yet."""
         self._process: trio.Process | None = None
 
     @property
     def is_running(self) -> bool:
-        """Whether its process is there; a paused one is."""
+        """Whether the process exists, paused or not."""
         return self._process is not None and self._process.poll() is None
 
     @property
     def pid(self) -> int:
-        """The number of its process.
+        """The agent's PID.
 
         Raises:
-            UsageError: If it does not run.
+            UsageError: If the agent is not running.
         """
         return self._running().pid
 
     async def start(self, *, wipe: bool = False) -> None:
-        """Start it and wait until it answers.
+        """Start the agent and wait until it responds.
 
         Raises:
-            OperationError: If it does not.
+            OperationError: If it exits or does not respond in time.
         """
         if wipe:
             shutil.rmtree(self.folder, ignore_errors=True)
@@ -95,7 +94,7 @@ class RealSerf:
         raise OperationError(f"the serf agent {self.name} did not start", may_have_happened=True)
 
     async def events(self) -> AsyncIterator[tuple[str, str]]:
-        """What it reports (`event_in`), until it ends."""
+        """Yield the events in the agent's log until it exits; see `event_in`."""
         assert self._process is not None
         assert self._process.stdout is not None
         rest = b""
@@ -107,10 +106,10 @@ class RealSerf:
                     yield event
 
     async def ask(self, command: str, *arguments: str) -> bytes:
-        """What its command line answers.
+        """Run a `serf` subcommand against the agent and return its output.
 
         Raises:
-            OperationError: With its words, if it fails.
+            OperationError: If the command fails.
         """
         line = [*self.enter, "serf", command, *arguments]
         done = await trio.run_process(line, capture_stdout=True, capture_stderr=True, check=False)
@@ -120,7 +119,7 @@ class RealSerf:
         return done.stdout
 
     async def statuses(self) -> dict[str, str]:
-        """Name of each member to its status, as this agent sees them.
+        """Return the status of each member in this agent's member list.
 
         Raises:
             OperationError: As `ask`.
@@ -129,23 +128,23 @@ class RealSerf:
         return {member["name"]: member["status"] for member in found["members"]}
 
     async def leave(self) -> None:
-        """Let it leave the pool, and wait until it has stopped."""
+        """Make the agent leave gracefully and wait for it to exit."""
         process = self._running()
         await self.ask("leave")
         await process.wait()
 
     async def kill(self) -> None:
-        """End it at once, if it runs."""
+        """Kill the agent if it is running."""
         if self._process is not None:
             self._process.kill()
             await self._process.wait()
 
     def pause(self) -> None:
-        """Let it stand still."""
+        """Pause the agent with SIGSTOP."""
         self._running().send_signal(signal.SIGSTOP)
 
     def resume(self) -> None:
-        """Let it go on."""
+        """Resume the agent with SIGCONT."""
         self._running().send_signal(signal.SIGCONT)
 
     def _running(self) -> trio.Process:
@@ -155,9 +154,9 @@ class RealSerf:
 
 
 def event_in(line: bytes) -> tuple[str, str] | None:
-    """Kind and subject of the event that a line of the log reports, if it does.
+    """Return the kind and subject of the event in a log line, or None if there is none.
 
-    Kinds are Serf's, as `MemberFailed`; a user event is `Received`.
+    Kinds use Serf's names, such as `MemberFailed`; a user event is `Received`.
     """
     if not (found := _EVENT.search(line)):
         return None

@@ -1,1 +1,4 @@
-"""Port 4646: the Agent HTTP API as thin handlers over the Agent facade."""
+"""The HTTP API on port 4646, as thin handlers over the agent facade.
+
+Read `app.py` first, then `routes.py` and `declared.py`.
+"""

@@ -1,8 +1,8 @@
 """The HTTP API of one agent as an ASGI application.
 
-Every request takes the same way: the path is cleaned, the method checked, parameters checked where
-the endpoint does so, the handler asked, its value encoded, compressed if welcome, and sent with the
-headers that belong on every answer.
+Every request follows the same path: clean the URL path, check the method and any blocking-query
+parameters, call the handler, encode its result, compress it if the client accepts that, and send it
+with the common headers.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ _JOB = "/v1/job/{name}"
 
 
 class _JobId(PathConvertor):
-    """The ID of a job may hold any character, also slashes."""
+    """A path convertor for job IDs, which may contain any character, including slashes."""
 
     regex = r"[^/][\s\S]*"
 
@@ -69,32 +69,32 @@ register_url_convertor("job_id", _JobId())
 
 
 def create_app(agent: Agent) -> Starlette:
-    """The application that serves one agent's HTTP API."""
+    """Create the ASGI application for an agent's HTTP API."""
     routes = [Route("/", _Root()), Route("/ui/{name:path}", _Page())]
     endpoints = [*ENDPOINTS, *REFUSED, *(FOR_DEBUGGING if agent.config.enable_debug else ())]
     by_path: dict[str, list[HttpEndpoint]] = {}
     for endpoint in endpoints:
         by_path.setdefault(endpoint.path, []).append(endpoint)
-    for path in sorted(by_path, key=lambda path: path == _JOB):  # which matches all below it, too
+    for path in sorted(by_path, key=lambda path: path == _JOB):  # last: it matches subpaths too
         pattern = path.replace(_JOB, "/v1/job/{name:job_id}")
         routes.append(Route(pattern, _ByMethod(agent, by_path[path])))
     app = Starlette(routes=routes)
     app.router.redirect_slashes = False
     app.router.default = _elsewhere
-    # Starlette would put two layers around the routes that turn exceptions into answers, at a tenth
-    # of the time of a short request. `EndpointApp` does that in Nomad's words; what gets past it is
-    # logged by Hypercorn and answered with status 500.
-    app.middleware_stack = _with_names_of_go(app.router)
+    # Bypass Starlette's two exception middlewares, which cost a tenth of a short request.
+    # `EndpointApp` converts exceptions to Nomad's responses; Hypercorn logs any that escape and
+    # responds with status 500.
+    app.middleware_stack = _with_go_header_case(app.router)
     return app
 
 
-def _with_names_of_go(app: ASGIApp) -> ASGIApp:
-    """Write the names of headers as Go does: scripts look for `X-Nomad-Index`."""
+def _with_go_header_case(app: ASGIApp) -> ASGIApp:
+    """Capitalise header names as Go does, because scripts grep for `X-Nomad-Index`."""
 
     async def serve(scope: Scope, receive: Receive, send: Send) -> None:
         async def send_renamed(message: Message) -> None:
             if message["type"] == "http.response.start":
-                named = [(_as_go_writes(name), value) for name, value in message["headers"]]
+                named = [(_go_header_case(name), value) for name, value in message["headers"]]
                 message = {**message, "headers": named}
             await send(message)
 
@@ -104,12 +104,12 @@ def _with_names_of_go(app: ASGIApp) -> ASGIApp:
 
 
 @lru_cache(maxsize=256)
-def _as_go_writes(name: bytes) -> bytes:
+def _go_header_case(name: bytes) -> bytes:
     return b"-".join(part.capitalize() for part in name.split(b"-"))
 
 
 class _ByMethod:
-    """The endpoints of one path: the first that takes a method gets it."""
+    """Dispatches a path's requests to the first endpoint that accepts the method."""
 
     def __init__(self, agent: Agent, endpoints: list[HttpEndpoint]) -> None:
         self._apps = [(one.methods, EndpointApp(agent, one)) for one in endpoints]
@@ -120,7 +120,7 @@ class _ByMethod:
 
 
 async def _elsewhere(scope: Scope, receive: Receive, send: Send) -> None:
-    """A path that is not in the table: to its cleaned form, or not found."""
+    """Handle an unmatched path: redirect to its cleaned form, or respond with 404."""
     path = clean_path(scope["path"])
     path += "/" * (path in SUBTREES)
     answer = HttpAnswer(404)
@@ -130,14 +130,14 @@ async def _elsewhere(scope: Scope, receive: Receive, send: Send) -> None:
 
 
 class _Root:
-    """`/`: to the page for people."""
+    """The handler for `/`, which redirects to the web UI."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await send_answer(scope, send, redirect(307, "/ui/", scope["method"]), {})
 
 
 class _Page:
-    """Below `/ui/`."""
+    """The handler for the web UI under `/ui/`."""
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         await send_answer(scope, send, page_answer(scope["path_params"]["name"]), {})
@@ -149,13 +149,13 @@ class EndpointApp:
     def __init__(self, agent: Agent, endpoint: HttpEndpoint) -> None:
         self._agent = agent
         self._endpoint = endpoint
-        # Go's own profiles are no part of the API.
+        # The pprof endpoints are not part of the API and do not get its custom headers.
         is_own = endpoint in FOR_DEBUGGING
         self._headers = {} if is_own else agent.config.http_api_response_headers
         self._uploading = trio.Lock()
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Answer one request."""
+        """Handle one request."""
         started, headers = trio.current_time(), self._headers
         if self._endpoint.is_for_pages:
             if answer := preflight(scope["method"], Headers(scope=scope)):
@@ -171,7 +171,7 @@ class EndpointApp:
             outcome = failure_answer(error)
             _log_failure(scope, outcome.status, str(error))
         except Exception as error:
-            # Ours, but one request must not take the agent down with it.
+            # A bug in our code, but one request must not bring down the agent.
             logger.exception("request raised: method=%s path=%s", scope["method"], scope["path"])
             outcome = failure_answer(error)
         if isinstance(outcome, AnswerStream):
@@ -200,8 +200,8 @@ class EndpointApp:
         name = scope["path_params"].get("name", "")
         call = Call(method, query, name=name, token=token_of(Headers(scope=scope)))
         if method not in (*GET, "HEAD"):
-            # Most endpoints ignore a body, as Nomad does. It is read all the same: a connection
-            # with half a request left on it cannot be kept.
+            # Most endpoints ignore the body, as in Nomad. Read it anyway: a connection with unread
+            # request data cannot be reused.
             body = await self._read_body(scope, receive, call)
             call = msgspec.structs.replace(call, body=body)
         if self._endpoint.for_servers:
@@ -224,7 +224,7 @@ class EndpointApp:
         if upload is None:
             return await read_body(scope, receive)
         await upload.admit(self._agent, call)
-        async with self._uploading:  # one at a time: each may take much memory
+        async with self._uploading:  # one at a time, to bound memory use
             return await read_body(scope, receive, upload.bytes_max)
 
 
@@ -234,7 +234,7 @@ def _log_failure(scope: Scope, status: int, text: str) -> None:
 
 
 def _log(level: int, message: str, scope: Scope, **pairs: object) -> None:
-    """Write a line about a request; the agent's log shows `pairs` as it shows its own."""
+    """Log a message about a request, with `pairs` as additional key-value fields."""
     about = {
         "method": scope["method"],
         "path": quoted(scope["path"], scope["query_string"]),

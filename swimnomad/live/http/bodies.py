@@ -1,4 +1,4 @@
-"""Reads request bodies, each within a limit of bytes and in bounded time."""
+"""Reads request bodies, with limits on size and time."""
 
 from __future__ import annotations
 
@@ -18,24 +18,24 @@ if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
 
 BODY_BYTES_MAX = 1024 * 1024
-"""Largest request body, but for uploads."""
+"""Maximum size of a request body, except for uploads."""
 BODY_SECONDS_MAX = 30.0
-"""For a request body to arrive, or for every `BODY_BYTES_MAX` of a longer one."""
+"""Seconds allowed for each `BODY_BYTES_MAX` bytes of a request body."""
 
 
 class Upload(NamedTuple):
-    """A body that may be long. `admit` refuses a caller before any of it is read."""
+    """Rules for a large request body; `admit` can reject the caller before it is read."""
 
     bytes_max: int
     admit: Callable[[Agent, Call], Awaitable[None]]
 
 
 async def read_body(scope: Scope, receive: Receive, bytes_max: int = BODY_BYTES_MAX) -> bytes:
-    """The whole body.
+    """Read and return the complete request body.
 
     Raises:
-        ClientDisconnect: The caller has gone before all of it was here. Half a request is none.
-        RequestFailed: It is too large, or takes too long.
+        ClientDisconnect: If the client disconnects before sending all of it.
+        RequestFailed: If the body is too large or arrives too slowly.
     """
     if _announced(scope) > bytes_max:
         raise _too_large(bytes_max)
@@ -58,7 +58,7 @@ async def read_body(scope: Scope, receive: Receive, bytes_max: int = BODY_BYTES_
         raise RequestFailed(f"the body took longer than {BODY_SECONDS_MAX:g} s", status=408)
     if size <= BODY_BYTES_MAX:
         return b"".join(pieces)
-    # Half a second for the longest, in which an agent would miss its heartbeats.
+    # Joining the largest bodies takes half a second, long enough to miss heartbeats.
     return await trio.to_thread.run_sync(b"".join, pieces)
 
 
@@ -67,6 +67,6 @@ def _too_large(bytes_max: int) -> RequestFailed:
 
 
 def _announced(scope: Scope) -> int:
-    """Length of the body, if the caller says it."""
+    """Return the request's Content-Length, or 0 if it is missing or invalid."""
     length = Headers(scope=scope).get("content-length", "")
     return int(length[:20]) if length.isascii() and length.isdigit() else 0

@@ -1,4 +1,4 @@
-"""One request as a handler sees it, and the rules for query parameters.
+"""The request and response types of HTTP handlers, and query parameter parsing.
 
 Source: nomad v1.0.4, command/agent/http.go, parse, parseWait.
 """
@@ -16,11 +16,11 @@ from swimnomad.nomad.interfaces.failures import ACL_REFUSALS, RequestFailed
 from swimnomad.nomad.interfaces.identifiers import uuid_problem
 
 QUERY_FIELDS_MAX = 1000
-"""Parameters in one query; further ones are ignored."""
+"""Maximum parameters in a query string; any more are ignored."""
 
 _SEPARATOR = re.compile(rb"[&;]")
 BROKEN_ESCAPE = re.compile(rb"%(?![0-9A-Fa-f]{2})")
-"""A percent sign in a target that stands for no byte."""
+"""Matches a percent sign that does not start a valid escape."""
 _INDEX = re.compile(r"[0-9]{1,20}")
 _CONTROLS = re.compile(rb"[\x00-\x08\x0b\x0e-\x1a\x1c-\x1f]")
 _BOOLEANS = {
@@ -30,7 +30,7 @@ _BOOLEANS = {
 
 
 def parse_bool(text: str) -> bool | None:
-    """A boolean as Go's ParseBool reads it; None if it is none."""
+    """Parse a boolean like Go's `strconv.ParseBool`; return None if it is invalid."""
     return _BOOLEANS.get(text)
 
 
@@ -43,16 +43,16 @@ def token_of(headers: Mapping[str, str]) -> str:
 
 
 def read_index(text: str) -> int | None:
-    """The index of a write; None if it is none."""
+    """Parse a Raft index; return None if it is invalid."""
     index = int(text) if _INDEX.fullmatch(text) else 2**64
     return index if index < 2**64 else None
 
 
 class QueryParameters:
-    """Query parameters. Only the first value of a parameter counts unless asked for all.
+    """Query parameters, parsed as in Go 1.15.
 
-    They are read as Go 1.15 reads them: a semicolon parts them as well, one with a broken escape
-    (`%zz`) is not there, and bytes that are not UTF-8 stay what they are, as surrogate escapes.
+    Semicolons also act as separators, a parameter with an invalid escape (`%zz`) is dropped, and
+    bytes that are not UTF-8 are preserved as surrogate escapes.
     """
 
     def __init__(self, query_string: bytes) -> None:
@@ -63,26 +63,26 @@ class QueryParameters:
                 self._values.setdefault(_unescaped(name), []).append(_unescaped(value))
 
     def first(self, name: str) -> str:
-        """First value; empty if there is none."""
+        """Return a parameter's first value, or an empty string if it is absent."""
         values = self._values.get(name)
         return values[0] if values else ""
 
     def all(self, name: str) -> Sequence[str]:
-        """Every value in order."""
+        """Return all values of a parameter, in order."""
         return self._values.get(name, ())
 
     def has(self, name: str) -> bool:
-        """Whether the parameter is there, with or without a value."""
+        """Return whether a parameter is present, with or without a value."""
         return name in self._values
 
     @property
     def pretty(self) -> bool:
-        """Whether the answer shall be indented: present with any value but exactly `0`."""
+        """Whether to indent the response: `pretty` is present with any value except `0`."""
         return self.has("pretty") and self.first("pretty") != "0"
 
     @property
     def stale(self) -> bool:
-        """Whether any server may answer: `stale` is present, with any value but a false one."""
+        """Whether any server may respond: `stale` is present and not set to false."""
         return self.has("stale") and parse_bool(self.first("stale")) is not False
 
     @property
@@ -110,9 +110,9 @@ def _unescaped(text: bytes) -> str:
 
 
 class Call(Redacted, frozen=True):
-    """A request to an endpoint: its method, query, body, and what stood in for `{name}`.
+    """An HTTP request to an endpoint; `name` is the `{name}` path parameter.
 
-    `token` is the secret of the caller's ACL token; empty for nobody.
+    `token` is the secret of the caller's ACL token, or empty for an anonymous caller.
     """
 
     method: str
@@ -139,20 +139,20 @@ TEXT = "text/plain; charset=utf-8"
 JSON = "application/json"
 BINARY = "application/octet-stream"
 GZIP = "application/x-gzip"
-"""The type that Go finds in compressed files; such a body is not compressed again."""
+"""The content type that Go detects for gzip data; such a body is not compressed again."""
 
 
 def text_answer(status: int, text: str) -> HttpAnswer:
-    """Plain text; bytes that were not UTF-8 come back as they were.
+    """Return a plain-text response, preserving any bytes that were not valid UTF-8.
 
-    Somebody's own words with control characters are no text, by the rules that Go sniffs a type by.
+    Text with control characters is sent as binary, following Go's content sniffing.
     """
     body = text.encode("utf-8", "surrogateescape")
     return HttpAnswer(status, body, (BINARY if _CONTROLS.search(body) else TEXT) if body else "")
 
 
 def failure_answer(error: Exception) -> HttpAnswer:
-    """The answer to a request that failed.
+    """Return the HTTP response for an exception.
 
     Source: nomad v1.0.4, command/agent/http.go, errCodeFromHandler.
     """

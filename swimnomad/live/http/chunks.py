@@ -10,7 +10,7 @@ from swimnomad.base.incremental import Incremental
 CHUNK_BYTES: Final = 256 * 1024
 """Size from which a body is sent in chunks, and the approximate size of each."""
 PART_BYTES: Final = 32 * 1024
-"""Most bytes that are compressed in one step, which takes about a millisecond."""
+"""Maximum bytes compressed in one step, which takes about a millisecond."""
 
 
 def small_parts(parts: Iterable[bytes]) -> Iterator[bytes]:

@@ -1,6 +1,7 @@
-"""Lets web pages of any origin read an endpoint, with Nomad's headers.
+"""CORS support for any origin, with the same headers as Nomad.
 
-Starlette's middleware answers a preflight with a text, other headers and status 400 for a refusal.
+Starlette's middleware is not used because its preflight responses differ: they have a body, other
+headers and status 400 for a refusal.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ _VARY = "Accept-Encoding, Origin"
 
 
 def preflight(method: str, headers: Mapping[str, str]) -> HttpAnswer | None:
-    """The answer if the request is a preflight; a refusal only lacks the headers that allow."""
+    """Return the response to a preflight request, or None for any other request."""
     wanted = headers.get("access-control-request-method", "").upper()
     if method != "OPTIONS" or not wanted:
         return None
@@ -28,5 +29,5 @@ def preflight(method: str, headers: Mapping[str, str]) -> HttpAnswer | None:
 
 
 def cors_headers(method: str, headers: Mapping[str, str]) -> dict[str, str]:
-    """What the answer to any other request has."""
+    """Return the CORS headers for a non-preflight response."""
     return {"vary": _VARY, **(_ALLOWED if headers.get("origin") and method in _METHODS else {})}

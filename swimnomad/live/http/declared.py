@@ -1,10 +1,10 @@
-"""From a call to a request, and from its reply to an answer; most endpoints need nothing else.
+"""Converts HTTP calls to RPC requests and replies to responses, which covers most endpoints.
 
-An operation that names its path is served from its declaration. `{name}` in the path is its first
-field. Other fields come from the JSON body of a PUT or POST, else from the query: all booleans, and
-the fields that the path names after a `?`. Of the reply to a read the first field is shown and the
-headers tell the rest, unless the operation `is_whole`. If that field is None, the answer is status
-404 with the text `missing`.
+An operation that declares a path is served from that declaration. `{name}` in the path fills its
+first field. Other fields come from the JSON body of a PUT or POST, or otherwise from the query: all
+booleans, plus the fields listed after `?` in the path. For a read, the reply's first field becomes
+the body and the rest become headers, unless the operation sets `is_whole`. If that field is None,
+the response is a 404 with the operation's `missing` text.
 """
 
 from __future__ import annotations
@@ -43,13 +43,13 @@ if TYPE_CHECKING:
 Asked = TypeVar("Asked", bound=Request[Any])
 
 LAST_CONTACT_MS_MAX = 9_223_372_036_854
-"""Milliseconds of the longest duration that Go can count: nobody was heard yet."""
+"""Go's longest duration in milliseconds, reported when there has been no leader contact."""
 _OMITTED_IF_NULL: Mapping[type, str] = {JobStub: "Meta", ListedToken: "ExpirationTime"}
-"""Fields that a row may lack, and that a filter can select nevertheless."""
+"""Fields that may be omitted from a row but can still be used in a filter."""
 
 
 def make_request(kind: type[Asked], agent: Agent, call: Call, /, **fields: Any) -> Asked:  # noqa: ANN401
-    """A request with the envelope of a call; a malformed `index` or `wait` counts as 0."""
+    """Build an RPC request from a call; a malformed `index` or `wait` is treated as 0."""
     query = call.query
     given: dict[str, Any] = {
         "region": query.first("region") or agent.config.region,
@@ -74,7 +74,7 @@ def _seconds(wait: str) -> float:
 
 
 def meta_headers(found: Answered) -> dict[str, str]:
-    """The headers that tell how new an answer is."""
+    """Return the `X-Nomad-*` headers that describe how fresh a read is."""
     contact_ms = min(int(found.last_contact * 1000), LAST_CONTACT_MS_MAX)
     return {
         "x-nomad-index": str(found.index),
@@ -84,17 +84,17 @@ def meta_headers(found: Answered) -> dict[str, str]:
 
 
 def found_answer(call: Call, value: object, found: Answered) -> HttpAnswer:
-    """What a read has found."""
+    """Return the response for a successful read."""
     return HttpAnswer(200, encode_json(value, pretty=call.query.pretty), JSON, meta_headers(found))
 
 
 def missing_answer(text: str, found: Answered) -> HttpAnswer:
-    """That a read has found nothing."""
+    """Return the 404 response for a read that found nothing."""
     return HttpAnswer(404, text.encode(), TEXT, meta_headers(found))
 
 
 def written_answer(index: int, call: Call, value: object = None) -> HttpAnswer:
-    """The outcome of a write."""
+    """Return the response for a successful write."""
     headers = {"x-nomad-index": str(index)}
     if value is None:
         return HttpAnswer(200, headers=headers)
@@ -124,10 +124,10 @@ def _boolean(call: Call, name: str, *, default: bool = False) -> bool:
 
 
 def json_object(body: bytes) -> Json:
-    """The object in a body, with its keys in lower case.
+    """Parse a request body as a JSON object and lower-case its keys.
 
     Raises:
-        RequestFailed: With status 400, if there is none.
+        RequestFailed: With status 400, if the body is not a JSON object.
     """
     if not body:
         raise RequestFailed("Request body is empty", status=400)
@@ -139,10 +139,10 @@ def json_object(body: bytes) -> Json:
 
 
 def fields_in(kind: type[ApiRecord], given: Json) -> Json:
-    """The attributes of a record in a `json_object`.
+    """Extract a record's fields from the result of `json_object`.
 
     Raises:
-        RequestFailed: With status 400, if a value does not fit.
+        RequestFailed: With status 400, if a value has the wrong type.
     """
     try:
         return fields_of_json(kind, given)
@@ -151,7 +151,7 @@ def fields_in(kind: type[ApiRecord], given: Json) -> Json:
 
 
 def whole_answer(call: Call, reply: ApiRecord, *, is_read: bool = False) -> HttpAnswer:
-    """A reply with all its fields; Go shows the durations in it as nanoseconds."""
+    """Return a response with all fields of a reply, with durations in nanoseconds as in Go."""
     shown = to_json(reply)
     for key, name in (("LastContact", "last_contact"), ("HeartbeatTTL", "heartbeat_ttl")):
         if key in shown:
@@ -162,7 +162,7 @@ def whole_answer(call: Call, reply: ApiRecord, *, is_read: bool = False) -> Http
 
 
 def given_fields(operation: Operation) -> list[str]:
-    """The fields of a request that its body or its query may give."""
+    """Return the request fields that can be set through the body or the query."""
     own = list(inspect.get_annotations(operation.request))
     if "PUT" not in operation.http:
         texts = operation.http.partition("?")[2].split("&")
@@ -171,7 +171,7 @@ def given_fields(operation: Operation) -> list[str]:
 
 
 async def answer_declared(operation: Operation, agent: Agent, call: Call) -> object:
-    """Serve an operation by its declaration."""
+    """Serve an operation according to its declaration."""
     kind, names = operation.request, given_fields(operation)
     if names and call.method in WRITE:
         fields = await offload(lambda: fields_in(kind, json_object(call.body)), call.body)

@@ -1,7 +1,7 @@
-"""The JSON that Nomad speaks, and gzip as it applies it.
+"""JSON encoding and gzip compression that match Nomad's output.
 
-Keys in alphabetical order, floats always with a fraction, no trailing newline; or indented by four
-blanks with one newline at the end.
+Keys are sorted, floats always have a fractional part, and there is no trailing newline. Pretty
+output is indented by four spaces and ends with a newline.
 
 Source: nomad v1.0.4, command/agent/http.go, wrap.
 """
@@ -24,12 +24,12 @@ _Q_VALUE = re.compile(r"q=([0-9.]+)")
 
 
 def encode_json(value: object, *, pretty: bool = False, keep_order: bool = False) -> bytes:
-    """A value as JSON. `keep_order` leaves the keys as they are."""
+    """Encode a value as JSON, sorting the keys unless `keep_order` is set."""
     encoder = _ENCODER_AS_WRITTEN if keep_order else _ENCODER
     try:
         data = encoder.encode(value)
     except UnicodeEncodeError:
-        # A peer's name or tag need not be UTF-8; the members must be listed all the same.
+        # A peer's name or tag may be invalid UTF-8, but the member list must still be served.
         data = encoder.encode(_with_replacements(msgspec.to_builtins(value)))
     return msgspec.json.format(data, indent=4) + b"\n" if pretty else data
 
@@ -50,10 +50,10 @@ def encode_json_list(rows: Iterable[object], *, pretty: bool) -> Iterator[bytes]
 
 
 def decode_json(data: bytes, kind: type[Body]) -> Body:
-    """A JSON object as Go reads it: its names in any case, and null is as good as nothing.
+    """Decode a JSON object as Go does, ignoring the case of keys and treating null as absent.
 
     Raises:
-        msgspec.MsgspecError, ValueError, RecursionError: It is none, or not of that kind.
+        msgspec.MsgspecError, ValueError, RecursionError: If the data is not a valid `kind`.
     """
     names = {field.encode_name.lower(): field.encode_name for field in msgspec.structs.fields(kind)}
     found = msgspec.json.decode(data)
@@ -64,7 +64,7 @@ def decode_json(data: bytes, kind: type[Body]) -> Body:
 
 
 def _with_replacements(value: object) -> object:
-    """The same value with U+FFFD for every byte of text that was not UTF-8."""
+    """Return a copy of the value with invalid UTF-8 bytes replaced by U+FFFD."""
     if isinstance(value, str):
         return value.encode("utf-8", "surrogateescape").decode("utf-8", "replace")
     if isinstance(value, dict):
@@ -75,7 +75,7 @@ def _with_replacements(value: object) -> object:
 
 
 def accepts_gzip(accept_encoding: str) -> bool:
-    """Whether `Accept-Encoding` names gzip with a weight above 0; `*` does not count."""
+    """Return whether `Accept-Encoding` lists gzip with a non-zero weight; `*` is ignored."""
     for part in accept_encoding.split(","):
         coding, _, parameters = part.partition(";")
         if coding.strip().lower() == "gzip":
@@ -85,26 +85,26 @@ def accepts_gzip(accept_encoding: str) -> bool:
 
 
 class Gzip:
-    """One gzip stream, flushed after every piece so that the reader can use it at once.
+    """A gzip stream that is flushed after every piece, so the client can read it immediately.
 
-    It lasts as long as somebody reads, so it looks back over 4 KiB only: 32 KB of memory in place
-    of 256, for a fifth more on the wire.
+    Streams are long-lived, so the window is only 4 KiB. That takes 32 KB of memory instead of
+    256 KB, at the cost of 20% more output.
     """
 
     def __init__(self) -> None:
         self._compressor = zlib.compressobj(wbits=16 + 12, memLevel=5)
 
     def piece(self, data: bytes) -> bytes:
-        """The next bytes on the wire for `data`."""
+        """Compress and flush `data`."""
         return self._compressor.compress(data) + self._compressor.flush(zlib.Z_SYNC_FLUSH)
 
     def end(self) -> bytes:
-        """The last bytes on the wire."""
+        """Finish the stream and return its remaining bytes."""
         return self._compressor.flush()
 
 
 def gzip(data: bytes) -> bytes:
-    """A whole body compressed."""
+    """Compress a complete body."""
     compressor = zlib.compressobj(wbits=31)
     return compressor.compress(data) + compressor.flush()
 

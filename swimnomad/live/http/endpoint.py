@@ -1,4 +1,4 @@
-"""What the table of routes says of one path."""
+"""The type of an entry in the routing table."""
 
 from __future__ import annotations
 
@@ -13,23 +13,26 @@ if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
 
 Handler = Callable[["Agent", Call], Awaitable[object]]
-"""Returns an `HttpAnswer`, an `AnswerStream`, or a value to be sent as JSON."""
+"""A request handler, which returns an `HttpAnswer`, an `AnswerStream` or a JSON value."""
 
 GET = ("GET",)
 WRITE = ("PUT", "POST")
 ANY = ("GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS")
-"""The handler itself has its say about methods."""
+"""All methods, for handlers that check the method themselves."""
 
 
 class HttpEndpoint(NamedTuple):
-    """One path: the methods it takes, and whether it looks at `wait` and `index`.
+    """An HTTP route. Endpoints with different methods may share a path.
 
-    Pages of any origin may read what `is_for_pages`: Nomad's own asks clients directly. What
-    `takes_time` stops when the caller goes away. Bodies are short unless there is an `upload`. The
-    caller's token must allow the `right`, and agents without the server role refuse what is
-    `for_servers`; where it depends on the request, the handler checks that. `operation` is there
-    if it is served by its declaration. Endpoints with different methods may share a path. A
-    client that asks for an upgrade gets the failure of what `is_websocket` in a closing frame.
+    Attributes:
+        checks_blocking: Validate the `wait` and `index` parameters.
+        is_for_pages: Allow CORS from any origin, because Nomad's web UI queries clients directly.
+        takes_time: Cancel the handler if the client disconnects.
+        upload: Rules for a large request body; without them, bodies must be small.
+        right: The required ACL permission. The handler checks it if it depends on the request.
+        for_servers: Reject the request on an agent without the server role.
+        operation: The declared operation, if the endpoint is served from a declaration.
+        is_websocket: Report errors in a close frame if the client requested a WebSocket upgrade.
     """
 
     path: str

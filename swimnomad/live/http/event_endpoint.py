@@ -1,4 +1,4 @@
-"""GET /v1/event/stream: changes of the replicated state, one JSON object a line.
+"""GET /v1/event/stream: changes to the replicated state, as newline-delimited JSON.
 
 Source: nomad v1.0.4, command/agent/event_endpoint.go.
 """
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 async def events(agent: Agent, call: Call) -> object:
-    """Changes of nodes, ACLs and fake jobs, by topic and key."""
+    """Stream changes to nodes, ACLs and fake jobs, filtered by topic and key."""
     text = call.query.first("index") or "0"
     if (index := read_index(text)) is None or index >= 2**63:
         why = f'strconv.Atoi: parsing "{text}": invalid syntax'

@@ -1,25 +1,25 @@
-"""Our own endpoints under /v1/swimnomad/: what Nomad does not show and cannot do.
+"""The swimnomad-specific endpoints under /v1/swimnomad/, which Nomad does not have.
 
-With ACLs on, the first two need no token, the next three need agent:read, all others agent:write.
+With ACLs enabled, the first two need no token, the next three need agent:read, and the rest need
+agent:write.
 
-GET    /v1/swimnomad/openapi.json   this API, described for tools
-GET    /v1/swimnomad/rights         what the caller may do here; status 200 for everybody
-GET    /v1/swimnomad/gossip         the node table with states, incarnations and suspicions
-GET    /v1/swimnomad/events         events as they happen, one JSON object a line; with `recent`
-                                    the latest changes in the pool come first
-GET    /v1/swimnomad/rtt            estimated round trips from `node` (this agent) to others
-PUT    /v1/swimnomad/leave          leave the pool, answer, stop
-PUT    /v1/swimnomad/event          broadcast user event `name`; the body is its payload; with
-                                    `coalesce` Serf agents may keep only the newest of a name
-PUT    /v1/swimnomad/query          ask query `name`, wait until its time is up, say who replied;
-                                    the body is its payload; only `node`s, only members whose `tag`s
-                                    match (`role=^web`), for `timeout`, through `relay` others too
-PUT    /v1/swimnomad/answer         answer the query with this `ltime` and `id`, as the events tell
-GET    /v1/swimnomad/faults         link faults in force, by name
-DELETE /v1/swimnomad/faults         remove all
-GET    /v1/swimnomad/faults/NAME    one fault
-PUT    /v1/swimnomad/faults/NAME    add or replace it; the body is a link fault as JSON
-DELETE /v1/swimnomad/faults/NAME    remove it
+    GET    /v1/swimnomad/openapi.json   the OpenAPI description of this API
+    GET    /v1/swimnomad/rights         the caller's permissions; always status 200
+    GET    /v1/swimnomad/gossip         the node table with states, incarnations and suspicions
+    GET    /v1/swimnomad/events         stream events as JSON lines; `recent` replays the latest
+                                        membership changes first
+    GET    /v1/swimnomad/rtt            estimated round-trip times from `node` (default: this agent)
+    PUT    /v1/swimnomad/leave          leave the pool, respond, then stop
+    PUT    /v1/swimnomad/event          broadcast user event `name` with the body as its payload;
+                                        `coalesce` lets Serf agents keep only the newest per name
+    PUT    /v1/swimnomad/query          send query `name` with the body as its payload and return
+                                        the replies; accepts `node`, `tag`, `timeout` and `relay`
+    PUT    /v1/swimnomad/answer         respond to the query with this `ltime` and `id`
+    GET    /v1/swimnomad/faults         list the active link faults by name
+    DELETE /v1/swimnomad/faults         remove all faults
+    GET    /v1/swimnomad/faults/NAME    read a fault
+    PUT    /v1/swimnomad/faults/NAME    add or replace a fault, given as JSON in the body
+    DELETE /v1/swimnomad/faults/NAME    remove a fault
 """
 
 from __future__ import annotations
@@ -51,11 +51,11 @@ if TYPE_CHECKING:
     from swimnomad.nomad.process.services import FaultPort
 
 NUMBER_DIGITS_MAX = 20
-"""Of the largest Lamport time."""
+"""Number of digits in the largest Lamport time."""
 
 
 async def rights(agent: Agent, call: Call) -> object:
-    """What the caller's token allows: a page that asks first is never refused afterwards."""
+    """List the permissions of the caller's token, so that a UI can hide forbidden actions."""
     takes_faults = agent.is_server and agent.config.gossip.allow_faults
     try:
         found = await agent.access.rights_of(call.token)
@@ -66,24 +66,24 @@ async def rights(agent: Agent, call: Call) -> object:
 
 
 async def gossip(agent: Agent, call: Call) -> object:
-    """The gossip layer as it is now."""
+    """Return the current state of the gossip layer."""
     return agent.gossip()
 
 
 async def events(agent: Agent, call: Call) -> object:
-    """Events from now on, with `recent` after the latest ones."""
+    """Stream gossip events; with `recent`, replay the latest ones first."""
     source = agent.events(recent=call.query.has("recent"))
     return event_stream(source, agent.monitors.one_more())
 
 
 async def round_trips(agent: Agent, call: Call) -> object:
-    """Estimated round trips from one member to others."""
+    """Return the estimated round-trip times from one member to the others."""
     node, seconds = agent.round_trips(call.query.first("node"))
     return RoundTrips(node, {name: round(rtt * 1e3, 6) for name, rtt in seconds.items()})
 
 
 async def leave(agent: Agent, call: Call) -> object:
-    """Leave the pool; the answer comes when the others had time to hear it."""
+    """Leave the gossip pool, and respond once the leave has had time to propagate."""
     return Left(await agent.leave())
 
 
@@ -95,14 +95,14 @@ async def event(agent: Agent, call: Call) -> object:
 
 
 async def query(agent: Agent, call: Call) -> object:
-    """Ask the pool, and tell who acknowledged and who answered what."""
+    """Send a Serf query and return the acks and responses."""
     filters: list[QueryFilter] = []
     if nodes := call.query.all("node"):
         filters.append(NodeFilter(tuple(nodes)))
     for text in call.query.all("tag"):
         tag, sign, expression = text.partition("=")
         if not sign:
-            raise RequestFailed(f"tag {text!r} is not written NAME=EXPRESSION", status=400)
+            raise RequestFailed(f"tag must be NAME=EXPRESSION, got {text!r}", status=400)
         filters.append(TagFilter(tag, expression))
     found = await agent.query(
         partial(
@@ -120,7 +120,7 @@ async def query(agent: Agent, call: Call) -> object:
 
 
 async def answer(agent: Agent, call: Call) -> object:
-    """Answer a query in the application's place."""
+    """Respond to a Serf query on behalf of an application."""
     _needed(call, "ltime")
     await agent.answer_query(_number(call, "ltime"), _number(call, "id"), call.body)
     return HttpAnswer()
@@ -136,7 +136,7 @@ def _needed(call: Call, parameter: str) -> str:
 def _number(call: Call, parameter: str) -> int:
     text = call.query.first(parameter) or "0"
     if not (text.isascii() and text.isdigit() and len(text) <= NUMBER_DIGITS_MAX):
-        raise RequestFailed(f"{parameter} must be a whole number, not {text[:40]!r}", status=400)
+        raise RequestFailed(f"{parameter} must be a whole number, got {text[:40]!r}", status=400)
     return int(text)
 
 
@@ -148,7 +148,7 @@ def _seconds(call: Call, parameter: str) -> float:
 
 
 async def all_faults(agent: Agent, call: Call) -> object:
-    """Faults in force by name, or remove them all."""
+    """List the active faults by name, or remove all of them."""
     if call.method == "DELETE":
         return Removed(_faults_of(agent).clear_faults())
     return _faults_of(agent).list_faults()
@@ -167,21 +167,21 @@ async def one_fault(agent: Agent, call: Call) -> object:
     fault = port.list_faults().get(call.name)
     if fault is None:
         close = did_you_mean(call.name, port.list_faults())
-        raise RequestFailed(f"no fault is named {call.name!r}{close}", status=404)
+        raise RequestFailed(f"unknown fault {call.name!r}{close}", status=404)
     return fault
 
 
 def _faults_of(agent: Agent) -> FaultPort:
-    """The agent's faults; a client has none, however it was started."""
+    """Return the agent's fault table, which only servers have."""
     agent.require_server()
     return agent.faults
 
 
 def _live_fault(body: bytes) -> LinkFault:
-    """The fault in a body, if an agent can do what it asks for.
+    """Parse a fault from a request body and check that a live agent supports it.
 
     Raises:
-        UsageError: It cannot, or there is no fault.
+        UsageError: If the fault is invalid or works only in the simulator.
     """
     fault = fault_from_json(body)
     for field, reason in find_simulated_only(fault).items():

@@ -1,7 +1,7 @@
-"""The expressions of the query parameter `filter`, evaluated on rows of JSON.
+"""Parses and evaluates the `filter` query parameter on JSON rows.
 
-Go evaluates them on typed records. JSON does not tell a record from a map, so only an unknown
-top-level field is an error here; anything missing or null below it is treated as a missing map key.
+Go evaluates filters on typed structs. JSON does not distinguish a struct from a map, so only an
+unknown top-level field is an error; a missing or null nested field is treated as a missing map key.
 
 Source: go-bexpr v0.1.12, grammar/grammar.peg and evaluate.go.
 """
@@ -21,9 +21,9 @@ from swimnomad.protocol.serf.query_filters import compile_expression
 
 FILTER_CHARACTERS_MAX = 4096
 DEPTH_MAX = 32
-"""Levels of parentheses and `not`."""
+"""Maximum nesting depth of parentheses and `not`."""
 PATTERNS_MAX = 8
-"""Uses of `matches` in one filter: a short pattern can compile to megabytes."""
+"""Maximum uses of `matches` per filter, because a short pattern can compile to megabytes."""
 PATTERN_CHARACTERS_MAX = 512
 
 RowFilter = Callable[[Mapping[str, Any]], bool]
@@ -39,11 +39,11 @@ _ESCAPE = r"\\(?:[abfnrtv\\]|[0-3][0-7]{2}|x[0-9A-Fa-f]{2}|u[0-9A-Fa-f]{4}|U[0-9
 
 
 def compile_filter(expression: str) -> RowFilter:
-    """A function that says whether a row satisfies the expression.
+    """Compile a filter expression into a predicate on rows.
 
     Raises:
         RequestFailed: With status 400, if the expression is malformed or exceeds a limit. The
-            function raises it for an unknown field or an operator that does not suit the field.
+            predicate raises it for an unknown field or an operator that does not suit the field.
     """
     if len(expression) > FILTER_CHARACTERS_MAX:
         raise _malformed(f"more than {FILTER_CHARACTERS_MAX} characters")
@@ -51,7 +51,7 @@ def compile_filter(expression: str) -> RowFilter:
 
 
 class _Parser:
-    """Recursive descent. From weakest to strongest: `or`, `and`, `not`, a comparison."""
+    """A recursive-descent parser. Precedence, lowest first: `or`, `and`, `not`, comparison."""
 
     def __init__(self, text: str) -> None:
         self._text = text
@@ -141,7 +141,7 @@ def _malformed(reason: str) -> RequestFailed:
 
 
 def _literal(operand: str) -> str:
-    """The text of a value. Double quotes allow Go's escapes; backquotes and bare words do not."""
+    """Return a literal's text, processing Go's escapes only inside double quotes."""
     if operand.startswith("`"):
         return operand[1:-1]
     if not operand.startswith('"'):
@@ -154,13 +154,13 @@ def _literal(operand: str) -> str:
 
 
 def _unescape(escape: re.Match[bytes]) -> bytes:
-    # In Go, \u and \U stand for a character and every other escape for one byte.
+    # In Go, \u and \U denote a character and every other escape denotes one byte.
     encoding = "utf-8" if escape[0][1] in b"uU" else "latin-1"
     return codecs.decode(escape[0], "unicode_escape").encode(encoding)
 
 
 def _path(selector: str) -> list[str]:
-    """The keys of `A.b["c"].0`, or of the JSON pointer `"/A/b/c/0"` (RFC 6901)."""
+    """Split a selector, `A.b["c"].0` or the JSON pointer `"/A/b/c/0"`, into keys."""
     if selector.startswith('"/'):
         return [key.replace("~1", "/").replace("~0", "~") for key in selector[2:-1].split("/")]
     if not selector[0].isalpha():
@@ -183,7 +183,7 @@ def _look_up(row: Mapping[str, Any], path: Sequence[str]) -> object:
 
 
 def _equals(value: str, field: object) -> bool:
-    """The field's type decides how the value is read, whether it was quoted or not."""
+    """Compare a field with a literal, which is parsed according to the field's type."""
     if isinstance(field, str):
         return field == value
     if isinstance(field, bool):

@@ -1,15 +1,15 @@
-"""Keeps web pages of other sites from changing anything through an agent.
+"""CSRF protection: rejects state-changing requests from other sites' web pages.
 
-A browser on an operator's machine reaches agents that outsiders cannot, and sends what any page
-tells it to send; only the answer is kept from the page. It also says where a request comes from,
-which programs do not: a request without these headers is no page's, and never refused.
+An operator's browser can reach agents that outsiders cannot, and any page can make it send a
+request. Browsers identify where a request comes from. Other programs do not, so a request without
+these headers is always accepted.
 
-* `Sec-Fetch-Site` is the browser's own judgement. It is sent over HTTPS and to loopback addresses.
-* Elsewhere `Origin` is compared with `Host`. They are also equal if a site lets its own name point
-  to the agent's address (DNS rebinding). Nobody can do that with an address or with a name that has
-  no dot; other names count only over HTTPS, where the agent's certificate has to fit.
+* `Sec-Fetch-Site` is the browser's own classification, sent over HTTPS and to loopback addresses.
+* Otherwise `Origin` is compared with `Host`. They also match if a site points its own name at the
+  agent's address (DNS rebinding). That is impossible for an IP address or a name without a dot;
+  other names are trusted only over HTTPS, where the agent's certificate has to match.
 
-Source: Go 1.26, net/http/csrf.go, CrossOriginProtection, which leaves rebound names to others.
+Source: Go 1.26, net/http/csrf.go, CrossOriginProtection, which does not handle DNS rebinding.
 """
 
 from __future__ import annotations
@@ -22,19 +22,19 @@ from swimnomad.nomad.config.origins import ANY_ORIGIN
 from swimnomad.nomad.interfaces.failures import RequestFailed
 
 SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
-"""Methods that change nothing."""
+"""HTTP methods that do not change state."""
 _SHOWN_MAX = 200
 
 
 def check_origin_of(
     method: str, headers: Iterable[tuple[bytes, bytes]], allowed: Collection[str]
 ) -> None:
-    """Refuse a write by a page of another site.
+    """Reject a cross-site write request.
 
     Args:
-        method: Of the request.
-        headers: Names are in lower case.
-        allowed: The setting `http.allowed_origins`.
+        method: The request method.
+        headers: The request headers, with lower-case names.
+        allowed: The `http.allowed_origins` setting.
 
     Raises:
         RequestFailed: With status 403, naming the setting.
@@ -56,23 +56,23 @@ def check_origin_of(
         return
     shown = printable(origin)[:_SHOWN_MAX] or "another site"
     raise RequestFailed(
-        f"a web page of {shown} may not change anything here; to allow it, add its origin to"
+        f"cross-origin write from {shown} is not allowed; to allow it, add the origin to"
         " allowed_origins in the http block of the agent's configuration",
         status=403,
     )
 
 
 def _is_own(origin: str, host: str) -> bool:
-    """Whether a page came from the agent that it now writes to."""
+    """Return whether a request's origin is the agent itself."""
     scheme, _, place = origin.partition("://")
     port = {"http": ":80", "https": ":443"}.get(scheme, "")
     if not place or place.lower().removesuffix(port) != host.lower().removesuffix(port):
         return False
-    return scheme == "https" or _is_nobodys(place)
+    return scheme == "https" or _is_rebinding_safe(place)
 
 
-def _is_nobodys(place: str) -> bool:
-    """Whether no site can let this host point where it likes."""
+def _is_rebinding_safe(place: str) -> bool:
+    """Return whether a host is immune to DNS rebinding: an IP address or a dotless name."""
     host = place.rpartition(":")[0] if place[-1:].isdecimal() and ":" in place else place
     if host.startswith("["):
         return True

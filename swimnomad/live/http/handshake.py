@@ -1,8 +1,8 @@
 """The TLS handshake of the HTTP listener.
 
-A plain HTTP request is answered in the clear, in the words of Go's server; anything else that is no
-handshake is closed unanswered. Each failure is one line of the log, but for peers that connect and
-go away without a byte, as probes of a port do.
+A plain HTTP request gets the same plaintext error as from Go's server; any other non-TLS input is
+closed without a response. Each failure is logged, except for peers that disconnect without sending
+anything, such as port checks.
 """
 
 from __future__ import annotations
@@ -25,23 +25,23 @@ logger = logging.getLogger("swimnomad.http")
 
 PLAIN_ANSWER = b"HTTP/1.0 400 Bad Request\r\n\r\nClient sent an HTTP request to an HTTPS server.\n"
 _RECORD_TYPES = frozenset((0x15, 0x16))
-"""First bytes of an alert and of a handshake: nothing else opens a TLS connection."""
+"""The TLS record types for alert and handshake, the only valid first bytes."""
 _HTTP_STARTS = (b"GET /", b"HEAD ", b"POST ", b"PUT /", b"OPTIO", b"PATCH", b"DELET")
 _START_BYTES = 5
-"""As many as Go looks at."""
+"""Number of leading bytes that Go inspects."""
 
 Entered = trio.SocketStream | trio.SSLStream[trio.SocketStream]
 
 
 class TlsHandshake:
-    """Lets connections in, through a handshake if TLS is on."""
+    """Admits connections, performing a TLS handshake if TLS is enabled."""
 
     def __init__(self, tls: TlsServer | None, timeout: float) -> None:
-        """Nothing happens yet.
+        """Create the handshake handler.
 
         Args:
-            tls: Asked for each connection; None for never TLS.
-            timeout: Seconds a handshake may take; 0 for no limit.
+            tls: Provides the TLS context for each connection, or None to disable TLS.
+            timeout: Handshake timeout in seconds; 0 for no limit.
         """
         self._tls = tls
         self._timeout = timeout or math.inf
@@ -49,13 +49,13 @@ class TlsHandshake:
         self._scopes: set[trio.CancelScope] = set()
 
     def close(self) -> None:
-        """End the handshakes under way, and all that are still to come."""
+        """Abort all current and future handshakes."""
         self._closing.set()
         for scope in self._scopes:
             scope.cancel()
 
     async def enter(self, stream: trio.SocketStream) -> Entered | None:
-        """The stream to speak HTTP on; None if the peer was turned away.
+        """Return the stream on which to serve HTTP, or None if the peer was rejected.
 
         The caller closes the stream.
         """
@@ -71,7 +71,7 @@ class TlsHandshake:
             finally:
                 self._scopes.discard(scope)
         if scope.cancelled_caught and not self._closing.is_set():
-            _log(stream, f"the handshake was not done within {self._timeout:g} s")
+            _log(stream, f"the handshake timed out after {self._timeout:g} s")
         if not isinstance(outcome, bytes):
             return outcome
         if outcome:
@@ -80,7 +80,7 @@ class TlsHandshake:
 
 
 async def _shake_hands(stream: trio.SocketStream, context: ssl.SSLContext) -> Entered | bytes:
-    """The stream inside, or the last words to a peer that is turned away."""
+    """Return the TLS stream, or the final bytes to send to a rejected peer."""
     try:
         first = await stream.socket.recv(1, socket.MSG_PEEK)
     except (OSError, trio.ClosedResourceError):  # reset, or closed by us
@@ -94,9 +94,9 @@ async def _shake_hands(stream: trio.SocketStream, context: ssl.SSLContext) -> En
         await inside.do_handshake()
     except trio.BrokenResourceError as error:
         _log(stream, describe_failure(error))
-        # Trio keeps back the alert in which OpenSSL tells the peer what was wrong.
+        # Trio does not send OpenSSL's alert, which tells the peer what was wrong.
         return unsent_alert(inside)
-    except trio.ClosedResourceError:  # the listener has ended
+    except trio.ClosedResourceError:  # the listener has stopped
         return b""
     return inside
 
@@ -119,7 +119,7 @@ async def _plain_answer(stream: trio.SocketStream) -> bytes:
 def _log(stream: trio.SocketStream, why: str) -> None:
     try:
         host, port = stream.socket.getpeername()[:2]
-    except OSError:  # gone
+    except OSError:  # already disconnected
         host, port = "?", 0
     peer = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
     logger.warning("TLS handshake error from %s: %s", peer, why)

@@ -1,27 +1,27 @@
-"""Hypercorn's side of one connection, with what Hypercorn 0.18.0 gets wrong set right.
+"""A Hypercorn connection with workarounds for problems in Hypercorn 0.18.0.
 
-`hypercorn.trio.serve` accepts connections itself and makes a `TCPServer` for each. Nobody can then
-count them by client, answer a plain request on a TLS port, or take up a renewed certificate, so
-`serve.py` accepts them and makes a `HypercornConnection` for each.
+`hypercorn.trio.serve` accepts connections itself, which rules out per-client limits, responding to
+plain HTTP on a TLS port, and reloading certificates. So `serve.py` accepts them instead and creates
+a `HypercornConnection` for each.
 
-The faults, each with where it is worked around:
+The problems, and where each is worked around:
 
-1. The idle timer outlives the client: a connection whose client is gone keeps its task and its
-   place among its client's connections until the timer ends (`_read_data`). And it is a new task
-   after each request, a quarter of the processor time of a short one (`_idle_timeout`).
-2. Requests that were sent ahead are carried out when their client is gone, all of them; and when
-   the server ends a connection, its reader waits behind them for ever (`_stop_reading`).
-3. What is read ahead stands in memory twice, 128 KiB for a client that sends requests and never
-   reads an answer (`PORTION`).
-4. A write is shielded from being cancelled, so a client that reads nothing holds up a handler, and
-   the end of the server, for ever (`protocol_send`).
-5. A connection is closed with unread input, upon which the kernel may take back the answer that
-   was just sent, such as 413 for a body that is too large (`_close`).
-6. If the application answers without reading a body of more than ten pieces, the connection hangs
-   for ever: its end waits for room in the queue of a reader that is gone (`_Body`).
-7. A target in absolute form, as clients send it to proxies, is taken for a path (`ReadsRequests`).
-8. A request without TLS that asks for HTTP/2 gets it, whatever `alpn_protocols` says. Most of the
-   above would then have to be done again for HTTP/2, which Nomad does not speak (`_read_data`).
+1. The idle timer outlives the client: a disconnected client keeps its task and connection slot
+   until the timer expires (`_read_data`). The timer is also a new task after each request, which
+   costs a quarter of the CPU time of a short request (`_idle_timeout`).
+2. Pipelined requests are all executed even after the client disconnects; and when the server closes
+   a connection, its reader blocks behind them forever (`_stop_reading`).
+3. Read-ahead data is buffered twice, 128 KiB for a client that sends requests but never reads the
+   responses (`PORTION`).
+4. Writes are shielded from cancellation, so a client that never reads blocks a handler, and server
+   shutdown, forever (`protocol_send`).
+5. Connections are closed with unread input, so the kernel may discard the response just sent, such
+   as a 413 for an oversized body (`_close`).
+6. If the application responds without reading a body of more than ten chunks, the connection hangs:
+   it waits for space in a queue that is no longer read (`_Body`).
+7. An absolute-form request target, as sent to proxies, is treated as a path (`ReadsRequests`).
+8. A plaintext request can upgrade to HTTP/2 regardless of `alpn_protocols`. Most workarounds would
+   be needed again for HTTP/2, which Nomad does not support (`_read_data`).
 """
 
 from __future__ import annotations
@@ -45,14 +45,14 @@ if TYPE_CHECKING:
 
 
 PORTION = 8 * 1024
-"""Most bytes that are read at once."""
+"""Maximum bytes per read."""
 
 
 class HypercornConnection(TCPServer):
-    """Serves one client.
+    """An HTTP connection with one client.
 
     Attributes:
-        is_idle: Whether it waits for a request.
+        is_idle: Whether the connection is waiting for a request.
     """
 
     def __init__(
@@ -72,11 +72,11 @@ class HypercornConnection(TCPServer):
         self._has_read = trio.Event()
 
     def close(self) -> None:
-        """Close the socket at once; whatever reads or writes on it ends."""
+        """Close the socket immediately, interrupting any read or write."""
         getattr(self.stream, "transport_stream", self.stream).socket.close()
 
     async def protocol_send(self, event: Event) -> None:
-        """Do what the protocol asks for."""
+        """Handle an event from the HTTP protocol layer, with cancellable writes."""
         if isinstance(event, Updated):
             self.is_idle, self._idle_since = event.idle, trio.current_time()
         elif not isinstance(event, RawData):
@@ -94,11 +94,11 @@ class HypercornConnection(TCPServer):
             self._stop_reading()
             await self.protocol.handle(Closed())
         finally:
-            if not is_sent:  # cancelled, perhaps: nobody knows how much of it is out
+            if not is_sent:  # possibly cancelled mid-write, so the stream is unusable
                 self.close()
 
     async def _idle_timeout(self) -> None:
-        """End the connection once it has been idle for too long, or when the server stops."""
+        """Close the connection once it has been idle for too long, or when the server stops."""
         limit, stop = self.config.keep_alive_timeout, self.context.terminated
         while not stop.is_set():
             now = trio.current_time()
@@ -107,11 +107,11 @@ class HypercornConnection(TCPServer):
                 break
             with trio.move_on_after(left):
                 await stop.wait()
-        if self.is_idle:  # else it ends with the answer under way
+        if self.is_idle:  # otherwise it closes after the current response
             await self._initiate_server_close()
 
     async def _read_data(self) -> None:
-        """Pass on what the client sends until either side has ended the connection."""
+        """Feed the client's data to the protocol until either side closes the connection."""
         self._reader = trio.lowlevel.current_task()
         self.protocol.protocol._check_protocol = _stay_with_http_1  # type: ignore[method-assign,union-attr]
         with self._reading:
@@ -128,14 +128,14 @@ class HypercornConnection(TCPServer):
         await self.idle_task.stop()
 
     def _stop_reading(self) -> None:
-        """Have the reader end, whatever it waits for."""
+        """Stop the reader task, whatever it is waiting for."""
         self._is_ending = True
         if trio.lowlevel.current_task() is not self._reader:
             self._reading.cancel()
 
     async def _close(self) -> None:
-        """Close the connection when the client has had time to read the last answer."""
-        # Without a reader the client was gone before it could be served.
+        """Close the connection after giving the client time to read the last response."""
+        # There is no reader if the client disconnected before it could be served.
         if self._reader is not None and not self._is_ending:
             self._stop_reading()
             if trio.lowlevel.current_task() is not self._reader:
@@ -145,20 +145,19 @@ class HypercornConnection(TCPServer):
 
 
 async def _stay_with_http_1(_: object) -> None:
-    """Take the place of the method that looks for a wish for HTTP/2."""
+    """Do nothing; this replaces Hypercorn's check for an HTTP/2 upgrade."""
 
 
 class ReadsRequests:
-    """An application whose requests are read to their end, whether it wants their bodies or not."""
+    """ASGI middleware that drains request bodies, even if the application ignores them."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        """Serve one request."""
         if scope["type"] == "websocket":
             scope, receive, send = _without_upgrade(scope, receive, send)
-        if scope["path"].startswith(("http://", "https://")):  # fault 7
+        if scope["path"].startswith(("http://", "https://")):  # problem 7
             _, _, rest = scope["path"].partition("://")
             scope = {**scope, "path": "/" + rest.partition("/")[2]}
         if any(name in _SAYS_THAT_A_BODY_COMES for name, _ in scope["headers"]):
@@ -171,7 +170,7 @@ _SAYS_THAT_A_BODY_COMES = (b"content-length", b"transfer-encoding")
 
 
 class _Body:
-    """What an application is given to receive and send, if the request has a body."""
+    """Wrappers for ASGI `receive` and `send` that drain an unread request body."""
 
     def __init__(self, receive: Receive, send: Send) -> None:
         self._receive = receive
@@ -188,7 +187,7 @@ class _Body:
         if self._is_read or not is_last:
             await self._send(message)
             return
-        async with trio.open_nursery() as nursery:  # fault 6
+        async with trio.open_nursery() as nursery:  # problem 6
             nursery.start_soon(self._read_on)
             await self._send(message)
             nursery.cancel_scope.cancel()
@@ -199,9 +198,9 @@ class _Body:
 
 
 def _without_upgrade(scope: Scope, receive: Receive, send: Send) -> tuple[Scope, Receive, Send]:
-    """A request that asks for a WebSocket, as if it did not: so Nomad's API takes it.
+    """Present a WebSocket upgrade request as a plain GET, as Nomad's API treats it.
 
-    An endpoint that wants one finds `UPGRADE` in the scope, and sends messages of WebSockets.
+    An endpoint that supports WebSockets finds `UPGRADE` in the scope and sends WebSocket messages.
     """
 
     async def receive_as_http() -> Message:

@@ -1,4 +1,4 @@
-"""Endpoints about jobs that need more than their declaration, and those that are refused.
+"""Job endpoints that need a custom handler, and those that are always rejected.
 
 Source: nomad v1.0.4, command/agent/job_endpoint.go, http_oss.go.
 """
@@ -47,7 +47,7 @@ async def register(agent: Agent, call: Call) -> object:
 
 
 async def plan(agent: Agent, call: Call) -> object:
-    """PUT /v1/job/ID/plan: say what registering a fake job would do."""
+    """PUT /v1/job/ID/plan: preview the effect of registering a fake job."""
     return await _ask_about_job(JobPlan, agent, call)
 
 
@@ -87,7 +87,7 @@ def _request(
         raise RequestFailed(str(error), status=400) from None
     fields = fields_in(kind, body)
     job: NomadJob = fields.pop("job")
-    # `global` is the default of clients, and so means no region in particular.
+    # Clients default to `global`, so treat it as unset.
     region = job.region if job.region not in ("", "global") else agent.config.region
     where = {
         "region": call.query.first("region") or region,
@@ -120,14 +120,14 @@ async def volumes(agent: Agent, call: Call) -> object:
 
 
 async def _list_csi(kind: type[CSIPluginList | CSIVolumeList], agent: Agent, call: Call) -> object:
-    # As in Nomad, only `type=csi` reaches a server, and so only that needs a permission.
+    # As in Nomad, only `type=csi` reaches a server, so only that needs a permission.
     if call.query.first("type") == "csi":
         return await answer_declared(OPERATIONS[kind], agent, call)
     return found_answer(call, [], Answered())
 
 
 async def execute(agent: Agent, call: Call) -> object:
-    """Refused: an allocation is unknown, or it is a fake one and has no process."""
+    """Reject the request: the allocation is unknown, or is fake and has no process."""
     found = await agent.ask(make_request(AllocGetAlloc, agent, call, alloc_id=call.name))
     if found.alloc is None:
         raise RequestFailed(f'Unknown allocation "{call.name}"', status=404)
@@ -135,15 +135,15 @@ async def execute(agent: Agent, call: Call) -> object:
 
 
 async def not_faked(agent: Agent, call: Call) -> object:
-    """Refused: this needs real jobs."""
+    """Reject the request, because it needs real jobs."""
     raise no_jobs()
 
 
 async def enterprise_only(agent: Agent, call: Call) -> object:
-    """Refused, as by Nomad without a licence."""
+    """Reject the request, as Nomad does without an Enterprise licence."""
     raise RequestFailed("Nomad Enterprise only endpoint", status=501)
 
 
 async def no_license(agent: Agent, call: Call) -> object:
-    """GET /v1/operator/license: software without a licence to buy has no content here."""
+    """GET /v1/operator/license: respond with 204, as Nomad's open-source edition does."""
     return HttpAnswer(204)

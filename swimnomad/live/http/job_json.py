@@ -1,6 +1,6 @@
-"""A job in the body of a request, completed with Nomad's defaults.
+"""Fills in Nomad's defaults for a job submitted over HTTP.
 
-The agent that takes the request does this, as in Nomad, so a job can go on to a real region.
+As in Nomad, the receiving agent does this, so the job can be forwarded to a real region.
 
 Source: nomad v1.0.4, api/jobs.go, api/tasks.go, the methods Canonicalize.
 """
@@ -15,9 +15,9 @@ from swimnomad.live.http.unsupported import reject_fields
 from swimnomad.nomad.api.fields import NANOSECONDS, Json
 
 PARTS_MAX: Final = 500
-"""Task groups in a job, and tasks. Each gets its defaults, so even `{}` takes a kilobyte."""
+"""Maximum task groups, and tasks, per job. With defaults, even `{}` takes a kilobyte."""
 _WORD_MAX: Final = 64
-"""Of fields such as `Mode`, which every part inherits."""
+"""Maximum length of fields such as `Mode`, which are copied into every group and task."""
 
 _SECOND: Final = NANOSECONDS
 _MINUTE: Final = 60 * _SECOND
@@ -103,10 +103,10 @@ _TASK: Final[Json] = {
 
 
 def completed_job(given: object) -> Json:
-    """A job with defaults for what it leaves out.
+    """Return the job with defaults filled in for omitted fields.
 
     Raises:
-        MalformedMessage: A field has another type than its default, or there are too many parts.
+        MalformedMessage: A field has the wrong type, or there are too many groups or tasks.
         UnsupportedFeature: The job uses an unsupported field of a later version.
     """
     job = _completed(given, _JOB, "Job")
@@ -134,11 +134,11 @@ def completed_job(given: object) -> Json:
 
 def _check_count(count: int, what: str) -> None:
     if count > PARTS_MAX:
-        raise MalformedMessage(f"a job has at most {PARTS_MAX} {what}, not {count}")
+        raise MalformedMessage(f"a job may have at most {PARTS_MAX} {what}, got {count}")
 
 
 def _completed(given: object, defaults: Mapping[str, object], where: str) -> Json:
-    """As Go reads JSON: names in any case, and null is as good as nothing."""
+    """Merge an object with its defaults, ignoring key case and nulls as Go does."""
     if not isinstance(given, dict | None):
         raise MalformedMessage(f"{where}: expected an object")
     names = {name.lower(): name for name in defaults}

@@ -1,4 +1,4 @@
-"""`/v1/agent/keyring/`: gossip keys, in the whole pool.
+"""`/v1/agent/keyring/`: manages the gossip encryption keys of the whole pool.
 
 Source: nomad v1.0.4, command/agent/agent_endpoint.go, KeyringOperationRequest.
 """
@@ -37,7 +37,7 @@ _VALUES_BEGIN_WITH = b'{["-0123456789tfn'
 
 
 async def keyring(agent: Agent, call: Call) -> object:
-    """List, install, use or remove a key; the method does not matter."""
+    """List, install, use or remove a key; any HTTP method is accepted."""
     action = _ACTIONS.get(call.name)
     if action is None:
         raise RequestFailed("resource not found", status=404)
@@ -47,10 +47,10 @@ async def keyring(agent: Agent, call: Call) -> object:
 
 
 def _read_key(body: bytes) -> bytes:
-    """The key in the body of a request.
+    """Extract the key from a request body.
 
     Raises:
-        RequestFailed: In Go's words, if there is none.
+        RequestFailed: With Go's error text, if the body has no valid key.
     """
     if not body:
         raise RequestFailed("Request body is empty")
@@ -60,7 +60,7 @@ def _read_key(body: bytes) -> bytes:
         raise RequestFailed(_why_unreadable(body, error)) from None
     text = ""
     if isinstance(found, dict):
-        # Go takes a field's name in any case, and of several the last.
+        # Go matches field names case-insensitively, and the last match wins.
         text = next((found[name] for name in reversed(found) if name.lower() == "key"), "") or ""
     elif found is not None:
         kind = _GO_NAMES[type(found)]
@@ -79,7 +79,7 @@ def _read_key(body: bytes) -> bytes:
 
 
 def _why_unreadable(body: bytes, error: Exception) -> str:
-    """Go's words where the body does not even begin as JSON does, else those of our decoder."""
+    """Return Go's error text if the first character is invalid, else our decoder's."""
     first = body.lstrip(b" \t\r\n")[:1]
     if not first:
         return "EOF"

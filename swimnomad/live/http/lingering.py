@@ -1,7 +1,7 @@
-"""The end of a connection whose client may still be sending.
+"""Lingering close for connections whose client may still be sending.
 
-If a socket is closed with something unread, the kernel may take back what was sent last. So only
-the sending half is closed at first, and what the client still sends is read for a moment.
+Closing a socket with unread input can make the kernel discard the last data sent. So only the write
+side is shut down at first, and the client's remaining input is drained for a short time.
 """
 
 from __future__ import annotations
@@ -9,19 +9,19 @@ from __future__ import annotations
 import trio
 
 LINGER_MAX = 1.0
-"""Seconds that a client gets to read the last answer and close the connection."""
+"""Seconds that a client has to read the last response and close the connection."""
 _UNREAD_BYTES_MAX = 8 * 1024 * 1024
-"""Most that is passed over; a client that is refused has often sent all of it already."""
+"""Maximum bytes to drain; a rejected client has often sent its whole request already."""
 
 
 async def linger(stream: trio.abc.Stream, last_words: bytes = b"") -> None:
-    """Send `last_words`, and read what the client still sends; closing is the caller's part."""
+    """Send `last_words` and drain the client's input. The caller closes the stream."""
     left = _UNREAD_BYTES_MAX
     with trio.move_on_after(LINGER_MAX):
         try:
             if last_words:
                 await stream.send_all(last_words)
-            if isinstance(stream, trio.abc.HalfCloseableStream):  # which TLS is not
+            if isinstance(stream, trio.abc.HalfCloseableStream):  # TLS streams are not
                 await stream.send_eof()
             while left > 0 and (part := await stream.receive_some()):
                 left -= len(part)

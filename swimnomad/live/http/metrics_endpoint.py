@@ -1,4 +1,4 @@
-"""GET /v1/metrics: what an agent measures, in Nomad's shape or for Prometheus.
+"""GET /v1/metrics: the agent's metrics, in Nomad's JSON format or for Prometheus.
 
 Source: Prometheus, "Exposition formats", text format 0.0.4.
 """
@@ -22,7 +22,7 @@ EXPOSITION = "text/plain; version=0.0.4; charset=utf-8"
 
 
 async def metrics(agent: Agent, call: Call) -> object:
-    """The last ten seconds that are over, or all there is for Prometheus."""
+    """Return the metrics of the last complete 10 s interval, or totals for Prometheus."""
     if call.query.first("format") != "prometheus":
         return agent.meter.describe()
     from prometheus_client import REGISTRY, generate_latest  # slow to import, and seldom needed
@@ -32,15 +32,15 @@ async def metrics(agent: Agent, call: Call) -> object:
 
 
 def _with_counters(text: bytes) -> bytes:
-    """The text with the type of counters: `_Families` gives everything else a type."""
+    """Mark untyped metrics as counters; `_Families` leaves only counters untyped."""
     return re.sub(rb"^(# TYPE \S+) untyped$", rb"\1 counter", text, flags=re.MULTILINE)
 
 
 class _Families:
-    """Metrics as the library wants them of a registry.
+    """An adapter that presents the agent's metrics as a Prometheus collector.
 
-    Counters are given without a type: the library would add `_total` to their names, and dashboards
-    made for Nomad would not find them.
+    Counters are left untyped, because the library would otherwise append `_total` to their names
+    and break dashboards built for Nomad.
     """
 
     def __init__(self, metrics: Metrics, now: float) -> None:
@@ -48,7 +48,7 @@ class _Families:
         self._now = now
 
     def collect(self) -> Iterator[Metric]:
-        """Every family with its numbers."""
+        """Yield each metric family with its samples."""
         from prometheus_client import Metric
 
         families: dict[str, Metric] = {}
@@ -61,7 +61,7 @@ class _Families:
         for (name, labels), value in sorted(found.gauges.items()):
             one = family(name, "gauge")
             one.add_sample(one.name, dict(labels), value)
-        # Names that differ in the dialect of Nomad may be one here: `deploy-web`, `deploy.web`.
+        # Distinct Nomad names such as `deploy-web` and `deploy.web` can collide here.
         sums: defaultdict[tuple[str, Labels], float] = defaultdict(float)
         for (name, labels), counter in sorted(found.counters.items()):
             sums[family(name, "unknown").name, labels] += counter.sum

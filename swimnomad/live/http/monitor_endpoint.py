@@ -1,4 +1,4 @@
-"""GET /v1/agent/monitor: the log of an agent as it is written.
+"""GET /v1/agent/monitor: streams an agent's log.
 
 Source: nomad v1.0.4, command/agent/agent_endpoint.go, AgentMonitor.
 """
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 async def monitor(agent: Agent, call: Call) -> object:
-    """The log of this agent, or of the one that `server_id` or `node_id` names, from now on."""
+    """Stream the log of this agent, or of the agent selected by `server_id` or `node_id`."""
     query = call.query
     level = query.first("log_level")
     if known_level(level) is None:
@@ -34,7 +34,7 @@ async def monitor(agent: Agent, call: Call) -> object:
 
 
 def _flag(query: QueryParameters, name: str, title: str) -> bool:
-    """A boolean as Go's ParseBool reads it; false if it is not there."""
+    """Parse a boolean parameter like Go's `ParseBool`; an absent one is false."""
     text = query.first(name)
     value = parse_bool(text) if text else False
     if value is None:

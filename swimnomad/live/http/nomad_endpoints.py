@@ -1,4 +1,4 @@
-"""Nomad's endpoints: each handler reads its parameters and asks the agent, nothing else.
+"""Nomad's agent endpoints. Each handler only parses its parameters and calls the agent.
 
 Source: nomad v1.0.4, command/agent/agent_endpoint.go, status_endpoint.go, region_endpoint.go,
 stats_endpoint.go.
@@ -23,12 +23,12 @@ if TYPE_CHECKING:
 
 
 async def describe_self(agent: Agent, call: Call) -> object:
-    """GET /v1/agent/self: configuration, own member, statistics."""
+    """GET /v1/agent/self: return the agent's configuration, member entry and statistics."""
     return agent.describe_self()
 
 
 async def join(agent: Agent, call: Call) -> object:
-    """PUT /v1/agent/join: contact the addresses; the outcome is in the body."""
+    """PUT /v1/agent/join: join the given addresses; errors are reported in the body."""
     addresses = call.query.all("address")
     if not addresses:
         raise RequestFailed("missing address to join", status=400)
@@ -37,7 +37,7 @@ async def join(agent: Agent, call: Call) -> object:
 
 
 async def force_leave(agent: Agent, call: Call) -> object:
-    """PUT /v1/agent/force-leave: declare a failed member left, or forget it with `prune`."""
+    """PUT /v1/agent/force-leave: mark a failed member as left, or remove it with `prune`."""
     node = call.query.first("node")
     if not node:
         raise RequestFailed("missing node to force leave", status=400)
@@ -46,7 +46,7 @@ async def force_leave(agent: Agent, call: Call) -> object:
 
 
 async def servers(agent: Agent, call: Call) -> object:
-    """GET /v1/agent/servers: the servers that the client role knows; PUT: know others."""
+    """GET, PUT /v1/agent/servers: list or replace the servers that a client knows."""
     agent.require_client()
     if call.method == "GET":
         await agent.access.require(call.token, Right.AGENT_READ)
@@ -59,7 +59,7 @@ async def servers(agent: Agent, call: Call) -> object:
 
 
 async def health(agent: Agent, call: Call) -> object:
-    """GET /v1/agent/health: 200 if all that was asked about is well, else 500."""
+    """GET /v1/agent/health: respond with 200 if the requested roles are healthy, else 500."""
     query = call.query
     found = await agent.health(
         query.all("type"), query.first("region"), stale=query.stale, voter=query.has("voter")
@@ -68,16 +68,16 @@ async def health(agent: Agent, call: Call) -> object:
     shown = {role: RoleHealth(part.ok, part.message) for role, part in parts.items() if part}
     if found.ok:
         return shown
-    # Nomad writes this body by other means: other order of fields, and typed as text.
+    # Nomad encodes this body differently: unsorted keys and a text content type.
     return HttpAnswer(500, encode_json(shown, keep_order=True), TEXT)
 
 
 async def host(agent: Agent, call: Call) -> object:
-    """GET /v1/agent/host: the host of this agent, or of the one that an id names."""
+    """GET /v1/agent/host: return host information for this agent or the one with the given ID."""
     query = call.query
     node_id, server_id = query.first("node_id"), query.first("server_id")
     if not node_id and not server_id:
-        # Nomad looks at no other parameter then, and sends the host bare.
+        # Nomad then ignores all other parameters and returns the host data unwrapped.
         own = await agent.host(AgentHost(region=agent.config.region, token=call.token))
         return to_json(own.host_data)
     request = make_request(AgentHost, agent, call, node_id=node_id, server_id=server_id)
@@ -85,7 +85,7 @@ async def host(agent: Agent, call: Call) -> object:
 
 
 async def client_stats(agent: Agent, call: Call) -> object:
-    """GET /v1/client/stats: how busy the host of a node is; of our own without `node_id`."""
+    """GET /v1/client/stats: return the resource usage of a node, by default this one."""
     node_id = call.query.first("node_id") or agent.node_id
     if not node_id:
         raise RequestFailed("No local Node and node_id not provided", status=400)

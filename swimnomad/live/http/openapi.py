@@ -1,8 +1,7 @@
-"""The HTTP API as an OpenAPI document, made from the table of routes.
+"""Generates the OpenAPI document from the routing table.
 
-What a route cannot tell stands in `DETAILS`: parameters, the type of the answer, and what lies
-below a path that its handler takes apart. `BODIES` has what is sent. A route without details is
-described all the same.
+`DETAILS` adds what a route does not declare: its parameters, its response type, and the subpaths
+that its handler parses. `BODIES` describes request bodies. Routes without details are still listed.
 """
 
 from __future__ import annotations
@@ -36,66 +35,66 @@ from swimnomad.nomad.config.tags import NOMAD_VERSION
 Json = dict[str, Any]
 
 PARAMETERS: Mapping[str, tuple[type, str]] = {
-    "region": (str, "Region that is meant; that of the agent unless given."),
-    "stale": (bool, "Let any server answer; true if given without a value."),
-    "voter": (bool, "With any value: healthy only as an up-to-date Raft voter. Not in Nomad."),
-    "pretty": (str, "Given with any value but 0: indented."),
-    "wait": (str, "How long to wait for a change after `index`, as 30s or 1m30s."),
-    "index": (int, "Answer when the index is above this one."),
-    "prefix": (str, "Only those whose id begins so."),
-    "namespace": (str, "Namespace of jobs; there is only `default`."),
-    "filter": (str, 'Only rows for which an expression holds, as `Status == "ready"`.'),
-    "per_page": (int, "Rows of one page; all unless given."),
-    "next_token": (str, "Where the page begins, from the header X-Nomad-NextToken."),
+    "region": (str, "Target region; defaults to the agent's region."),
+    "stale": (bool, "Allow any server to respond; true if given without a value."),
+    "voter": (bool, "If present, healthy only as an up-to-date Raft voter. Not in Nomad."),
+    "pretty": (str, "Indent the JSON, unless the value is 0."),
+    "wait": (str, "Maximum time to wait for a change after `index`, such as 30s or 1m30s."),
+    "index": (int, "Block until the index is greater than this value."),
+    "prefix": (str, "Filter by ID prefix."),
+    "namespace": (str, "Job namespace; only `default` exists."),
+    "filter": (str, 'Filter expression, such as `Status == "ready"`.'),
+    "per_page": (int, "Maximum results per page; unlimited by default."),
+    "next_token": (str, "Start of the page, from the X-Nomad-NextToken header."),
     "reverse": (bool, "Reverse the order; rows with random IDs are then sorted newest first."),
     "os": (bool, "Include the attribute os.name."),
     "meta": (bool, "Include the metadata of each job."),
     "related": (bool, "Include the evaluations that precede and follow this one."),
-    "status": (str, "Only those with this status."),
-    "task_states": (bool, "False omits the states of tasks."),
+    "status": (str, "Filter by status."),
+    "task_states": (bool, "Set to false to omit task states."),
     "eval_priority": (int, "Priority of the evaluation, from 1 to 100; defaults to the job's."),
     "csi.type": (str, "Type to list; only `csi` needs a permission."),
-    "resources": (bool, "Show resources, too."),
-    "global_only": (bool, "Only global tokens."),
-    "purge": (bool, "Forget the job, too."),
-    "diffs": (bool, "Show the differences between the versions, too."),
-    "job": (str, "Only those of the job with this ID."),
-    "Scaling.ListPolicies.type": (str, "Only those whose type begins so."),
-    "enable": (bool, "Begin a drain at once, or end it; in place of a body."),
-    "topic": (list[str], "TOPIC or TOPIC:KEY, as Node or Job:web; may come several times."),
-    "event.index": (int, "Begin with the changes from this index on."),
-    "address": (list[str], "HOST or HOST:PORT; may come several times."),
-    "node": (str, "Name of a member, as s1.global."),
-    "prune": (bool, "Forget the member, too."),
-    "type": (list[str], "Role that is asked about, client or server; all that run unless given."),
-    "format": (str, "Metrics: prometheus for its text format. Traces: go for `go tool trace`."),
-    "node_id": (str, "Id of a client node that shall answer."),
-    "server_id": (str, "Name or id of a server that shall answer, or `leader`."),
-    "seconds": (int, "How long to measure; 1 unless given."),
-    "debug": (int, "1 or 2: readable text."),
-    "gc": (int, "1: collect garbage first."),
-    "log_level": (str, "trace, debug, info, warn or error; info unless given."),
-    "log_json": (bool, "Lines as JSON objects."),
-    "plain": (bool, "The bare text instead of frames."),
-    "id": (str, "Id of a server."),
-    "recent": (bool, "Given with any value: the latest changes in the pool come first."),
-    "cas": (int, "Write only if the index of the last change is this one."),
-    "name": (str, "Name of the event or the query."),
-    "coalesce": (bool, "Given with any value: Serf agents may keep only the newest of a name."),
-    "query.node": (list[str], "Only these members; may come several times."),
-    "tag": (list[str], "Only members whose tag matches, as role=^web; may come several times."),
-    "timeout": (str, "How long replies are waited for, as 5s; by the size of the pool if absent."),
-    "relay": (int, "Through how many other members each reply goes as well."),
-    "ltime": (int, "Lamport time of the query, as its event tells."),
-    "answer.id": (int, "Id of the query, as its event tells."),
+    "resources": (bool, "Include resources."),
+    "global_only": (bool, "List only global tokens."),
+    "purge": (bool, "Also remove the job from the state."),
+    "diffs": (bool, "Include the differences between versions."),
+    "job": (str, "Filter by job ID."),
+    "Scaling.ListPolicies.type": (str, "Filter by type prefix."),
+    "enable": (bool, "Start a drain immediately, or stop it; replaces the request body."),
+    "topic": (list[str], "TOPIC or TOPIC:KEY, such as Node or Job:web; repeatable."),
+    "event.index": (int, "Start streaming from this index."),
+    "address": (list[str], "HOST or HOST:PORT; repeatable."),
+    "node": (str, "Member name, such as s1.global."),
+    "prune": (bool, "Also remove the member from the member list."),
+    "type": (list[str], "Role to check, client or server; defaults to all enabled roles."),
+    "format": (str, "Output format: `prometheus` for metrics, `go` for `go tool trace`."),
+    "node_id": (str, "ID of the client node to query."),
+    "server_id": (str, "Name or ID of the server to query, or `leader`."),
+    "seconds": (int, "Profile duration in seconds; defaults to 1."),
+    "debug": (int, "Set to 1 or 2 for human-readable text."),
+    "gc": (int, "Set to 1 to run the garbage collector first."),
+    "log_level": (str, "One of trace, debug, info, warn or error; defaults to info."),
+    "log_json": (bool, "Format log lines as JSON."),
+    "plain": (bool, "Stream plain text instead of JSON frames."),
+    "id": (str, "Server ID."),
+    "recent": (bool, "If present, replay the latest membership changes first."),
+    "cas": (int, "Check-and-set: write only if the modify index equals this value."),
+    "name": (str, "Name of the event or query."),
+    "coalesce": (bool, "If present, Serf agents may keep only the newest event of this name."),
+    "query.node": (list[str], "Query only these members; repeatable."),
+    "tag": (list[str], "Query only members with a matching tag, such as role=^web; repeatable."),
+    "timeout": (str, "Time to wait for replies, such as 5s; the default scales with pool size."),
+    "relay": (int, "Number of other members through which each reply is also relayed."),
+    "ltime": (int, "Lamport time of the query, from its event."),
+    "answer.id": (int, "ID of the query, from its event."),
 }
-"""Every query parameter that is documented, with its type.
+"""The type and description of every documented query parameter.
 
-Where one name has two meanings, the name of an endpoint stands before the second.
+If a name has two meanings, the second is prefixed with an endpoint name.
 """
 
 NEEDED = ("name", "ltime")
-"""Parameters without which nothing is done."""
+"""The parameters that are required."""
 
 READ = ("region", "stale", "pretty")
 LIST = (*READ, "prefix", "filter", "per_page", "next_token", "reverse")
@@ -105,10 +104,10 @@ PROFILE = (*TARGET, "seconds", "debug", "gc", "format")
 
 
 class Detail(NamedTuple):
-    """What a route does not tell of itself.
+    """OpenAPI details that a route does not declare itself.
 
-    `below` is what follows the route's path, if its handler takes that apart. `answer` is the type
-    of the JSON that comes with `status`; None if that is no JSON.
+    `below` is the subpath that the route's handler parses, if any. `answer` is the JSON type of the
+    response with `status`, or None if the response is not JSON.
     """
 
     parameters: tuple[str, ...] = ("pretty",)
@@ -133,25 +132,25 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
     "/v1/agent/host": (Detail((*TARGET, "pretty"), dict[str, Any]),),
     "/v1/agent/monitor": (Detail((*TARGET, "log_level", "log_json", "plain"), None, methods=GET),),
     "/v1/agent/keyring": (
-        Detail((), answers.Keys, "list", GET, "Gossip keys and how many nodes have them."),
-        _KEY._replace(below="install", summary="Give every node a further key."),
-        _KEY._replace(below="use", summary="Encrypt with this key from now on."),
-        _KEY._replace(below="remove", summary="Take a key from every node."),
+        Detail((), answers.Keys, "list", GET, "List the gossip keys and their node counts."),
+        _KEY._replace(below="install", summary="Install a key on all nodes."),
+        _KEY._replace(below="use", summary="Change the primary encryption key."),
+        _KEY._replace(below="remove", summary="Remove a key from all nodes."),
     ),
     "/v1/agent/pprof": (
-        Detail(PROFILE, None, "{profile}", GET, "A profile of the agent that is named."),
+        Detail(PROFILE, None, "{profile}", GET, "Return a runtime profile of an agent."),
     ),
     "/v1/agent/profile": (Detail(PROFILE, None, methods=GET),),
     "/v1/agent/trace": (Detail(PROFILE, None, methods=GET),),
     "/v1/client/stats": (Detail(("node_id", "region", "pretty"), methods=GET),),
     "/v1/metrics": (Detail(("format", "pretty"), answers.MetricsInterval),),
     "/v1/node": (
-        Detail(READ, Node, "{id}", GET, "One client node."),
-        Detail(("region",), Any, "{id}/purge", WRITE, "Forget a client node."),
+        Detail(READ, Node, "{id}", GET, "Read a client node."),
+        Detail(("region",), Any, "{id}/purge", WRITE, "Purge a client node."),
     ),
     "/v1/operator/raft": (
-        Detail(READ, RaftConfiguration, "configuration", GET, "Who takes part in Raft."),
-        Detail(("id", "address", "region"), None, "peer", ("DELETE",), "Take a server out."),
+        Detail(READ, RaftConfiguration, "configuration", GET, "Read the Raft configuration."),
+        Detail(("id", "address", "region"), None, "peer", ("DELETE",), "Remove a Raft peer."),
     ),
     "/v1/operator/autopilot/configuration": (
         Detail(READ, AutopilotConfig, methods=GET),
@@ -159,8 +158,8 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
     ),
     "/v1/operator/autopilot/health": (Detail(READ, RegionHealth, methods=GET),),
     "/v1/operator/snapshot": (
-        Detail(("region", "stale"), None, methods=GET, summary="A backup of the servers' state."),
-        Detail(("region",), None, methods=WRITE, summary="Replace the state by a backup."),
+        Detail(("region", "stale"), None, methods=GET, summary="Save a snapshot of the state."),
+        Detail(("region",), None, methods=WRITE, summary="Restore the state from a snapshot."),
     ),
     **dict.fromkeys(("/v1/plugins", "/v1/volumes"), (Detail(("csi.type", *LIST), list[Json]),)),
     "/v1/operator/license": (Detail((), None, status=204),),
@@ -178,26 +177,26 @@ DETAILS: Mapping[str, tuple[Detail, ...]] = {
     ),
     "/v1/swimnomad/answer": (Detail(("ltime", "answer.id", "pretty"), None),),
     "/v1/swimnomad/faults": (
-        Detail(("pretty",), dict[str, LinkFault], methods=GET, summary="Faults in force by name."),
+        Detail(("pretty",), dict[str, LinkFault], methods=GET, summary="List the active faults."),
         Detail(("pretty",), answers.Removed, methods=("DELETE",), summary="Remove all faults."),
     ),
     "/v1/swimnomad/faults/{name}": (
-        Detail(("pretty",), LinkFault, methods=GET, summary="One fault."),
-        Detail(("pretty",), LinkFault, methods=("PUT",), summary="Add a fault, or replace it."),
+        Detail(("pretty",), LinkFault, methods=GET, summary="Read a fault."),
+        Detail(("pretty",), LinkFault, methods=("PUT",), summary="Add or replace a fault."),
         Detail(("pretty",), answers.Removed, methods=("DELETE",), summary="Remove one fault."),
     ),
 }
-"""Path of a route, without what its handler takes apart -> its operations."""
+"""The operations of each route, keyed by its path without the handler-parsed subpath."""
 
 
 class GossipKey(TypedDict):
-    """A gossip key: base64 of 16, 24 or 32 bytes."""
+    """A gossip key of 16, 24 or 32 bytes, encoded in Base64."""
 
     Key: str
 
 
 class JobBody(TypedDict, total=False):
-    """A job; what it leaves out gets Nomad's defaults."""
+    """A job to register. Omitted fields get Nomad's defaults."""
 
     Job: dict[str, Any]
     EnforceIndex: bool
@@ -208,7 +207,7 @@ class JobBody(TypedDict, total=False):
 
 
 class PlanBody(TypedDict, total=False):
-    """A job that is not to be registered yet."""
+    """A job to plan without registering it."""
 
     Job: dict[str, Any]
     Diff: bool
@@ -229,7 +228,7 @@ class BootstrapBody(TypedDict, total=False):
 
 
 class Body(NamedTuple):
-    """One body: the type of its JSON, or None for bytes that only their readers understand."""
+    """A request body. `kind` is its JSON type, or None for opaque bytes."""
 
     kind: Any
     example: object
@@ -237,7 +236,7 @@ class Body(NamedTuple):
     is_needed: bool = True
 
 
-_GIVEN_KEY = Body(GossipKey, {"Key": "AAECAwQFBgcICQoLDA0ODw=="}, "The key that is meant.")
+_GIVEN_KEY = Body(GossipKey, {"Key": "AAECAwQFBgcICQoLDA0ODw=="}, "The gossip key.")
 _TOKEN = {"Name": "deploys", "Type": "client", "Policies": ["readonly"], "Global": False}
 _GROUP = {"Name": "app", "Count": 2, "Tasks": [{"Name": "server", "Driver": "docker"}]}
 _JOB = {"Job": {"ID": "web", "Datacenters": ["dc1"], "TaskGroups": [_GROUP]}}
@@ -245,11 +244,11 @@ _JOB = {"Job": {"ID": "web", "Datacenters": ["dc1"], "TaskGroups": [_GROUP]}}
 BODIES: Mapping[str, Body] = {
     **dict.fromkeys(
         ("/v1/jobs", "/v1/job/{name}", "/v1/validate/job"),
-        Body(JobBody, _JOB, "The job, as Nomad takes it."),
+        Body(JobBody, _JOB, "The job, in Nomad's JSON format."),
     ),
-    "/v1/job/{name}/plan": Body(PlanBody, _JOB, "The job, and whether a diff is wanted."),
+    "/v1/job/{name}/plan": Body(PlanBody, _JOB, "The job, and whether to include a diff."),
     "/v1/job/{name}/revert": Body(
-        body_type(jobs.JobRevert), {"JobVersion": 0}, "The version to go back to."
+        body_type(jobs.JobRevert), {"JobVersion": 0}, "The version to revert to."
     ),
     "/v1/job/{name}/scale": Body(
         body_type(jobs.JobScale), {"Target": {"Group": "app"}, "Count": 5}, "The new count."
@@ -258,7 +257,7 @@ BODIES: Mapping[str, Body] = {
         body_type(jobs.JobStable), {"JobVersion": 0, "Stable": True}, "The version."
     ),
     "/v1/deployment/pause/{name}": Body(
-        body_type(jobs.DeploymentPause), {"Pause": True}, "False resumes it."
+        body_type(jobs.DeploymentPause), {"Pause": True}, "True to pause, false to resume."
     ),
     "/v1/deployment/allocation-health/{name}": Body(
         body_type(jobs.DeploymentSetAllocHealth),
@@ -266,15 +265,20 @@ BODIES: Mapping[str, Body] = {
         "The allocations.",
     ),
     "/v1/node/{name}/drain": Body(
-        DrainBody, {"DrainSpec": {"Deadline": 0}}, "A DrainSpec of null ends it.", is_needed=False
+        DrainBody,
+        {"DrainSpec": {"Deadline": 0}},
+        "A null DrainSpec stops a drain.",
+        is_needed=False,
     ),
     "/v1/node/{name}/eligibility": Body(
-        body_type(nodes.NodeUpdateEligibility), {"Eligibility": "ineligible"}, "The new one."
+        body_type(nodes.NodeUpdateEligibility),
+        {"Eligibility": "ineligible"},
+        "The new eligibility.",
     ),
     "/v1/search": Body(
         body_type(catalog.SearchPrefixSearch),
         {"Prefix": "ab", "Context": "all"},
-        "What is searched for.",
+        "The prefix and the context to search.",
     ),
     "/v1/operator/scheduler/configuration": Body(
         body_type(SchedulerConfig), {"SchedulerAlgorithm": "spread"}, "The whole configuration."
@@ -288,13 +292,13 @@ BODIES: Mapping[str, Body] = {
             "MaxTrailingLogs": 250,
             "ServerStabilizationTime": "10s",
         },
-        "The whole configuration; what is absent is switched off, or 0.",
+        "The whole configuration; omitted fields are set to false or 0.",
     ),
-    "/v1/operator/snapshot": Body(None, "…", "The file, as GET gives it."),
+    "/v1/operator/snapshot": Body(None, "…", "A snapshot file, as returned by GET."),
     "/v1/acl/policy/{name}": Body(
         body_type(Policy),
-        {"Name": "readonly", "Description": "Looks only", "Rules": 'agent { policy = "read" }'},
-        "The policy; its name is that of the path, its rules are HCL or JSON.",
+        {"Name": "readonly", "Description": "Read only", "Rules": 'agent { policy = "read" }'},
+        "The policy. Its name must match the path, and its rules are HCL or JSON.",
     ),
     "/v1/acl/bootstrap": Body(
         BootstrapBody,
@@ -303,25 +307,25 @@ BODIES: Mapping[str, Body] = {
         is_needed=False,
     ),
     "/v1/acl/token": Body(
-        body_type(Token), _TOKEN, "The new token; one of type client needs policies."
+        body_type(Token), _TOKEN, "The new token. A client token needs at least one policy."
     ),
     "/v1/acl/token/{name}": Body(
         body_type(Token),
         {"AccessorID": "5b4e9b7e-4d3a-4c53-9d0a-0d5f3a1c2b6e", **_TOKEN},
-        "The token as it shall be; its accessor id is that of the path.",
+        "The updated token. Its accessor ID must match the path.",
     ),
     "/v1/swimnomad/faults/{name}": Body(
         LinkFault, json.loads(EXAMPLE), "The fault; absent fields take their defaults."
     ),
     "/v1/swimnomad/event": Body(None, "v2", "The payload of the event.", is_needed=False),
     "/v1/swimnomad/query": Body(None, "now", "The payload of the query.", is_needed=False),
-    "/v1/swimnomad/answer": Body(None, "0.7", "The payload of the answer.", is_needed=False),
+    "/v1/swimnomad/answer": Body(None, "0.7", "The payload of the response.", is_needed=False),
 }
-"""Path as the description has it -> what a PUT or POST takes; others ignore a body."""
+"""Request bodies for PUT and POST, by OpenAPI path. Other paths ignore the body."""
 
 
 def _declared(operation: Operation) -> Detail:
-    """What the declaration of an operation tells."""
+    """Derive the OpenAPI details from an operation's declaration."""
     answer = None if operation.reply_type is Done else operation.reply_type
     parameters: tuple[str, ...] = READ if issubclass(operation.request, Read) else ("region",)
     if operation.is_whole or (answer and issubclass(operation.request, Write)):
@@ -345,7 +349,7 @@ DECLARED = {each: _declared(each) for each in OPERATIONS.values() if each.http}
 
 
 def describe_api(endpoints: Iterable[HttpEndpoint]) -> Json:
-    """The document, of version 3.1."""
+    """Return the OpenAPI 3.1 document for these endpoints."""
     shown = [detail.answer for details in DETAILS.values() for detail in details]
     shown += [detail.answer for detail in DECLARED.values()]
     taken = [body.kind for body in BODIES.values()]
@@ -374,7 +378,7 @@ def describe_api(endpoints: Iterable[HttpEndpoint]) -> Json:
         "info": {
             "title": "swimnomad",
             "version": NOMAD_VERSION,
-            "description": "The agent API of Nomad, and our own below /v1/swimnomad/.",
+            "description": "Nomad's agent API, plus extensions under /v1/swimnomad/.",
         },
         "security": [{}, {"token": []}],
         "paths": paths,
@@ -388,7 +392,7 @@ def describe_api(endpoints: Iterable[HttpEndpoint]) -> Json:
 
 
 def _operations(endpoint: HttpEndpoint) -> Iterator[tuple[str, Detail]]:
-    """What a route serves, each with its whole path."""
+    """Yield the operations that a route serves, each with its full path."""
     path = endpoint.path.removesuffix("/{name:path}")
     is_tree = path != endpoint.path
     details = DETAILS.get(path, (Detail(below="{name}" if is_tree else ""),))
@@ -433,8 +437,8 @@ def _operation(
         "responses": {
             str(detail.status): done,
             "default": {
-                "description": "What was wrong, in words.",
-                # The second if the words hold control characters, which a caller may have sent.
+                "description": "An error message.",
+                # Binary if the message echoes control characters from the request.
                 "content": {kind: {"schema": schema_of(str)} for kind in ("text/plain", BINARY)},
             },
         },
@@ -452,7 +456,7 @@ def _request_body(body: Body, schema_of: Any) -> Json:  # noqa: ANN401
 
 
 def _summary(endpoint: HttpEndpoint) -> str:
-    """The first sentence of the handler's docstring, without the path that it begins with."""
+    """Return the first line of the handler's docstring, without its leading path."""
     line = (inspect.getdoc(endpoint.handler) or "").split("\n")[0]
     said = line.partition(": ")[2] if "/v1/" in line.partition(": ")[0] else line
     return said[:1].upper() + said[1:]

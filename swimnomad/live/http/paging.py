@@ -1,4 +1,4 @@
-"""One page of a list, selected by the parameters `filter`, `per_page`, `next_token`, `reverse`.
+"""List pagination with the `filter`, `per_page`, `next_token` and `reverse` parameters.
 
 Source: nomad v1.6.0, nomad/state/paginator/paginator.go, Page and next.
 """
@@ -47,7 +47,7 @@ def select_page(
     is_before = operator.gt if query.reverse and start else operator.lt
     for row in reversed(ordered) if query.reverse else ordered:
         yield
-        # Not a search for an equal token: that row may have been deleted since the last page.
+        # Compare by order, not equality: the token's row may have been deleted since.
         if is_before(token_of(row), start) or (matches and not matches(show(row))):
             continue
         if per_page and len(page) == per_page:

@@ -1,4 +1,4 @@
-"""Paths as the reference's router treats them: cleaned ones only, others are redirected.
+"""URL path handling as in Go's router, which redirects to the cleaned path.
 
 Source: Go, net/http/server.go, cleanPath, Redirect.
 """
@@ -14,7 +14,7 @@ _PHRASES = {301: "Moved Permanently", 307: "Temporary Redirect"}
 
 
 def clean_path(path: str) -> str:
-    """The path without doubled slashes and dotted segments; a slash at the end stays."""
+    """Remove repeated slashes and dot segments from a path, keeping a trailing slash."""
     kept: list[str] = []
     for segment in path.split("/"):
         if segment == "..":
@@ -26,12 +26,12 @@ def clean_path(path: str) -> str:
 
 
 def redirect(status: int, location: str, method: str) -> HttpAnswer:
-    """Send the client elsewhere; a GET carries a link for people.
+    """Return a redirect response, with an HTML link for GET and HEAD requests.
 
     Args:
         status: 301 or 307.
-        location: Where to, already quoted.
-        method: Of the request.
+        location: The target URL, already quoted.
+        method: The request method.
     """
     headers = {"location": location}
     if method not in ("GET", "HEAD"):
@@ -41,6 +41,6 @@ def redirect(status: int, location: str, method: str) -> HttpAnswer:
 
 
 def quoted(path: str, query_string: bytes) -> str:
-    """A path and its query as they stand in `Location`."""
+    """Format a path and query string for the `Location` header."""
     text = quote(path, safe="/:@!$&'()*+,;=~")
     return f"{text}?{query_string.decode('latin-1')}" if query_string else text

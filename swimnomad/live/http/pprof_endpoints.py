@@ -1,4 +1,4 @@
-"""Profiles of agents: Nomad's endpoints, and Go's own for the process that answers.
+"""Profiling endpoints: Nomad's /v1/agent/pprof and Go's /debug/pprof.
 
 Source: nomad v1.0.4, command/agent/agent_endpoint.go, agentPprof; Go's net/http/pprof.
 """
@@ -19,16 +19,16 @@ if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
 
 _KINDS = {"cmdline": "cmdline", "profile": "cpu", "trace": "trace"}
-"""What is no lookup."""
+"""The request kinds of the profiles that are not looked up by name."""
 
 _PLAIN = {"x-content-type-options": "nosniff"}
 _INTEGER = re.compile(r"[+-]?[0-9]+")
 _GO_SECONDS = 30
-"""How long Go's own endpoint samples by default."""
+"""Default sampling time of Go's own endpoint, in seconds."""
 
 
 async def profile(agent: Agent, call: Call) -> object:
-    """/v1/agent/pprof/NAME: a profile of the agent that the parameters name."""
+    """/v1/agent/pprof/NAME: return a profile of the agent selected by the parameters."""
     try:
         call.query.check_blocking()
     except RequestFailed as complaint:
@@ -37,17 +37,17 @@ async def profile(agent: Agent, call: Call) -> object:
 
 
 async def cpu_profile(agent: Agent, call: Call) -> object:
-    """/v1/agent/profile, as Nomad's documentation writes it once."""
+    """Return a CPU profile; an alias that appears in Nomad's documentation."""
     return _answer(await agent.ask(_request(agent, call, "profile")))
 
 
 async def trace(agent: Agent, call: Call) -> object:
-    """/v1/agent/trace, as Nomad's documentation writes it once."""
+    """Return an execution trace; an alias that appears in Nomad's documentation."""
     return _answer(await agent.ask(_request(agent, call, "trace")))
 
 
 async def own_profile(agent: Agent, call: Call) -> object:
-    """/debug/pprof/NAME: a profile of this process, for any client; `go tool pprof` reads it."""
+    """Serve /debug/pprof/NAME for `go tool pprof`, without authentication."""
     name = call.name
     if not name:
         links = "".join(f'<li><a href="{name}?debug=1">{name}</a></li>' for name in LOOKUPS)
@@ -70,7 +70,7 @@ async def own_profile(agent: Agent, call: Call) -> object:
 
 
 async def _behind(complaint: str, agent: Agent, call: Call) -> HttpAnswer:
-    """What Nomad sends if `wait` or `index` is malformed: it complains, and yet goes on."""
+    """Mimic Nomad for a malformed `wait` or `index`: send the error, then the profile."""
     try:
         found = _answer(await agent.ask(_request(agent, call)))
     except OperationError as error:
@@ -97,12 +97,12 @@ def _request(agent: Agent, call: Call, name: str = "") -> AgentProfile:
 
 
 def _profile_name(call: Call, name: str) -> str:
-    """A trace is JSON unless Go's format is asked for: existing programs depend on that default."""
+    """Return the profile's name. Traces default to JSON, which existing clients rely on."""
     return GO_TRACE if name == "trace" and call.query.first("format") == "go" else name
 
 
 def _integer(call: Call, name: str) -> int:
-    """A parameter as a number; whatever is none, or too large for Go, counts as 0."""
+    """Parse an integer parameter, treating invalid or out-of-range values as 0."""
     text = call.query.first(name)
     if not _INTEGER.fullmatch(text) or len(text) > 20:
         return 0

@@ -1,4 +1,4 @@
-"""Every path this agent serves, as a table."""
+"""The routing table of the HTTP API."""
 
 from __future__ import annotations
 
@@ -32,14 +32,14 @@ if TYPE_CHECKING:
 
 
 async def _openapi(agent: Agent, call: Call) -> object:
-    """This API as an OpenAPI document."""
+    """Return the OpenAPI description of this API."""
     from swimnomad.live.http.openapi import describe_api  # few ask for it, and it takes memory
 
     return describe_api(ENDPOINTS)
 
 
 _OWN_HANDLERS: Mapping[type, Handler] = {JobGetJobVersions: job_endpoints.versions}
-"""Handlers that check a request before its declaration serves it."""
+"""Handlers that validate a request before it is served from its declaration."""
 
 
 def _declared(operation: Operation) -> HttpEndpoint:
@@ -141,16 +141,16 @@ REFUSED = (
     ),
     *unsupported_endpoints(),
 )
-"""The rest of Nomad's paths: they say why they are not served."""
+"""Nomad's remaining paths, which respond with the reason they are unsupported."""
 
 FOR_DEBUGGING = (
     HttpEndpoint("/debug/pprof/{name:path}", ANY, pprof_endpoints.own_profile, takes_time=True),
 )
-"""Further paths of an agent with `enable_debug`, open to everybody who reaches it."""
+"""Unauthenticated paths that are served only with `enable_debug`."""
 
 SUBTREES = frozenset(["/ui", "/v1/job", "/v1/evaluation", "/v1/allocation"]) | {
     each.path.removesuffix("/{name:path}")
     for each in (*ENDPOINTS, *REFUSED, *FOR_DEBUGGING)
     if each.path.endswith("/{name:path}")
 }
-"""Paths that are redirected to themselves with a slash at the end."""
+"""Paths that redirect to the same path with a trailing slash."""

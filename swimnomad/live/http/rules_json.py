@@ -1,6 +1,6 @@
-"""What the rules of a policy say, as `RulesJSON` shows it.
+"""Renders the rules of an ACL policy as its `RulesJSON` field.
 
-Shorthand levels of namespaces and volumes stand for capabilities, and are shown with them.
+Shorthand policy levels for namespaces and volumes are shown with the capabilities they expand to.
 
 Source: nomad v1.0.4, acl/policy.go.
 """
@@ -16,7 +16,7 @@ Json = dict[str, object]
 
 
 def rules_json(rules: str) -> Json:
-    """The sections of the rules of a policy; null for those that it lacks."""
+    """Return a policy's rules by section, with null for missing sections."""
     sections = sections_of(rules)
     shown: Json = {"Raw": rules}
     for key in ("agent", "node", "operator", "plugin", "quota"):

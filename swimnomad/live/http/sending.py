@@ -1,4 +1,4 @@
-"""Answers as ASGI messages: compressed if the client welcomes it, with the headers of all."""
+"""Sends responses as ASGI messages, gzipped if the client accepts it, with the common headers."""
 
 from __future__ import annotations
 
@@ -26,9 +26,9 @@ if TYPE_CHECKING:
 
 
 ANSWER_SECONDS_MAX = 300.0
-"""For a client to take a whole answer. Readers of streams have no limit, as with Nomad."""
+"""Seconds allowed for a client to read a response. As in Nomad, streams have no limit."""
 UPGRADE: Final = "swimnomad.upgrade"
-"""A key in the scope of a request that asks for a WebSocket."""
+"""The ASGI scope key that marks a WebSocket upgrade request."""
 _REASON_BYTES_MAX: Final = 123
 _FIRST_FRAME_SECONDS: Final = 1.0
 
@@ -41,7 +41,7 @@ async def send_answer(
     if body and answer.content_type != GZIP and _accepts_gzip(scope):
         body = gzip(body)
         headers.append((b"content-encoding", b"gzip"))
-    if answer.status != 204:  # no content has no length either (RFC 9110, 8.6)
+    if answer.status != 204:  # a 204 must not have a Content-Length (RFC 9110, 8.6)
         headers.append((b"content-length", str(len(body)).encode()))
     content = b"" if scope["method"] == "HEAD" else body
     with trio.move_on_after(ANSWER_SECONDS_MAX):
@@ -91,9 +91,9 @@ async def close_websocket(receive: Receive, send: Send, failure: HttpAnswer) -> 
     """
     code = 1011 if failure.status >= 500 else 1008  # RFC 6455: internal error, policy violation
     reason = failure.body[:_REASON_BYTES_MAX].decode("utf-8", "ignore")
-    await receive()  # the request for the upgrade
+    await receive()  # the upgrade request
     await send({"type": "websocket.accept"})
-    # Nomad's client garbles a reason that arrives before it has begun to send.
+    # Nomad's client garbles a close reason that arrives before it has started sending.
     with trio.move_on_after(_FIRST_FRAME_SECONDS):
         await receive()
     await send({"type": "websocket.close", "code": code, "reason": reason})
@@ -102,10 +102,10 @@ async def close_websocket(receive: Receive, send: Send, failure: HttpAnswer) -> 
 async def send_stream(
     scope: Scope, receive: Receive, send: Send, stream: AnswerStream, extra: Mapping[str, str]
 ) -> RemoteStreamFailed | None:
-    """Send a stream until it ends or the reader is gone; return how it failed, if it did.
+    """Send a stream until it ends or the client disconnects; return its error, if any.
 
-    A failure before the first piece is the answer; later ones can only be added to the body, for
-    the status is out. One without a number is passed over: the stream just ends.
+    An error before the first piece becomes the response. Later errors can only be appended to the
+    body, since the status has been sent. An error without a status code just ends the stream.
     """
     reply = _Reply(scope, send, stream.content_type, extra)
     outcome, failure = None, None
@@ -119,11 +119,11 @@ async def send_stream(
 
 
 GONE: Final = object()
-"""What comes of a request whose client has gone away."""
+"""Sentinel result for a request whose client has disconnected."""
 
 
 async def unless_gone(receive: Receive, run: Callable[[], Awaitable[object]]) -> object:
-    """What `run` gives, which may take minutes; `GONE` if the client goes away first."""
+    """Await `run` and return its result, or `GONE` if the client disconnects first."""
     outcome = GONE
     failure: Exception | None = None
 
@@ -136,7 +136,7 @@ async def unless_gone(receive: Receive, run: Callable[[], Awaitable[object]]) ->
         nursery.start_soon(watch_client)
         try:
             outcome = await run()
-        except Exception as error:  # to be raised outside of the nursery, which would wrap it
+        except Exception as error:  # re-raised outside the nursery, which would wrap it
             failure = error
         nursery.cancel_scope.cancel()
     if failure is not None:
@@ -146,7 +146,7 @@ async def unless_gone(receive: Receive, run: Callable[[], Awaitable[object]]) ->
 
 @dataclass
 class _Reply:
-    """A reply in pieces; its head is sent with the first."""
+    """A streamed response whose headers are sent with the first piece."""
 
     scope: Scope
     deliver: Send
@@ -158,7 +158,7 @@ class _Reply:
         self._compression = Gzip() if _accepts_gzip(self.scope) else None
 
     async def send(self, data: bytes) -> None:
-        """Send a piece at once."""
+        """Send a piece immediately."""
         if not self.has_begun:
             self.has_begun = True
             headers = _headers(HttpAnswer(content_type=self.content_type), self.extra)
@@ -172,7 +172,7 @@ class _Reply:
         await self.deliver({"type": "http.response.body", "body": data, "more_body": True})
 
     async def end(self, failure: RemoteStreamFailed | None) -> None:
-        """Send what is left to say."""
+        """Finish the response, including the error if there is one."""
         text = "" if failure is None or failure.code is None else str(failure)
         if not self.has_begun:
             status = 200 if failure is None or failure.code is None else failure.code

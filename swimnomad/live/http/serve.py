@@ -1,8 +1,8 @@
-"""The HTTP listener: who may connect, and how it ends.
+"""The HTTP listener, with connection limits and graceful shutdown.
 
-After the TLS handshake, if there is one (`handshake.py`), Hypercorn serves the connection
-(`hypercorn_workarounds.py`). One client address holds only so many of them, and the end comes at a
-time that is known, whatever a client does.
+After any TLS handshake (`handshake.py`), Hypercorn serves the connection
+(`hypercorn_workarounds.py`). Connections are limited per client address, and shutdown takes bounded
+time whatever the clients do.
 """
 
 from __future__ import annotations
@@ -31,17 +31,14 @@ logger = logging.getLogger("swimnomad.http")
 
 BACKLOG = 512
 CONNECTIONS_MAX = 4096
-"""Connections of all clients together. One more takes the place of the oldest that is idle; if none
-is, it is closed unanswered. Nomad has no such limit."""
+"""Maximum connections in total. A new one evicts the oldest idle connection, or is closed if
+none is idle. Nomad has no such limit."""
 GRACE = 2.0
-"""Seconds that requests under way get to end when the listener stops."""
+"""Seconds that requests in flight have to finish when the listener stops."""
 IDLE_MAX = 300.0
-"""Seconds that a client may take until the head of its next request is there.
-
-Nomad waits without limit; a client that is back after five minutes finds the connection closed and
-opens another."""
+"""Seconds that a connection may be idle before the next request's headers. Nomad has no limit."""
 HEAD_BYTES_MAX = 1024 * 1024
-"""Of a request; the same as in Go."""
+"""Maximum size of the request line and headers, the same as in Go."""
 
 
 async def serve(
@@ -54,22 +51,21 @@ async def serve(
     handshake_timeout: float = 5.0,
     task_status: trio.TaskStatus[Address] = trio.TASK_STATUS_IGNORED,
 ) -> None:
-    """Serve an application until `shutdown_trigger` returns; started with the address bound.
+    """Serve an ASGI application until `shutdown_trigger` returns.
 
     Args:
         app: The application.
-        address: Where to listen; port 0 lets the system choose.
-        shutdown_trigger: Waits until it is time to stop. Idle connections then close at once,
-            requests under way within `GRACE` seconds.
-        connections_max: Connections from one client address at one time; one more is closed
-            unanswered. 0 for no limit.
-        tls: Speak HTTPS as it says; it is asked once for each connection. None, and one that is
-            switched off, speak HTTP.
-        handshake_timeout: Seconds that a TLS handshake may take; 0 for no limit.
-        task_status: Where the address is reported to.
+        address: The address to listen on; port 0 picks a free port.
+        shutdown_trigger: Returns when it is time to stop. Idle connections then close immediately,
+            and requests in flight within `GRACE` seconds.
+        connections_max: Maximum concurrent connections per client address; 0 for no limit. Excess
+            connections are closed without a response.
+        tls: Provides the TLS context for each connection. If None or disabled, serve plain HTTP.
+        handshake_timeout: TLS handshake timeout in seconds; 0 for no limit.
+        task_status: Receives the bound address.
 
     Raises:
-        UsageError: The address cannot be listened on: in use, not ours, or not permitted.
+        UsageError: If the address is in use, is not local or needs more privileges.
     """
     listener = await _listen(address)
     connections = _Connections(app, connections_max, TlsHandshake(tls, handshake_timeout))
@@ -85,7 +81,7 @@ async def serve(
             await connections.wind_down()
             serving.cancel_scope.cancel()
     finally:
-        # Also when we are cancelled: no peer may be left waiting on a socket nobody serves.
+        # Also on cancellation, so that no peer is left waiting on an unserved socket.
         connections.close()
         listener.socket.close()
 
@@ -94,7 +90,7 @@ async def _listen(address: Address) -> trio.SocketListener:
     try:
         return (await trio.open_tcp_listeners(address.port, host=address.host, backlog=BACKLOG))[0]
     except OSError as error:
-        # The system's own words for the number: trio wraps some in sentences of its own.
+        # Use the system's text for the errno, because trio rewords some errors.
         raise UsageError(f"cannot listen for HTTP on {address}: {error_text(error)}") from None
 
 
@@ -119,7 +115,7 @@ class _Connections:
         self._config = _hypercorn_config()
         self._context = WorkerContext(None)
         self._clients: dict[trio.SocketStream, str] = {}
-        """Every open connection to the address of its client."""
+        """The client address of each open connection."""
         self._served: dict[HypercornConnection, trio.SocketStream] = {}  # the oldest first
         self._emptied = trio.Event()
 
@@ -127,7 +123,7 @@ class _Connections:
         """Serve one connection until it ends."""
         try:
             client = stream.socket.getpeername()[0]
-        except OSError:  # gone before we looked
+        except OSError:  # already disconnected
             await trio.aclose_forcefully(stream)
             return
         held = list(self._clients.values()).count(client)
@@ -145,8 +141,8 @@ class _Connections:
                 finally:
                     self._served.pop(connection, None)
         except Exception:
-            # Whatever a client sends must not end the listener.
-            logger.exception("connection of %s raised", client)
+            # No client input may bring down the listener.
+            logger.exception("unexpected error on the connection from %s", client)
         finally:
             stream.socket.close()
             self._clients.pop(stream, None)
@@ -154,19 +150,19 @@ class _Connections:
                 self._emptied.set()
 
     def _has_room(self) -> bool:
-        """Whether one more connection can be served, if need be in place of an idle one."""
+        """Return whether a new connection fits, evicting an idle one if necessary."""
         if len(self._clients) < CONNECTIONS_MAX:
             return True
         idle = next((one for one in self._served if one.is_idle), None)
         if idle is None:
             return False
-        # It counts no more, or the next would cost another its place before this one has ended.
+        # Release the slot now, or the next connection would evict another before this one closes.
         del self._clients[self._served.pop(idle)]
         idle.close()
         return True
 
     async def wind_down(self) -> None:
-        """Let requests under way end, for a while; then end them."""
+        """Give requests in flight `GRACE` seconds to finish, then close all connections."""
         self._handshake.close()
         await self._context.terminated.set()
         with trio.move_on_after(GRACE):

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 async def snapshot(agent: Agent, call: Call) -> object:
-    """GET: a backup, with its checksum in the header `Digest`. PUT: restore one."""
+    """Save a snapshot (GET, with its checksum in the `Digest` header) or restore one (PUT)."""
     if call.method == "GET":
         saved = await agent.ask(make_request(OperatorSnapshotSave, agent, call))
         headers = {**meta_headers(saved), "digest": saved.digest}
@@ -27,7 +27,7 @@ async def snapshot(agent: Agent, call: Call) -> object:
 
 
 async def admit(agent: Agent, call: Call) -> None:
-    """Refuse a forbidden upload early; tokens of another region are known only to its servers."""
+    """Reject an unauthorised upload early, unless another region has to check the token."""
     request = make_request(OperatorSnapshotRestore, agent, call)
     if request.region == agent.config.region:
         await agent.access.check(request)

@@ -70,7 +70,7 @@ Reply = TypeVar("Reply")
 
 
 def request_to_one(kind: type[Asked], agent: Agent, call: Call, /, **fields: Any) -> Asked:  # noqa: ANN401
-    """A request to the one agent that `node_id` or `server_id` names, if any does."""
+    """Build a request for the agent selected by `node_id` or `server_id`, if either is set."""
     node_id, server_id = call.query.first("node_id"), call.query.first("server_id")
     if node_id and server_id:
         raise RequestFailed("Cannot target node and server simultaneously", status=400)
@@ -82,7 +82,7 @@ async def _ask(kind: type[Request[Reply]], agent: Agent, call: Call, /, **fields
 
 
 def _ordered(call: Call, value: ApiRecord, status: int = 200) -> HttpAnswer:
-    """JSON whose keys stand in Nomad's own order."""
+    """Return a JSON response with the keys in Nomad's field order instead of sorted."""
     pretty = call.query.pretty
     return HttpAnswer(status, encode_json(to_json(value), pretty=pretty, keep_order=True), JSON)
 
@@ -95,7 +95,7 @@ def _invalid(status: int) -> RequestFailed:
 
 
 async def node(agent: Agent, call: Call) -> object:
-    """GET /v1/node/<id>: one node. PUT /v1/node/<id>/purge: forget it."""
+    """Read a node (GET /v1/node/<id>) or purge it (PUT /v1/node/<id>/purge)."""
     if call.name.endswith("/purge"):
         if call.method not in ("PUT", "POST"):
             raise _invalid(405)
@@ -110,7 +110,7 @@ async def node(agent: Agent, call: Call) -> object:
 
 
 class _Drain(ApiRecord, frozen=True):
-    """A drain to begin, or none to end it."""
+    """The body of a drain request; without a `drain_spec` it stops the drain."""
 
     drain_spec: DrainStrategy | None = None
     mark_eligible: bool = False
@@ -118,7 +118,7 @@ class _Drain(ApiRecord, frozen=True):
 
 
 async def drain(agent: Agent, call: Call) -> object:
-    """PUT /v1/node/<id>/drain: begin or end a drain; the older `enable` needs no body."""
+    """PUT /v1/node/<id>/drain: start or stop a drain; the legacy `enable` form needs no body."""
     if text := call.query.first("enable"):
         if (is_enabled := parse_bool(text)) is None:
             raise RequestFailed("invalid enable value", status=400)
@@ -137,7 +137,7 @@ async def drain(agent: Agent, call: Call) -> object:
 
 
 async def raft(agent: Agent, call: Call) -> object:
-    """GET configuration, DELETE peer, PUT transfer-leadership, under /v1/operator/raft/."""
+    """Serve the configuration, peer and transfer-leadership paths of /v1/operator/raft/."""
     if call.name.startswith("configuration"):
         if call.method != "GET":
             return HttpAnswer(405)
@@ -155,7 +155,7 @@ async def raft(agent: Agent, call: Call) -> object:
 
 
 def _one_server(call: Call) -> dict[str, str]:
-    """The `id` or the `address` that a request names."""
+    """Return the `id` or `address` parameter that selects a server."""
     named = {name: call.query.first(name) for name in ("id", "address") if call.query.has(name)}
     if any(named.values()):
         # Scripts pass both parameters and leave one empty.
@@ -172,7 +172,7 @@ def _one_server(call: Call) -> dict[str, str]:
 
 
 async def autopilot(agent: Agent, call: Call) -> object:
-    """GET /v1/operator/autopilot/configuration; PUT it, on condition with `cas`."""
+    """GET, PUT /v1/operator/autopilot/configuration: read or update the autopilot settings."""
     if call.method == "GET":
         config = await _ask(OperatorAutopilotGetConfiguration, agent, call)
         return _ordered(call, config)
@@ -191,7 +191,7 @@ _SCHEDULER_FEATURES = {
 
 
 async def set_scheduler(agent: Agent, call: Call) -> object:
-    """PUT /v1/operator/scheduler/configuration: store it, on condition with `cas`."""
+    """PUT /v1/operator/scheduler/configuration: update the scheduler configuration."""
     try:
         body = json_object(call.body)
         fields = fields_in(SchedulerConfig, body)
@@ -208,7 +208,7 @@ async def set_scheduler(agent: Agent, call: Call) -> object:
 
 
 def _cas(call: Call) -> int:
-    """The index that a conditional write names; 0 if there is no condition."""
+    """Return the check-and-set index, or 0 for an unconditional write."""
     text = call.query.first("cas")
     index = read_index(text) if call.query.has("cas") else 0
     if index is None:
@@ -218,7 +218,7 @@ def _cas(call: Call) -> int:
 
 
 async def server_health(agent: Agent, call: Call) -> object:
-    """GET /v1/operator/autopilot/health: 429 with the same body if somebody is not well."""
+    """GET /v1/operator/autopilot/health: report server health, with status 429 if unhealthy."""
     if call.method != "GET":
         raise _invalid(404)
     health = await _ask(OperatorServerHealth, agent, call)
@@ -235,7 +235,7 @@ async def server_health(agent: Agent, call: Call) -> object:
 
 
 async def acl_bootstrap(agent: Agent, call: Call) -> object:
-    """PUT /v1/acl/bootstrap: the first token."""
+    """PUT /v1/acl/bootstrap: create the initial management token."""
     # Nomad 1.0.4 ignores the body. A malformed object may hide a secret, so that is an error.
     body = json_object(call.body) if b"{" in call.body else {}
     secret = fields_in(ACLBootstrap, {"bootstrapsecret": body.get("bootstrapsecret")})
@@ -244,7 +244,7 @@ async def acl_bootstrap(agent: Agent, call: Call) -> object:
 
 
 async def acl_policy(agent: Agent, call: Call) -> object:
-    """GET, PUT, DELETE /v1/acl/policy/<name>."""
+    """GET, PUT, DELETE /v1/acl/policy/<name>: read, write or delete an ACL policy."""
     name = call.name
     if not name:
         raise RequestFailed("Missing Policy Name", status=400)
@@ -273,12 +273,12 @@ async def acl_policy(agent: Agent, call: Call) -> object:
 
 
 async def new_acl_token(agent: Agent, call: Call) -> object:
-    """PUT /v1/acl/token: make one."""
+    """PUT /v1/acl/token: create an ACL token."""
     return await _put_token(agent, call, "")
 
 
 async def acl_token(agent: Agent, call: Call) -> object:
-    """GET, PUT, DELETE /v1/acl/token/<accessor>; `self` is the caller's own, to be read."""
+    """/v1/acl/token/<accessor>: read, update or delete a token; `self` reads the caller's."""
     accessor_id = call.name
     if accessor_id == "self":
         if call.method != "GET":

@@ -1,4 +1,4 @@
-"""Bodies of requests about the replicated state: policies, tokens, autopilot."""
+"""Parses request bodies for ACL policies, ACL tokens and the autopilot configuration."""
 
 from __future__ import annotations
 
@@ -28,19 +28,19 @@ _TokenBody = msgspec.defstruct(
 
 
 def read_policy(body: bytes) -> Policy:
-    """A policy from the body of a request.
+    """Parse an ACL policy from a request body.
 
     Raises:
-        RequestFailed: It holds none.
+        RequestFailed: If the body is not a valid policy.
     """
     return msgspec.convert(_given(body, body_type(Policy), 500), Policy)
 
 
 def read_token(body: bytes) -> Token:
-    """A token from the body of a request; nobody may give a secret.
+    """Parse an ACL token from a request body. Callers cannot set the secret.
 
     Raises:
-        RequestFailed: It holds none.
+        RequestFailed: If the body is not a valid token.
     """
     given = _given(body, _TokenBody, 500)
     time, ttl = given.pop("expiration_time_ns", ""), given.pop("expiration_ttl", 0)
@@ -57,10 +57,10 @@ def read_token(body: bytes) -> Token:
 
 
 def read_autopilot(body: bytes) -> AutopilotConfig:
-    """Autopilot's configuration, from the body of a request; what that leaves out is off, or 0.
+    """Parse an autopilot configuration from a request body; omitted fields are false or 0.
 
     Raises:
-        RequestFailed: With status 400, if the body holds none.
+        RequestFailed: With status 400, if the body is invalid.
     """
     try:
         given = _given(body, body_type(AutopilotConfig), 400)
@@ -76,10 +76,10 @@ def read_autopilot(body: bytes) -> AutopilotConfig:
 
 
 def _given(body: bytes, kind: type[msgspec.Struct], status: int) -> dict[str, Any]:
-    """What a body says of a record, by the names of attributes.
+    """Return the fields that are set in a request body, by attribute name.
 
     Raises:
-        RequestFailed: With this status, if it is none of a record.
+        RequestFailed: With the given status, if the body is invalid.
     """
     if not body:
         raise RequestFailed("Request body is empty", status=status)
@@ -87,7 +87,7 @@ def _given(body: bytes, kind: type[msgspec.Struct], status: int) -> dict[str, An
         found = decode_json(body, kind)
     except (msgspec.MsgspecError, ValueError, RecursionError) as error:
         text = str(error)
-        # Go's words for the commonest mistake.
+        # Use Go's text for the most common mistake.
         is_cut = text == "Input data was truncated"
         raise RequestFailed("unexpected EOF" if is_cut else text, status=status) from None
     said = msgspec.structs.asdict(found).items()

@@ -1,7 +1,7 @@
-"""Endless answers: the events of an agent, and its log.
+"""Streaming responses for an agent's events and its log.
 
-Events are one JSON object a line, sent at once, and an empty line when nothing happens. The log is
-in pieces that come ready made (`nomad/requests/monitor.py`).
+Events are sent immediately as newline-delimited JSON, with empty lines as heartbeats. The log
+arrives already framed from `nomad/requests/monitor.py`.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from swimnomad.nomad.interfaces.remote import Pieces
 
 HEARTBEAT = 1.0
-"""Seconds without an event after which an empty line tells the reader that we are alive."""
+"""Seconds without an event after which an empty line is sent as a heartbeat."""
 
 SendPiece = Callable[[bytes], Awaitable[None]]
 Json = dict[str, object]
@@ -26,12 +26,12 @@ Events = AsyncGenerator[Json, None]
 
 
 class AnswerStream(NamedTuple):
-    """An answer in pieces. Its head goes out with the first of them.
+    """A streamed response, whose headers are sent with the first piece.
 
     Attributes:
-        content_type: Also that of the error that is sent instead if there is no first piece.
-        run: Sends pieces until there are no more; cancel it to stop earlier. It raises a
-            `RemoteStreamFailed` if there is nothing to send, or the rest cannot be had.
+        content_type: The content type, also used for an error that precedes the first piece.
+        run: Sends pieces until the stream ends or is cancelled. Raises `RemoteStreamFailed` if the
+            stream cannot be opened or breaks.
     """
 
     content_type: str
@@ -39,11 +39,11 @@ class AnswerStream(NamedTuple):
 
 
 def event_stream(source: Events, place: AbstractContextManager[None]) -> AnswerStream:
-    """The lines of one reader. A slow one delays its own reading only, and loses events there.
+    """Stream events to one client. A slow client loses events but delays no other client.
 
     Args:
         source: The events.
-        place: Entered while they are read; raises `RemoteStreamFailed` if too many do that already.
+        place: Held while streaming; raises `RemoteStreamFailed` if there are too many streams.
     """
 
     async def run(send: SendPiece) -> None:
@@ -63,14 +63,14 @@ def event_stream(source: Events, place: AbstractContextManager[None]) -> AnswerS
 
 
 async def _pump(events: Events, sender: trio.MemorySendChannel[Json]) -> None:
-    # In a task of its own: a heartbeat must not cancel the source while it waits.
+    # Runs as a separate task, so that a heartbeat timeout does not cancel the source.
     async with sender, aclosing(events) as source:
         async for event in source:
             await sender.send(event)
 
 
 async def _next_line(receiver: trio.MemoryReceiveChannel[Json]) -> bytes | None:
-    """The next event or heartbeat; None when there will be no more events."""
+    """Return the next event or heartbeat, or None at the end of the stream."""
     with trio.move_on_after(HEARTBEAT):
         try:
             return encode_json(await receiver.receive(), keep_order=True) + b"\n"
@@ -80,10 +80,10 @@ async def _next_line(receiver: trio.MemoryReceiveChannel[Json]) -> bytes | None:
 
 
 def log_stream(log: AbstractAsyncContextManager[Pieces], *, plain: bool) -> AnswerStream:
-    """The log of an agent, as `Agent.monitor` gives it.
+    """Stream an agent's log from `Agent.monitor`.
 
-    A sign of life without content, as plain logs have them, sends nothing: then the head of the
-    answer waits for the first line, as with Nomad.
+    The heartbeats of plain logs are empty and are not sent, so the response headers wait for the
+    first log line, as in Nomad.
     """
 
     async def run(send: SendPiece) -> None:

@@ -1,8 +1,8 @@
-"""The page for people under /ui/: this agent's view of its cluster, kept up to date.
+"""The web UI under /ui/, a live display of this agent's view of the cluster.
 
-It asks the same API as everybody else, with the token that its reader gives. What it can change are
-link faults and who is in the pool, if the agent and the token allow that.
-Whatever lies under /ui/ is the page itself, as Nomad's own has paths for its views.
+It uses the public HTTP API with a token supplied by the user. If the agent and the token allow it,
+the UI can change link faults and pool membership. Unknown paths under /ui/ serve the page itself,
+because Nomad's UI has a path for each view.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ _TYPES: Final = {
 }
 _HEADERS: Final = {
     "cache-control": "no-cache",
-    # Names and payloads on the page come from the network: nothing in them may run or load.
+    # Names and payloads come from the network, so never let them run or load anything.
     "content-security-policy": (
         "default-src 'none'; script-src 'self'; style-src 'self'; connect-src 'self'; "
         "img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
@@ -33,18 +33,18 @@ _HEADERS: Final = {
 
 
 def page_answer(name: str) -> HttpAnswer:
-    """The file `name` below /ui/, or the page."""
+    """Return the static file `name`, or the index page if there is no such file."""
     return _file_answer(name if name in page_files() else _INDEX)
 
 
 @cache
 def page_files() -> dict[str, Path]:
-    """The page's own files, and those that it shares with reports, by name."""
+    """Return the UI's files by name, including those shared with reports."""
     found = [*FOLDER.iterdir(), *Path(__file__).parent.iterdir()]
     return {path.name: path for path in found if path.suffix in _TYPES}
 
 
-@cache  # of the files alone: clients make up any number of names
+@cache  # keyed by real files only, since clients can request arbitrary names
 def _file_answer(name: str) -> HttpAnswer:
     path = page_files()[name]
     return HttpAnswer(200, path.read_bytes(), _TYPES[path.suffix], _HEADERS)

@@ -76,7 +76,7 @@ async def test_faults_of_a_live_agent_are_set_listed_and_cleared(swimnomad: Comm
             assert " ".join(rows[1]) == "slow 127.0.0.2 both both loss 20%, delay 50ms"
             assert list((await faults("--json")).json()) == ["cut", "slow"]
             wrong = await faults("clear", "slwo", "cut")
-            wrong.assert_refusal("no fault is named 'slwo'", "'cut', 'slow'", "did you mean 'slow'")
+            wrong.assert_refusal("unknown fault 'slwo'", "'cut', 'slow'", "did you mean 'slow'")
             assert (await faults("clear", "slow")).out == "Cleared 1 fault\n"
             assert list(agent.facade.faults.list_faults()) == ["cut"]
             assert (await faults("clear", "--json")).json() == {"removed": 1}

@@ -29,7 +29,7 @@ BOOTSTRAP = """(async () => {
   }
 })()"""
 # The page misses no event from then on; some may have happened already.
-HEARS_EVENTS = """!document.getElementById("events").innerText.includes("tells of no events yet")"""
+HEARS_EVENTS = """!document.getElementById("events").innerText.includes("No events yet")"""
 LANE_OF_S3 = """[...document.querySelectorAll("#timeline .lane")].some((lane) =>
   lane.querySelector(".name").textContent === "s3" && lane.querySelector(".%s"))"""
 # A member that is suspected, refutes, fails and comes back: the lists that its lane is drawn of.
@@ -87,7 +87,7 @@ async def test_a_cluster_is_watched(tmp_path: Path) -> None:
 
             assert not tab.failed_requests  # Later some may be: s3 may be the leader.
             await cluster.stop("s3")
-            await tab.until_shown("s3.global has failed")
+            await tab.until_shown("s3.global was marked failed")
             # The leader forces it out, sooner or later.
             await tab.until(STATUS % ("s3", "failed|left"))
             await tab.until_shown("(leader)")
@@ -103,7 +103,7 @@ async def test_a_cluster_is_watched(tmp_path: Path) -> None:
             await tab.until("document.querySelectorAll('#members tbody tr').length === 3")
             assert not tab.complaints
             await cluster.stop("s1")
-            await tab.until_shown("The agent does not answer")
+            await tab.until_shown("The agent is unreachable")
 
 
 async def test_with_access_control_the_page_asks_for_a_token(tmp_path: Path) -> None:
@@ -115,7 +115,7 @@ async def test_with_access_control_the_page_asks_for_a_token(tmp_path: Path) -> 
             open_agent(settings) as agent,
             open_tab(f"{agent.http_url}/ui/", tmp_path) as tab,
         ):
-            await tab.until_shown("This agent wants a token")
+            await tab.until_shown("Enter an ACL token")
             token = await tab.evaluate(BOOTSTRAP)
             await tab.evaluate(
                 f"""document.getElementById("token").value = "{token}",

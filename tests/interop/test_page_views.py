@@ -71,15 +71,15 @@ async def test_a_member_has_a_page_with_its_suspicions(tmp_path: Path) -> None:
             await cluster.stop("s3")
             await tab.until_shown("Suspected by s")
             assert await tab.evaluate("document.querySelectorAll('#member .countdown').length")
-            await tab.until_shown("s3.global has failed")
+            await tab.until_shown("s3.global was marked failed")
             # Its page is a view of the same page: the way back and forth keeps the history.
             await tab.evaluate("document.querySelector('#all a').click()")
             await tab.until(f"{ROWS} === 3")
             await tab.evaluate("history.back()")
             await tab.until(f"!{HIDDEN % 'member'}")
-            await tab.until_shown("s3.global has failed")
-            await press(tab, "#faults", "Force to leave")
-            await press(tab, "dialog", "Force to leave")
+            await tab.until_shown("s3.global was marked failed")
+            await press(tab, "#faults", "Force leave")
+            await press(tab, "dialog", "Force leave")
             await tab.until_shown("s3.global was forced to leave")
             assert not tab.complaints
 
@@ -98,12 +98,12 @@ async def test_without_a_leader_the_page_shows_the_rest_at_once(tmp_path: Path) 
                 await tab.open(url)
                 await tab.until(f"{ROWS} === 3")
                 assert time.monotonic() - began < 4  # a request that needs a leader takes 5 s
-                await tab.until_shown("none is known")
+                await tab.until_shown("none elected")
                 # The others are not reached, and nothing was refused.
                 assert not tab.complaints
                 assert not tab.failed_requests
                 await cluster.heal()
-                await tab.until_shown("leads, term")
+                await tab.until_shown("is the leader, term")
                 await tab.until('document.querySelector("#timeline .leads")')
 
 
@@ -131,8 +131,8 @@ async def test_links_are_broken_and_healed_after_a_question(tmp_path: Path) -> N
             open_tab(f"{cluster['s1'].http_url}/ui/", tmp_path) as tab,
         ):
             port = cluster["s1"].facade.faults
-            await tab.until_shown("No link faults are in force")
-            await press(tab, "#faults", "Cut off")
+            await tab.until_shown("No active link faults")
+            await press(tab, "#faults", "Partition")
             await press(tab, "dialog", "Cancel")
             assert not port.list_faults()
 
@@ -147,7 +147,7 @@ async def test_links_are_broken_and_healed_after_a_question(tmp_path: Path) -> N
             assert fault.latency is not None
             assert fault.latency.a == 0.2
             await press(tab, "#faults", "Remove")
-            await tab.until_shown("No link faults are in force")
+            await tab.until_shown("No active link faults")
             assert not port.list_faults()
             assert not tab.complaints
             assert not tab.failed_requests
@@ -155,7 +155,7 @@ async def test_links_are_broken_and_healed_after_a_question(tmp_path: Path) -> N
             await tab.evaluate("document.querySelector('#all a').click()")
             await press(tab, "#faults", "Leave")
             await press(tab, "dialog", "Leave")
-            await tab.until_shown("The agent does not answer")
+            await tab.until_shown("The agent is unreachable")
             await cluster.wait_until(lambda: cluster.statuses("s2")["s1"] == "left")
 
 
@@ -170,7 +170,7 @@ async def test_faults_are_offered_to_those_who_may_cause_them(tmp_path: Path) ->
             assert await tab.evaluate(HIDDEN % "break")
             async with open_agent(guarded) as other:
                 await tab.open(f"{other.http_url}/ui/")
-                await tab.until_shown("This agent wants a token")
+                await tab.until_shown("Enter an ACL token")
                 assert not tab.failed_requests  # They are errors in the browser's console.
                 token = await tab.evaluate(BOOTSTRAP)
                 reader = await tab.evaluate(READER % token)
@@ -195,6 +195,6 @@ async def test_the_history_begins_before_the_page_was_opened(tmp_path: Path) -> 
             witness = next(name for name in cluster.names if name != after)
             url = f"{cluster[witness].http_url}/ui/servers/{after}.global"
             async with open_tab(url, tmp_path) as tab:
-                await tab.until_shown(f"{after}.global leads, term")
+                await tab.until_shown(f"{after}.global is the leader, term")
                 await tab.until(LEADERS % (before, after))
                 assert not tab.complaints

@@ -1,7 +1,7 @@
-"""Drawing code and styles of the pages for people, one for all of them.
+"""Drawing code and styles shared by the HTML report and the agent's web page.
 
-The report of a run puts them into its file, an agent serves them under `/ui/`. They are ordinary
-JavaScript modules and a style sheet: nothing is built, and no library draws.
+Reports embed these files, and agents serve them under `/ui/`. They are plain JavaScript modules
+and a style sheet, with no build step and no charting library.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-// The moment that all pictures show, and the stretch of the run that the timeline is zoomed to.
+// The selected time, shared by all charts, and the range that the timeline is zoomed to.
 
 export class Cursor {
   constructor(end, begin = 0) {
@@ -7,8 +7,8 @@ export class Cursor {
     this.at = begin;
     this.from = begin;
     this.to = end;
-    this.moved = []; // called when the moment changes
-    this.zoomed = []; // called when the stretch changes
+    this.moved = []; // called when the selected time changes
+    this.zoomed = []; // called when the range changes
   }
 
   moveTo(at) {
@@ -20,7 +20,7 @@ export class Cursor {
     for (const tell of this.moved) tell(this.at);
   }
 
-  /** Show from … to, never less than 10 ms and nothing outside the run. */
+  /** Show the given range, widened to at least 10 ms and clamped to the run. */
   zoomTo(from, to) {
     const length = Math.min(Math.max(to - from, 0.01), this.end - this.begin);
     this.from = Math.min(Math.max(from, this.begin), this.end - length);
@@ -32,7 +32,7 @@ export class Cursor {
     this.zoomTo(this.begin, this.end);
   }
 
-  /** Zoom around a moment; a factor below 1 shows more of the run. */
+  /** Zoom around a point in time; a factor below 1 zooms out. */
   zoomBy(factor, around = this.at) {
     const length = (this.to - this.from) / factor;
     const share = (around - this.from) / (this.to - this.from);

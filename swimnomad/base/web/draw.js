@@ -1,5 +1,5 @@
-// Small helpers for pictures made of SVG. Text is only ever set as text: names and messages on
-// these pages come from the network.
+// Helpers for SVG charts. Text is never parsed as markup, because the names and messages on these
+// pages come from the network.
 
 const SVG = "http://www.w3.org/2000/svg";
 
@@ -13,15 +13,15 @@ function make(element, attributes, children) {
   return element;
 }
 
-/** An element of HTML; `on…` attributes are listeners. */
+/** Create an HTML element; `on…` attributes become event listeners. */
 export const html = (tag, attributes = {}, ...children) =>
   make(document.createElement(tag), attributes, children);
 
-/** An element of SVG. */
+/** Create an SVG element. */
 export const svg = (tag, attributes = {}, ...children) =>
   make(document.createElementNS(SVG, tag), attributes, children);
 
-/** A picture that is drawn at one unit a pixel, and shrinks when it is printed. */
+/** Create an SVG image that uses one unit per pixel and shrinks to fit when printed. */
 export const picture = (width, height, label, ...children) =>
   svg(
     "svg",
@@ -45,7 +45,7 @@ export const rect = (x, y, width, height, className, attributes = {}) =>
     ...attributes,
   });
 
-/** Many rectangles as one shape for each class: browsers draw these a hundred times faster. */
+/** Rectangles merged into one path per class, which browsers draw a hundred times faster. */
 export class Rects {
   constructor() {
     this.shapes = new Map();
@@ -75,18 +75,18 @@ export const line = (x1, y1, x2, y2, className, attributes = {}) =>
 export const text = (x, y, className, words, attributes = {}) =>
   svg("text", { x: round(x), y: round(y), class: className, ...attributes }, words);
 
-/** Two decimals are enough for a pixel, and keep the document small. */
+/** Round a coordinate to two decimals, which keeps the document small. */
 export const round = (value) => Math.round(value * 100) / 100;
 
 const ruler = document.createElement("canvas").getContext("2d");
 
-/** How wide a text is at `size` pixels. */
+/** Return the width of a text at a font size of `size` px. */
 export function textWidth(words, size = 12) {
   ruler.font = `${size}px system-ui, sans-serif`;
   return ruler.measureText(words).width;
 }
 
-/** The text, or its beginning and "…" if it is wider than `width`. */
+/** Return the text, truncated with "…" if it is wider than `width`. */
 export function fit(words, width, size = 12) {
   if (textWidth(words, size) <= width) return words;
   let low = 0;
@@ -99,7 +99,7 @@ export function fit(words, width, size = 12) {
   return low ? `${words.slice(0, low)}…` : "";
 }
 
-/** Round moments between two times, about `count` of them. */
+/** Return about `count` round tick values between two times. */
 export function ticks(from, to, count) {
   const least = (to - from) / Math.max(count, 1);
   const steps = [
@@ -114,7 +114,7 @@ export function ticks(from, to, count) {
   return found;
 }
 
-/** Rounded-up end of an axis that begins at 0. */
+/** Return a rounded-up maximum for an axis that starts at 0. */
 export function niceEnd(value) {
   const power = 10 ** Math.floor(Math.log10(Math.max(value, 1e-9)));
   return [1, 1.5, 2, 3, 4, 5, 6, 8, 10]

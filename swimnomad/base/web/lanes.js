@@ -1,4 +1,4 @@
-// What stands in the lanes of the timeline. A scale turns moments into places:
+// The contents of the timeline's lanes. A scale maps times to x coordinates:
 // { from, to, end, left, right, tail, x(at) }.
 
 import { faultIntervals } from "./conditions.js";
@@ -16,7 +16,7 @@ const LABELLED_MIN = 28; // px: height of the shortest lane with labels
 
 const isInside = (scale, from, to) => to >= scale.from && from <= scale.to;
 
-/** The part of an interval that can be seen, in pixels: [x, width]; what lasts to the end goes on. */
+/** Return the visible part of an interval in px: [x, width]. An open one fills the tail. */
 function extent(scale, from, to) {
   const begin = scale.x(Math.max(from, scale.from));
   const isLast = to >= scale.end && scale.to >= scale.end;
@@ -25,9 +25,9 @@ function extent(scale, from, to) {
 
 // --- steps ---------------------------------------------------------------------------------------
 
-/** Give the label of each step a row, so that none covers another. */
+/** Assign each step label to a row so that no labels overlap. */
 export function placeSteps(steps, scale) {
-  const ends = []; // of the last label in each row
+  const ends = []; // right edge of the last label in each row
   const labels = [];
   for (const step of steps) {
     const to = step.end ?? step.at;
@@ -87,7 +87,7 @@ export function drawNode(node, others, scale, y, height) {
   );
 }
 
-/** How long it still was from a refutation to the verdict: a dashed stretch, named if there is room. */
+/** Draw the time left at a refutation as a dashed line, with a label if it fits. */
 function drawMargin(node, { at, left }, scale, y, height) {
   const isDoubted = ({ suspect, failed, left: gone }) => suspect + failed + gone > 0;
   const calm = node.doubts.find((one) => one.at >= at && !isDoubted(one))?.at ?? at;
@@ -155,7 +155,7 @@ function drawStrips(intervals, scale, y, thickness) {
   return [rects.draw(), texts];
 }
 
-/** How many of the others doubt the node; changes within a pixel become their worst. */
+/** Draw how many peers see the node as not alive. Each pixel shows its worst value. */
 function drawDoubts(node, others, scale, bottom, room) {
   const rects = new Rects();
   const texts = [];
@@ -177,7 +177,7 @@ function drawDoubts(node, others, scale, bottom, room) {
   return [rects.draw(), texts];
 }
 
-/** Add what others thought for a while; return the words for it, where there is room. */
+/** Add the peers' views during an interval; return a label for it if one fits. */
 function stack(rects, doubt, others, bottom, room) {
   const texts = [];
   let y = bottom;
@@ -251,7 +251,7 @@ function drawLeaderless({ from, to }, scale, y) {
   return [rect(x, y, width, 17, "leaderless"), label ? text(x + 3, y + 12.5, "calm", label) : null];
 }
 
-/** Checks by the moment that decided them; those of one moment share a mark. */
+/** Draw each check at the time it was decided. Simultaneous checks share a marker. */
 export function groupChecks(checks, scale) {
   const groups = [];
   const seen = checks.filter(({ at }) => isInside(scale, at, at));

@@ -1,9 +1,9 @@
-// The record of a run, read into what the pictures need: a head, then one array for each thing that
-// happened, `[time, kind, …]`, then the end. Kinds that are not known here are skipped.
+// Parses a run record into the data that the charts need. A record is a header, one array
+// `[time, kind, …]` per event, and a trailer. Unknown kinds are skipped.
 
 import { FAULTS, faultsAt } from "./conditions.js";
 
-// Characters that would hide or turn what stands beside them are shown as codes.
+// Control and bidirectional characters could hide or reorder text, so they are shown as codes.
 const HIDDEN = /[\u0000-\u001f\u007f-\u009f\u061c\u200b-\u200f\u2028-\u202e\u2060-\u2069\ufeff]/g;
 
 export const visible = (value) =>
@@ -16,17 +16,17 @@ const UNKNOWN = "none";
 const REAPED = "reaped"; // was in the observer's member list and has been removed
 
 /**
- * What each observer sees of each member, brought forward change by change. Most see most alike: of
- * an observer is kept what it sees of everybody (`usual`), and the members of which that is not true.
+ * Each observer's view of each member, updated incrementally. Views are mostly uniform, so each
+ * observer stores one default state (`usual`) and the members that differ from it.
  */
 class Views {
   constructor() {
-    this.of = new Map(); // observer -> { usual, others: subject -> state }; nobody without a process
-    this.doubts = []; // of each node: how many others see it as what
-    this.gone = new Set(); // whose process has ended
+    this.of = new Map(); // observer -> { usual, others: subject -> state }; running nodes only
+    this.doubts = []; // per node: the number of peers that see it in each state
+    this.gone = new Set(); // nodes whose process has exited
   }
 
-  /** Make room for more nodes; nobody knows them yet. */
+  /** Add nodes that no observer knows yet. */
   grow(count) {
     for (let number = this.doubts.length; number < count; number++) {
       this.doubts.push({ suspect: 0, failed: 0, left: 0, reaped: 0 });
@@ -36,7 +36,7 @@ class Views {
     }
   }
 
-  /** Apply a change of view, or of an observer's own life; return the subjects it concerns. */
+  /** Apply a change of view, or an observer's start or exit; return the affected subjects. */
   apply(change) {
     if (change.kind === "life") return this.live(change);
     if (change.kind === "meets") return this.meet(change);
@@ -55,21 +55,21 @@ class Views {
     return wasDoubt || isDoubt;
   }
 
-  /** Null for a process that has ended: what it still says on its way out counts no more. */
+  /** Return an observer's views, or null once it has exited: its late events are ignored. */
   viewOf(observer) {
     if (this.gone.has(observer)) return null;
     if (!this.of.has(observer)) this.of.set(observer, { usual: UNKNOWN, others: new Map() });
     return this.of.get(observer);
   }
 
-  /** Count a view among the doubts; whether it is one. */
+  /** Update the counts in `doubts` for a view; return whether its state is counted there. */
   tally(subject, state, change) {
     if (!(state in this.doubts[subject])) return false;
     this.doubts[subject][state] += change;
     return true;
   }
 
-  /** The observer, or each of them, sees these as alive. */
+  /** Mark these subjects alive in the view of one or several observers. */
   meet({ observer, subjects }) {
     const observers = observer === null ? subjects : [observer];
     const strangers = subjects.length > this.doubts.length / 2 ? this.othersThan(subjects) : null;
@@ -203,15 +203,15 @@ function addFault(run, step) {
   for (const number of step.nodes) run.nodes[number].faults.push(step);
 }
 
-/** A node of which nothing is known but its name; all lists are in the order of time. */
+/** Return a node that has only a name. All its lists are in chronological order. */
 export const newNode = (number, name, region, since) => ({
   number,
   name,
   region,
   since,
-  states: [], // what its process was: { from, to, state }
-  cuts: [], // when it was cut off: { from, to, state }
-  doubts: [], // how many others saw it as what: { at, suspect, failed, left, reaped }
+  states: [], // process states: { from, to, state }
+  cuts: [], // periods of isolation: { from, to, state }
+  doubts: [], // peer counts by state: { at, suspect, failed, left, reaped }
   faults: [], // the steps that injected a fault into it
   flaps: [], // when its flaps started
   recoveries: [], // from the end of a fault until its effects were gone: { from, to }
@@ -220,7 +220,7 @@ export const newNode = (number, name, region, since) => ({
   errors: [],
 });
 
-/** End what was open in a list of intervals and begin the next. */
+/** Close the open interval of a list and start the next one. */
 export function open(intervals, from, state, more = {}) {
   const last = intervals.at(-1);
   if (last && last.state === state && last.term === more.term) return;
@@ -228,7 +228,7 @@ export function open(intervals, from, state, more = {}) {
   intervals.push({ from, to: Infinity, state, ...more });
 }
 
-/** A run of which nothing is known yet but its head. */
+/** Return an empty run with the given header. */
 export const newRun = (head) => ({
   head,
   name: visible(head.scenario) || "Unnamed run",
@@ -245,10 +245,10 @@ export const newRun = (head) => ({
   result: null,
   isCutOff: true,
   end: 0,
-  counted: { views: new Views(), next: 0 }, // the changes that `doubts` of the nodes know of
+  counted: { views: new Views(), next: 0 }, // the changes already counted in the nodes' `doubts`
 });
 
-/** Read the lines of a record: its head, then what happened, then its end if it has one. */
+/** Parse the lines of a record: the header, the events and an optional trailer. */
 export function readRecord([head, ...lines]) {
   const run = newRun(head);
   const ending = lines.findLast((line) => !Array.isArray(line) && "end" in line);
@@ -258,7 +258,7 @@ export function readRecord([head, ...lines]) {
   return run;
 }
 
-/** Add what has happened to a run that may go on; what lasts still has no end, but `Infinity`. */
+/** Add events to a run that may still be in progress. Open intervals end at `Infinity`. */
 export function addLines(run, lines) {
   readEvents(run, lines);
   run.nodes = Array.from(run.nodes, (node, number) => node ?? newNode(number, `#${number}`, "", 0));
@@ -267,7 +267,7 @@ export function addLines(run, lines) {
   for (const step of run.steps) step.end = endOf(step, run);
 }
 
-/** Nodes come first, then everything in the order of time: real agents tell of it when they can. */
+/** Process nodes first, then events sorted by time: real agents may report out of order. */
 function readEvents(run, lines) {
   const rank = ([, kind]) => (kind === "node" ? 0 : 1);
   lines.sort((one, other) => rank(one) - rank(other) || one[0] - other[0]);
@@ -277,12 +277,12 @@ function readEvents(run, lines) {
       KINDS[kind](run, at, fields);
       run.end = Math.max(run.end, at);
     } catch {
-      run.unreadable = (run.unreadable ?? 0) + 1; // A node that was never declared, for instance.
+      run.unreadable = (run.unreadable ?? 0) + 1; // For example, an undeclared node.
     }
   }
 }
 
-/** Nothing lasts longer than the run. */
+/** Clamp all intervals to the end of the run. */
 function finish(run) {
   run.end ||= 1;
   const intervals = [
@@ -297,7 +297,7 @@ function finish(run) {
   }
 }
 
-/** Names without the region that all of them end with. */
+/** Strip the region suffix from the names if all nodes share it. */
 export function shorten(nodes) {
   const short = nodes.map((node) => node.name.replace(`.${node.region}`, ""));
   const isUnique = new Set(short).size === nodes.length;
@@ -312,7 +312,7 @@ function countDoubts(run) {
   views.grow(run.nodes.length);
   for (; counted.next < changes.length; counted.next++) {
     const change = changes[counted.next];
-    // A node's own life parts its doubts too: they may be right until it is back.
+    // Also split at the node's own state changes: its peers may be right until it is back.
     const own = change.kind === "life" && run.nodes[change.node].doubts.length ? [change.node] : [];
     for (const subject of [...own, ...views.apply(change)]) {
       const { doubts } = run.nodes[subject];
@@ -323,7 +323,7 @@ function countDoubts(run) {
   }
 }
 
-/** When a step's effect was over: what it says, or when its nodes were well again; else null. */
+/** Return when a step's effect ended: its declared end, its nodes' recovery, or null. */
 function endOf(step, run) {
   if (step.fault) return step.fault.isInstant ? step.at : (step.until ?? Infinity);
   if (step.until !== null) return step.until;
@@ -335,7 +335,7 @@ function endOf(step, run) {
   return begun.length ? Math.max(...begun.map(({ to }) => to)) : null;
 }
 
-/** The last entry of a list in the order of time that began by `at`. */
+/** Return the last entry of a chronological list that started at or before `at`. */
 export function lastAt(list, at, key = "at") {
   let low = 0;
   let high = list.length;
@@ -348,13 +348,13 @@ export function lastAt(list, at, key = "at") {
 }
 
 export const stateAt = (node, at) => lastAt(node.states, at, "from")?.state ?? "none";
-/** Whether a node is gone, so that others are right to see it as failed or left. */
+/** Return whether a node is gone, so that its peers are right to list it as failed or left. */
 export const isGoneAt = (node, at) => ["killed", "left"].includes(stateAt(node, at));
 export const isCutAt = (node, at) => lastAt(node.cuts, at, "from")?.state ?? false;
 export const doubtsAt = (node, at) =>
   lastAt(node.doubts, at) ?? { at: 0, suspect: 0, failed: 0, left: 0 };
 
-/** What everybody saw at a moment, until the next call: the same views go on from there. */
+/** Return all views at a given time. The next call updates the result in place. */
 export function viewsAt(run, at) {
   if (!run.replay || run.replay.at > at) {
     run.replay = { views: new Views(), next: 0 };
@@ -369,7 +369,7 @@ export function viewsAt(run, at) {
   return replay.views;
 }
 
-/** A node by its number, or a stranger by the name that others gave it. */
+/** Return the name of a node by index, or the name that peers gave an unknown member. */
 export const nameOf = (run, who) =>
   typeof who === "number"
     ? (run.nodes[who]?.short ?? `#${who}`)

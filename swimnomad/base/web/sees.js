@@ -1,4 +1,4 @@
-// Who sees whom: observers × members at the chosen moment.
+// The "Who sees whom" matrix: observers × members at the selected time.
 
 import { isTargeted } from "./conditions.js";
 import { Rects, fit, html, line, picture, rect, svg, text, textWidth } from "./draw.js";
@@ -6,12 +6,12 @@ import { conditionAt, isGoneAt, nameOf, stateAt, viewsAt } from "./record.js";
 import { Tip } from "./tip.js";
 import { clock, count, listed } from "./words.js";
 
-const HIGHEST = 440; // px that the rows of a large cluster take
-const WORST = ["failed", "suspect", "left", "none", "self"]; // of observers that share a pixel
-const FEW = 12; // nodes whose cells can be large
-const NAMED = 40; // nodes whose names fit beside the cells
-const CELLS = 400_000; // that are looked at for each moment
-const TOLD = 12; // members that are described in words
+const HIGHEST = 440; // px; total height of the rows of a large cluster
+const WORST = ["failed", "suspect", "left", "none", "self"]; // priority within one pixel
+const FEW = 12; // the most nodes that get large cells
+const NAMED = 40; // the most nodes whose names fit beside the cells
+const CELLS = 400_000; // the most cells examined per redraw
+const TOLD = 12; // the most members described in the text summary
 
 export class Sees {
   constructor(run, cursor) {
@@ -108,7 +108,7 @@ export class Sees {
     );
   }
 
-  /** Cells of one colour that touch are drawn as one: a thousand observers mostly agree. */
+  /** Draw the cells, merging adjacent ones of the same colour: observers mostly agree. */
   addColumn(cells, views, member, column) {
     const { left, top, across, down } = this.cells;
     const right = isGoneAt(member, this.cursor.at) ? " right" : "";
@@ -141,7 +141,7 @@ export class Sees {
     }
   }
 
-  /** Rows of observers that have no process. */
+  /** Draw the rows of observers that are not running. */
   drawGone(views, { left, top, down }, width) {
     return [...views.gone].map((row) =>
       rect(left, top + row * down, width, Math.max(down, 0.5), "seen-gone"),
@@ -161,7 +161,7 @@ export class Sees {
     );
   }
 
-  /** The same in words, for the members that are not alive to everybody. */
+  /** Return a text summary of the members that some observer does not see as alive. */
   tell(views) {
     const { run, cursor } = this;
     const isSmall = run.nodes.length <= NAMED;
@@ -197,7 +197,7 @@ export class Sees {
     return rest > 0 ? [...rows, html("li", {}, `and ${count(rest, "other member")}`)] : rows;
   }
 
-  /** The cell that is pointed at. */
+  /** Return tooltip lines for the cell under the pointer. */
   describe({ clientX, clientY }) {
     const box = this.frame.getBoundingClientRect();
     const { left, top, across, down } = this.cells ?? {};
@@ -227,7 +227,7 @@ export class Sees {
     ];
   }
 
-  /** Who has a process and could see a node. */
+  /** Return the running nodes that could observe a node. */
   others(views, node) {
     return this.run.nodes.filter(
       (other) =>
@@ -237,7 +237,7 @@ export class Sees {
     );
   }
 
-  /** Who has never heard of a node that is there, or has forgotten it. */
+  /** Return the observers whose member lists are missing an existing node. */
   strangers(views, node) {
     if (!["running", "paused"].includes(stateAt(node, this.cursor.at))) return [];
     return this.others(views, node).filter(

@@ -1,8 +1,8 @@
-// A table whose rows become cards where there is no room for columns.
+// A table whose rows become cards on narrow screens.
 
 import { html } from "./draw.js";
 
-/** `rows`: [{ cells, isBad }], each cell a text or an element. */
+/** Return a table. `rows` is [{ cells, isBad }], and each cell is a string or an element. */
 export function makeTable(headings, rows) {
   const body = html(
     "tbody",

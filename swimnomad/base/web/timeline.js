@@ -1,4 +1,4 @@
-// The timeline: a lane a node, with what it really is below and how the others see it above.
+// The timeline. Each node has a lane: its actual state below, and its peers' views above.
 
 import { ClientLanes } from "./client_lanes.js";
 import { isTargeted } from "./conditions.js";
@@ -8,12 +8,12 @@ import { conditionAt, doubtsAt, lastAt, nameOf } from "./record.js";
 import { Tip } from "./tip.js";
 import { axisLabel, clock, count, duration, refutation } from "./words.js";
 
-const FEW = 12; // nodes that are all shown
-const MANY = 40; // lanes; with more they are lower
-const MOST = 2000; // lanes that a browser draws in a second
-const EXTRA = 26; // height of the lanes that are no nodes
+const FEW = 12; // up to this many nodes, all lanes are shown
+const MANY = 40; // above this many lanes, they are drawn shorter
+const MOST = 2000; // lanes that a browser can draw in a second
+const EXTRA = 26; // px; height of the lanes that are not nodes
 
-/** Whether anything happened to a node, or anybody doubted it. */
+/** Return whether anything happened to a node, or any peer saw it as not alive. */
 const hasStory = (node) =>
   node.refutes.length > 0 ||
   node.errors.length > 0 ||
@@ -31,8 +31,8 @@ export class Timeline {
   constructor(run, cursor) {
     this.run = run;
     this.cursor = cursor;
-    this.wanted = ""; // what is searched for
-    this.isWhole = null; // whether all nodes are shown, once somebody has chosen
+    this.wanted = ""; // the search text
+    this.isWhole = null; // whether all nodes are shown; null until the user chooses
     this.frame = html("div", { class: "frame" });
     this.note = html("p", { class: "faint" });
     const tip = new Tip(this.frame, (event) => this.describe(this.place(event)));
@@ -80,9 +80,9 @@ export class Timeline {
     );
   }
 
-  // --- what a cluster that still runs has in another way -----------------------------------------
+  // --- overridden for live clusters --------------------------------------------------------------
 
-  /** How many others may doubt a node. */
+  /** Return the number of peers that can observe a node. */
   observers() {
     return this.run.nodes.length - 1;
   }
@@ -95,7 +95,7 @@ export class Timeline {
     return axisLabel(at, from, to);
   }
 
-  /** Room after the end that shows how things stood then: many a run ends with the last change. */
+  /** Return the margin that shows the final state, since many runs end on their last change. */
   tail(width) {
     return Math.max(width * 0.05, 20);
   }
@@ -113,7 +113,7 @@ export class Timeline {
     return this.shown.length > MANY ? 20 : 32;
   }
 
-  /** Somebody points at a moment. */
+  /** Handle the pointer moving to a point in time. */
   choose(at) {
     this.cursor.moveTo(at);
   }
@@ -183,7 +183,7 @@ export class Timeline {
     return { from, to, end, left, right, tail, x };
   }
 
-  /** The lanes under the nodes: leaders, client operations, checks. */
+  /** Draw the lanes below the nodes: leaders, client operations and checks. */
   drawBelow(scale, top) {
     const { run } = this;
     const drawn = [];
@@ -216,7 +216,7 @@ export class Timeline {
       { class: "axis" },
       places.map((at) => {
         const label = this.axisLabel(at, scale);
-        // Where it is not cut off.
+        // Position it so that it is not clipped.
         const last = scale.right + 6 + scale.tail - textWidth(label, 11) / 2;
         return [
           line(scale.x(at), this.top - 4, scale.x(at), bottom, "grid"),
@@ -252,7 +252,7 @@ export class Timeline {
     return `${count(folded, kind)} ${folded === 1 ? "is" : "are"} collapsed.`;
   }
 
-  // --- pointing ----------------------------------------------------------------------------------
+  // --- pointer input -----------------------------------------------------------------------------
 
   listen() {
     const { frame, cursor } = this;
@@ -282,7 +282,7 @@ export class Timeline {
     frame.addEventListener(
       "wheel",
       (event) => {
-        if (!event.ctrlKey && !event.metaKey) return; // The page scrolls.
+        if (!event.ctrlKey && !event.metaKey) return; // Let the page scroll.
         event.preventDefault();
         cursor.zoomBy(event.deltaY < 0 ? 1.25 : 0.8, this.place(event).at);
       },
@@ -306,7 +306,7 @@ export class Timeline {
     this.selection.setAttribute("width", Math.abs(one - other));
   }
 
-  /** What stands at a place of the picture, line by line. */
+  /** Return tooltip lines for a position in the chart. */
   describe({ x, y, at }) {
     const node = this.shown[Math.floor((y - this.top) / this.lane)];
     if (y < this.top) return this.describeSteps(at);

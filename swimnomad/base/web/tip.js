@@ -1,9 +1,9 @@
-// A box beside the pointer that says what it points at.
+// A tooltip that follows the pointer.
 
 import { html } from "./draw.js";
 
 export class Tip {
-  /** `describe(event)` gives the lines for a place, none where there is nothing to say. */
+  /** Attach a tooltip. `describe(event)` returns its lines, or none to hide it. */
   constructor(frame, describe) {
     this.element = html("div", { class: "tip", hidden: true });
     frame.addEventListener("pointermove", (event) => this.show(event, describe(event)));

@@ -1,6 +1,6 @@
-// Numbers, times and lists as people read them.
+// Human-readable formatting of numbers, times and lists.
 
-/** A time of the run as people write it: 8.80 s, 12 min 5.2 s, 1 h 2 min 5 s. */
+/** Format a time since the start of the run: 8.80 s, 12 min 5.2 s, 1 h 2 min 5 s. */
 export function clock(seconds, digits = 2) {
   if (seconds < 120) return `${seconds.toFixed(digits)} s`;
   const unit = seconds < 3600 && digits > 1 ? 10 : 1; // a tenth of a second
@@ -16,7 +16,7 @@ export function clock(seconds, digits = 2) {
     .join(" ");
 }
 
-/** The label of a moment on an axis that reaches from one time to another. */
+/** Format a tick label for an axis that spans the given time range. */
 export function axisLabel(at, from, to) {
   if (to <= 120) return clock(at, to - from < 1 ? 3 : to - from < 10 ? 1 : 0);
   const two = (value) => String(value).padStart(2, "0");
@@ -25,7 +25,7 @@ export function axisLabel(at, from, to) {
   return hours ? `${hours}:${two(minutes)}:${rest}` : `${minutes}:${rest}`;
 }
 
-/** A length of time with as many digits as are worth reading. */
+/** Format a duration with a precision that suits its size. */
 export function span(seconds) {
   if (seconds >= 120) return clock(seconds);
   if (seconds < 1) return `${Math.round(seconds * 1000)} ms`;
@@ -56,7 +56,7 @@ export const size = (bytes) =>
 
 export const count = (number, one, many = `${one}s`) => `${number} ${number === 1 ? one : many}`;
 
-/** "node-1, node-2 and 7 others". */
+/** Format a list of names: "node-1, node-2 and 7 others". */
 export function listed(names, most = 3) {
   if (names.length <= 1) return names.join("");
   if (names.length <= most) return `${names.slice(0, -1).join(", ")} and ${names.at(-1)}`;

@@ -48,7 +48,7 @@ def test_a_machine_without_such_groups_is_told_so(tmp_path: Path) -> None:
     mounts = tmp_path / "mountinfo"
     mounts.write_text("30 23 0:26 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory\n")
     with (
-        pytest.raises(UsageError, match="has no control groups for processors"),
+        pytest.raises(UsageError, match="has no CPU cgroup controller"),
         group_folder(mounts),
     ):
         pass

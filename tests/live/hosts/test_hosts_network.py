@@ -109,7 +109,7 @@ place.wait()
 
 def test_who_is_not_root_is_told_so(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    with pytest.raises(UsageError, match="only root can make"):
+    with pytest.raises(UsageError, match="require root"):
         isolation.check_possible()
 
 

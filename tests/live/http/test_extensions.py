@@ -374,8 +374,8 @@ async def test_a_query_is_told_with_all_that_an_answer_needs() -> None:
     ("target", "error"),
     [
         ("query", "missing name"),
-        ("query?name=q&tag=role", "tag 'role' is not written NAME=EXPRESSION"),
-        ("query?name=q&relay=x", "relay must be a whole number, not 'x'"),
+        ("query?name=q&tag=role", "tag must be NAME=EXPRESSION, got 'role'"),
+        ("query?name=q&relay=x", "relay must be a whole number, got 'x'"),
         ("query?name=q&timeout=soon", "timeout: "),
         ("query?name=_serf_list-keys", "Queries cannot contain the '_serf_' prefix"),
         ("answer", "missing ltime"),

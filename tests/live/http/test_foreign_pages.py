@@ -72,6 +72,6 @@ async def test_the_refusal_names_the_setting() -> None:
     headers = {"origin": "https://evil.example"}
     response = await call(served().app, "PUT", WRITE, headers=headers)
     assert response.text == (
-        "a web page of https://evil.example may not change anything here; to allow it, add its"
+        "cross-origin write from https://evil.example is not allowed; to allow it, add the"
         " origin to allowed_origins in the http block of the agent's configuration"
     )

@@ -227,7 +227,7 @@ async def test_a_handshake_has_its_time(
         if start:
             await stream.send_all(start)
         assert await stream.receive_some() == b""
-    assert handshake_lines(caplog) == ["the handshake was not done within 0.05 s"]
+    assert handshake_lines(caplog) == ["the handshake timed out after 0.05 s"]
 
 
 async def test_a_timeout_of_zero_waits(pki: Pki) -> None:

@@ -166,7 +166,7 @@ def test_without_root_the_command_says_so_at_once(tmp_path: Path) -> None:
     done = subprocess.run([sys.executable, "-c", program, scenario], capture_output=True, text=True)
     assert done.returncode == 2
     assert done.stderr.count("\n") == 1
-    assert "only root can make" in done.stderr
+    assert "require root" in done.stderr
 
 
 @pytest.mark.live

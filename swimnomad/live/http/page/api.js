@@ -1,6 +1,6 @@
-// Questions and orders to the agent that serves this page, with the reader's token.
+// Requests to the agent that serves this page, sent with the user's ACL token.
 
-const PATIENCE = 15_000; // ms: an agent gives up after 5 s if nobody leads its region
+const PATIENCE = 15_000; // ms; an agent times out after 5 s if its region has no leader
 const TOKEN = "token";
 
 export class Refused extends Error {
@@ -24,11 +24,11 @@ async function request(path, options) {
 export const ask = async (path, patience = PATIENCE) =>
   (await request(path, { signal: AbortSignal.timeout(patience) })).json();
 
-/** Have the agent change something; `body` is sent as JSON. */
+/** Send a write request to the agent, with `body` as JSON. */
 export const order = (method, path, body) =>
   request(path, { method, body: body && JSON.stringify(body), signal: AbortSignal.timeout(PATIENCE) });
 
-/** Values of an endless answer, one a line; null for an empty line, which is a sign of life. */
+/** Yield the values of a JSON Lines stream, and null for an empty line (a heartbeat). */
 export async function* follow(path, signal) {
   const answer = await request(path, { signal });
   const reader = answer.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -42,17 +42,17 @@ export async function* follow(path, signal) {
   }
 }
 
-/** Something that is asked for again and again, never twice at the same time. */
+/** A polled resource, with at most one request in flight. */
 export class Part {
   constructor(load, value, tell) {
     this.load = load;
-    this.value = value; // the latest
-    this.tell = tell; // called after each answer
-    this.error = null; // why the latest question had none
-    this.isKnown = false; // whether any question had an answer
+    this.value = value; // the latest response
+    this.tell = tell; // called after each response
+    this.error = null; // why the latest request failed
+    this.isKnown = false; // whether any request has succeeded
   }
 
-  /** Ask; a question that is under way may miss what has just happened, so another follows it. */
+  /** Refresh the value. A request in flight may miss the latest change, so another follows it. */
   async update() {
     this.isWanted = true;
     if (this.isAsking) return;

@@ -1,17 +1,17 @@
-// What one agent knows of its cluster. It is asked for in parts: one that has to wait for a leader
-// holds up no other.
+// One agent's view of its cluster. Each part is fetched separately, so that a request that waits
+// for a leader does not block the others.
 
 import { Part, ask } from "./api.js";
 import { byName } from "./history.js";
 
-const PATIENCE = 5000; // ms: whatever the agent knows by itself it says at once
+const PATIENCE = 5000; // ms; the agent returns its local state immediately
 
 export class Cluster {
   constructor(history, tell) {
     this.history = history;
-    this.rights = null; // what the reader's token allows, as the agent says
-    this.heard = 0; // events
-    this.isListening = false; // past events come first: the history begins with them
+    this.rights = null; // the permissions of the user's token, as reported by the agent
+    this.heard = 0; // number of events received
+    this.isListening = false; // past events are replayed first, and start the history
     this.pool = new Part(() => this.loadPool(), null, tell);
     this.clients = new Part(loadClients, [], tell);
     this.faults = new Part(() => ask("/v1/swimnomad/faults"), {}, tell);
@@ -21,18 +21,18 @@ export class Cluster {
     return rights.every((right) => this.rights?.rights.includes(right));
   }
 
-  /** Whether the reader may break links of this agent. */
+  /** Return whether the user may inject link faults on this agent. */
   get takesFaults() {
     return this.allows("agent:write") && this.rights.faults;
   }
 
-  /** Whether client nodes can be listed: without a leader, only from a state of its own. */
+  /** Return whether client nodes can be listed: this needs a leader or local state. */
   get knowsClients() {
     const { leader, self } = this.pool.value;
     return Boolean(leader) || Number(self.stats.raft?.applied_index) > 0;
   }
 
-  /** Learn everything anew. */
+  /** Fetch every part again. */
   async refresh() {
     await this.pool.update();
     if (this.pool.error || !this.pool.value) return;
@@ -40,7 +40,7 @@ export class Cluster {
     if (this.knowsClients) this.clients.update();
   }
 
-  /** The agent itself, its members, and what its gossip layer and Raft know of them. */
+  /** Fetch the agent's own status, its members, and their gossip and Raft state. */
   async loadPool() {
     const { heard, history } = this;
     const self = await ask("/v1/agent/self", PATIENCE);
@@ -56,7 +56,7 @@ export class Cluster {
     const leader = serverAt(leaderAddress, members);
     for (const member of members) member.leads = member.name === leader;
     if (gossip) history.setClock(gossip.Time);
-    // An answer that is older than an event would take the event back.
+    // A response that predates an event would undo that event.
     if (heard === this.heard && (this.isListening || !isServer)) {
       history.takeMembers(members);
       history.takeLeader(leader, Number(self.stats.raft?.term));
@@ -64,7 +64,7 @@ export class Cluster {
     return { self, isServer, members: members.sort(byName), leader, peers, gossip };
   }
 
-  /** Take in what happened; a leader is named by its address. */
+  /** Apply an event. Leaders are identified by address. */
   hear(event) {
     this.heard++;
     if (event.event === "leader-changed" && event.leader) {
@@ -86,11 +86,11 @@ function makeMember({ Name, Status, Addr, Port, Tags }, node) {
     incarnation: node?.Incarnation,
     rtt: node?.RttMs,
     accusers: suspicion?.Accusers ?? [],
-    until: suspicion && performance.now() + 1000 * suspicion.Left, // ms, when it counts as failed
+    until: suspicion && performance.now() + 1000 * suspicion.Left, // ms; when the suspicion expires
   };
 }
 
-/** The name of the server with this address for RPC, or the address. */
+/** Return the name of the server with this RPC address, or the address if it is unknown. */
 function serverAt(address, members) {
   const server = members.find(({ host, tags }) =>
     [host, tags.rpc_addr].some((one) => `${one}:${tags.port}` === address));

@@ -1,4 +1,4 @@
-// What an agent tells of, as sentences, the newest first.
+// The agent's events as sentences, newest first.
 
 import { html } from "./draw.js";
 import { visible } from "./record.js";
@@ -6,7 +6,7 @@ import { dayAndTime } from "./times.js";
 import { count, span } from "./words.js";
 
 const SHOWN = 200;
-const KEPT = 2000; // for the pages of single members
+const KEPT = 2000; // events kept for the member pages
 
 function payload(encoded) {
   if (!encoded) return "";
@@ -21,27 +21,27 @@ const ENDINGS = {
 };
 const SENTENCES = {
   "member-joined": ({ node }) => `${node} is alive`,
-  "member-failed": ({ node }) => `${node} has failed`,
+  "member-failed": ({ node }) => `${node} was marked failed`,
   "member-left": ({ node, forced }) => `${node} ${forced ? "was forced to leave" : "has left"}`,
-  "member-updated": ({ node }) => `${node} has other tags or another address`,
-  "member-reaped": ({ node }) => `${node} is forgotten`,
+  "member-updated": ({ node }) => `${node} changed its tags or address`,
+  "member-reaped": ({ node }) => `${node} was reaped`,
   "node-suspected": ({ node, accuser }) => `${accuser} suspects ${node}`,
-  "node-recovered": ({ node }) => `${node} is suspected no more`,
+  "node-recovered": ({ node }) => `${node} is no longer suspected`,
   "suspicion-ended": ({ node, outcome, left, confirmations }) =>
     `${node} ${ENDINGS[outcome]?.(span(left)) ?? outcome}, ${count(confirmations, "confirmation")}`,
-  "self-refuted": ({ node, claim, accuser }) => `${node} refutes being ${claim}, said by ${accuser}`,
+  "self-refuted": ({ node, claim, accuser }) => `${node} refutes ${accuser}'s ${claim} message`,
   "name-conflict": ({ node, existing, other }) => `${existing} and ${other} both claim to be ${node}`,
   "user-event": (event) => `event ${event.name}${payload(event.payload)}`,
   query: (event) => `query ${event.name}${payload(event.payload)}`,
   "query-replied": ({ node, name, payload: reply }) =>
     reply === null
-      ? `${node} has heard query ${name}`
-      : `${node} answers ${name}${payload(reply)}`,
+      ? `${node} received query ${name}`
+      : `${node} replied to ${name}${payload(reply)}`,
   "keys-changed": ({ action, source, error }) =>
-    `${action} asked by ${source}${error ? `: ${error}` : ""}`,
+    `${action} requested by ${source}${error ? `: ${error}` : ""}`,
   "health-changed": ({ node, score }) => `${node} has health score ${score}`,
   "leader-changed": ({ leader, term }) =>
-    leader ? `${leader} leads, term ${term}` : `nobody leads, term ${term}`,
+    leader ? `${leader} is the leader, term ${term}` : `no leader, term ${term}`,
   "events-lost": ({ count: lost }) => `${count(lost, "event")} lost: this page was too slow`,
 };
 
@@ -54,7 +54,7 @@ const MARKS = {
   "leader-changed": "leads",
 };
 
-/** An event in words; one that a later agent tells of, as it came. */
+/** Describe an event. Unknown kinds from a newer agent are shown as received. */
 const sentenceOf = (event) => visible((SENTENCES[event.event] ?? JSON.stringify)(event));
 
 const concerns = (event, name) => [event.node, event.accuser, event.leader].includes(name);
@@ -62,9 +62,9 @@ const concerns = (event, name) => [event.node, event.accuser, event.leader].incl
 export class EventList {
   constructor(list) {
     this.list = list;
-    this.events = []; // the latest, the oldest first
-    this.only = ""; // the member that is shown alone
-    this.quiet = "This agent tells of no events yet.";
+    this.events = []; // recent events, oldest first
+    this.only = ""; // the selected member, if any
+    this.quiet = "No events yet.";
     this.draw();
   }
 
@@ -77,14 +77,14 @@ export class EventList {
     if (this.list.children.length > SHOWN) this.list.lastChild.remove();
   }
 
-  /** Show what concerns one member, or everything. */
+  /** Show the events of one member, or all events. */
   showOnly(name) {
     if (name === this.only) return;
     this.only = name;
     this.draw();
   }
 
-  /** What is said while there is nothing to tell. */
+  /** Set the text that is shown while there are no events. */
   tellQuiet(words) {
     this.quiet = words;
     const shown = this.list.querySelector(".faint");

@@ -1,4 +1,4 @@
-// Link faults of this agent, force-leave and leave: whatever a page can break, after a question.
+// Actions on this agent: link faults, force-leave and leave. Each asks for confirmation.
 
 import { order } from "./api.js";
 import { html } from "./draw.js";
@@ -11,33 +11,33 @@ const PATH = "/v1/swimnomad/faults";
 const FAULTS = [
   {
     name: "cut-off",
-    label: "Cut off",
-    text: (others) => `Nothing passes between this agent and ${others} any more.`,
+    label: "Partition",
+    text: (others) => `Block all traffic between this agent and ${others}.`,
     make: () => ({ blocked: true }),
   },
   {
     name: "loss",
-    label: "Lose datagrams",
-    text: (others) => `Some datagrams between this agent and ${others} are lost.`,
-    amount: { label: "Share, in %", value: 30, max: 100 },
+    label: "Drop packets",
+    text: (others) => `Drop some of the UDP packets between this agent and ${others}.`,
+    amount: { label: "Loss rate (%)", value: 30, max: 100 },
     make: (percent) => ({ loss: percent / 100 }),
   },
   {
     name: "delay",
     label: "Delay",
-    text: (others) => `All traffic between this agent and ${others} is late, each way.`,
-    amount: { label: "Delay, in ms", value: 200, max: 60_000 },
+    text: (others) => `Delay all traffic between this agent and ${others}, in both directions.`,
+    amount: { label: "Delay (ms)", value: 200, max: 60_000 },
     make: (ms) => ({ latency: { a: ms / 1000 } }),
   },
   {
     name: "udp",
     label: "Block UDP",
-    text: (others) => `No datagrams pass between this agent and ${others}; TCP still does.`,
+    text: (others) => `Block UDP between this agent and ${others}. TCP is not affected.`,
     make: () => ({ blocked: true, transport: "udp" }),
   },
 ];
 
-/** Ask before something is done: the amount, or true; null if it shall not be done. */
+/** Ask for confirmation. Resolve to the entered amount or true, or to null if cancelled. */
 function confirmed(label, words, amount) {
   const input = amount
     ? html("input", { type: "number", min: 1, max: amount.max, value: amount.value, required: true })
@@ -53,7 +53,7 @@ function confirmed(label, words, amount) {
     };
     const dialog = html(
       "dialog",
-      { "aria-label": label, onclose: () => finish(null) }, // by Escape
+      { "aria-label": label, onclose: () => finish(null) }, // the Escape key
       html(
         "form",
         { method: "dialog", onsubmit },
@@ -87,9 +87,9 @@ function effectOf(fault) {
 }
 
 export class Faults {
-  /** `changed()` is called after each deed. */
+  /** `changed()` is called after each action. */
   constructor(place, changed) {
-    this.member = null; // the other end of broken links; null: everybody
+    this.member = null; // the peer that faults apply to; null for all peers
     this.others = "";
     this.buttons = html("p", { class: "tools" });
     this.trouble = html("p", { class: "bad", role: "status" });
@@ -98,18 +98,18 @@ export class Faults {
     place.append(this.buttons, this.trouble, this.list);
   }
 
-  /** Offer what can be done to the links with `member`, or with everybody if that is null. */
+  /** Show the actions for the links to `member`, or to all peers if it is null. */
   show(faults, member, members) {
-    // Agents may share an address, and faults tell hosts apart.
+    // Faults apply to a host, and several agents may share one address.
     const names = members.filter(({ host }) => host === member?.host).map(({ name }) => name);
     this.member = member;
-    this.others = member ? listed(names) : "everybody else";
+    this.others = member ? listed(names) : "all other members";
     const buttons = FAULTS.map((kind) => this.button(kind.label, () => this.breakLink(kind)));
     if (!member) buttons.push(this.button("Leave", leave));
     else if (member.status === "failed") {
-      buttons.push(this.button("Force to leave", () => forceLeave(this.member.name)));
+      buttons.push(this.button("Force leave", () => forceLeave(this.member.name)));
     }
-    // Buttons may stay when the member changes: what they do is read when they are pressed.
+    // Buttons may outlive a change of member, so they look up their target when clicked.
     put(this.buttons, html("span", { class: "tools" }, buttons));
     const nameOf = (host) => members.find((one) => one.host === host)?.name ?? host;
     put(this.list, this.inForce(Object.entries(faults), nameOf));
@@ -135,7 +135,7 @@ export class Faults {
   }
 
   inForce(faults, nameOf) {
-    if (!faults.length) return html("p", { class: "faint" }, "No link faults are in force.");
+    if (!faults.length) return html("p", { class: "faint" }, "No active link faults.");
     const rows = faults.map(([name, fault]) => ({
       cells: [
         visible(name),
@@ -144,17 +144,17 @@ export class Faults {
         this.button("Remove", () => order("DELETE", `${PATH}/${encodeURIComponent(name)}`)),
       ],
     }));
-    return makeTable(["Fault", "Effect", "With", ""], rows);
+    return makeTable(["Fault", "Effect", "Peers", ""], rows);
   }
 }
 
 async function leave() {
-  const words = "This agent says goodbye to the pool and stops. Somebody has to start it again.";
+  const words = "This agent will leave the cluster and stop. It does not restart automatically.";
   if (await confirmed("Leave", words)) await order("PUT", "/v1/swimnomad/leave");
 }
 
 async function forceLeave(name) {
-  const words = `All members count ${name} as left, and nobody tries to reach it any more.`;
-  if (!(await confirmed("Force to leave", words))) return;
+  const words = `All members will mark ${name} as left and stop trying to reconnect to it.`;
+  if (!(await confirmed("Force leave", words))) return;
   await order("PUT", `/v1/agent/force-leave?node=${encodeURIComponent(name)}`);
 }

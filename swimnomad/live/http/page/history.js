@@ -1,14 +1,14 @@
-// What one agent saw of its pool lately, in the form that timelines are drawn of: as the record of a
-// run with a single observer. It comes from the agent's events, and from its member list where there
-// are no events.
+// One agent's recent view of its pool, in the format that the timeline draws: a run record with a
+// single observer. It is built from the agent's events, and from its member list for periods
+// without events.
 
 import { Cursor } from "./cursor.js";
 import { newNode, open, shorten, visible } from "./record.js";
 import { midnight } from "./times.js";
 
 const KEPT = 3600; // s
-const LEAST = 30; // s that are shown at least
-const CHANGES_MAX = 1000; // of one member, and user events: there may be some all the time
+const LEAST = 30; // s; the shortest time range shown
+const CHANGES_MAX = 1000; // per member, and for user events; both can arrive continuously
 const SEEN = {
   "member-joined": "alive",
   "member-left": "left",
@@ -21,7 +21,7 @@ const SEEN = {
 const { compare } = new Intl.Collator("en", { numeric: true });
 export const byName = (one, other) => compare(one.name, other.name);
 
-/** Drop what was over before a moment, and the oldest if there are too many. */
+/** Drop the entries that ended before a given time, and the oldest if there are too many. */
 function forget(list, before, end) {
   let old = 0;
   while (old < list.length && (end(list, old) < before || list.length - old > CHANGES_MAX)) old++;
@@ -33,12 +33,12 @@ const atOnce = (list, place) => list[place].at;
 
 export class History {
   constructor() {
-    this.zero = midnight(); // times are counted from there, so that an axis has round ones
+    this.zero = midnight(); // the time origin, chosen so that axis ticks are round
     this.skew = 0; // s by which the agent's clock is ahead of this one
-    this.opened = this.now(); // or the first change that is remembered
+    this.opened = this.now(); // or the time of the oldest replayed change
     this.known = new Map(); // name -> node
     this.isSorted = true;
-    this.hasMembers = false; // whether there was a list of them
+    this.hasMembers = false; // whether a member list has been received
     this.run = { nodes: [], steps: [], leaders: new Map(), checks: [], end: this.opened };
     this.cursor = new Cursor(this.opened, this.opened - LEAST);
     this.cursor.at = this.opened;
@@ -48,21 +48,21 @@ export class History {
     return Date.now() / 1000 + this.skew - this.zero;
   }
 
-  /** The agent's clock, as it was just now. */
+  /** Synchronize with a fresh reading of the agent's clock. */
   setClock(seconds) {
     const skew = seconds - Date.now() / 1000;
-    if (Math.abs(skew - this.skew) > 1) this.skew = skew; // Answers take a while.
+    if (Math.abs(skew - this.skew) > 1) this.skew = skew; // Ignore request latency.
   }
 
-  // --- what happened -----------------------------------------------------------------------------
+  // --- events ------------------------------------------------------------------------------------
 
-  /** The whole member list: { name, region, status } each. */
+  /** Apply the full member list: [{ name, region, status }]. */
   takeMembers(members, at = this.now()) {
     for (const { name, region, status } of members) {
-      // Who was not told of before has been like this all the time.
+      // A member without earlier events has had this status all along.
       const since = this.hasMembers || this.known.has(name) ? at : this.opened;
       const node = this.node(name, since);
-      if (node.region !== region) this.isSorted = false; // Its short name may be another one.
+      if (node.region !== region) this.isSorted = false; // Its short name may change.
       node.region = region;
       this.see(name, status === "leaving" ? "alive" : status, since);
     }
@@ -101,14 +101,14 @@ export class History {
     }
   }
 
-  /** Whether the agent answers; where it does not, nobody can tell what happened. */
+  /** Record whether the agent is reachable. While it is not, the history has a gap. */
   setAnswering(isAnswering) {
     const at = this.now();
     if (isAnswering && this.silence) {
-      Object.assign(this.silence, { end: at, text: "this agent did not answer" });
+      Object.assign(this.silence, { end: at, text: "this agent was unreachable" });
       this.silence = null;
     } else if (!isAnswering && !this.silence) {
-      const text = "this agent does not answer";
+      const text = "this agent is unreachable";
       this.silence = { at, end: Infinity, word: "silence", text, nodes: [] };
       this.run.steps.push(this.silence);
     }
@@ -130,7 +130,7 @@ export class History {
       node.number = number;
     });
     shorten(this.run.nodes);
-    // Leaders may have been told of before the members were known.
+    // Leader events may arrive before the member list.
     for (const term of [...this.run.leaders.values()].flat()) {
       term.state &&= this.shortOf(term.name);
     }
@@ -140,13 +140,13 @@ export class History {
     return this.known.get(name)?.short ?? name;
   }
 
-  /** The agent sees a member as alive, suspect, failed, left or none from now on. */
+  /** Record a member's new status: alive, suspect, failed, left or none. */
   see(name, seen, at, accuser = null) {
     const node = this.node(name, at);
     if (node.seen === seen) return;
     const isFirst = node.seen === undefined;
     node.seen = seen;
-    at = Math.max(at, node.doubts.at(-1)?.at ?? at); // A list was read before an older event.
+    at = Math.max(at, node.doubts.at(-1)?.at ?? at); // An event may predate the last member list.
     const last = node.states.at(-1);
     const state = { alive: "running", suspect: "running", left: "left" }[seen];
     if (state && last?.to < Infinity) node.states.push({ from: at, to: Infinity, state });
@@ -157,9 +157,9 @@ export class History {
     node.doubts.push({ at, suspect, failed, left, accuser });
   }
 
-  // --- the stretch that is shown -----------------------------------------------------------------
+  // --- visible time range ------------------------------------------------------------------------
 
-  /** Move the end to the present, and the stretch with it if it reached there. */
+  /** Advance the end to the present. The visible range follows if it included the end. */
   goOn() {
     const { cursor, run } = this;
     const { from, to, begin, end } = cursor;

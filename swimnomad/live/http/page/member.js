@@ -1,11 +1,11 @@
-// The page of one member: what this agent knows of it now.
+// The member page: this agent's current view of one member.
 
 import { html } from "./draw.js";
 import { roundTrip, statusOf } from "./members.js";
 import { visible } from "./record.js";
 import { listed } from "./words.js";
 
-/** Terms with their values; an empty one is left out. */
+/** Return a definition list, omitting empty values. */
 export function facts(rows) {
   const shown = Object.entries(rows).filter(([, value]) => value !== "" && value !== undefined);
   return html("dl", {}, shown.map(([term, value]) => {
@@ -15,10 +15,10 @@ export function facts(rows) {
 }
 
 /**
- * All that is known of `member`.
+ * Return the details of `member`.
  *
- * `members` are all of them, `address` is where its own agent shows its page, `isOwn` whether that
- * is the agent that was asked.
+ * `members` is the full member list, `address` is the URL of the member's own page, and `isOwn`
+ * is true if the member is the agent that serves this page.
  */
 export function memberPage(member, members, address, isOwn) {
   const { name, host, port, tags, incarnation, rtt, leads } = member;
@@ -30,7 +30,7 @@ export function memberPage(member, members, address, isOwn) {
     Datacenter: tags.dc,
     Incarnation: incarnation,
     "Round trip": roundTrip(rtt),
-    "Its own page": isOwn ? "this one" : html("a", { href: address }, visible(address)),
+    "Web UI": isOwn ? "this page" : html("a", { href: address }, visible(address)),
   });
   const pairs = Object.entries(tags).sort().map(([tag, value]) => [visible(tag), value || "(empty)"]);
   return html(
@@ -44,14 +44,14 @@ export function memberPage(member, members, address, isOwn) {
   );
 }
 
-/** Who suspects a member, and what it suspects itself, as far as this agent knows. */
+/** Return the suspicions that this agent knows of, both against a member and raised by it. */
 function suspicions({ name, status, accusers }, members) {
   const accused = members.filter((one) => one.accusers.includes(name)).map((one) => one.name);
   const names = (all) => visible(listed(all, 5));
   const found = [];
   if (status === "suspect") {
-    const by = accusers.length ? names(accusers) : "a member that was not named";
-    found.push(`Suspected by ${by}. It counts as failed when its time is up, unless it refutes.`);
+    const by = accusers.length ? names(accusers) : "an unknown member";
+    found.push(`Suspected by ${by}. It will be marked failed unless it refutes in time.`);
   }
   if (accused.length) found.push(`It suspects ${names(accused)}.`);
   const told = found.length
@@ -60,11 +60,11 @@ function suspicions({ name, status, accusers }, members) {
   return html("div", {}, html("h3", {}, "Suspicions"), told);
 }
 
-/** What is shown of a name that no member has. */
+/** Return the page for a name that is not in the member list. */
 export const strangerPage = (name) =>
   html(
     "div",
     {},
     html("h2", {}, visible(name)),
-    html("p", {}, "This agent knows no such member: it has never joined, or was forgotten."),
+    html("p", {}, "Unknown member: it never joined, or it has been reaped."),
   );

@@ -1,13 +1,13 @@
-// The members of the pool as a ring with lines from accusers, as a table, and as tiles if there are many.
+// The member list as a ring with a line from each accuser, and as a table or, if long, as tiles.
 
 import { html, line, svg, text } from "./draw.js";
 import { visible } from "./record.js";
 import { makeTable } from "./table.js";
 import { span } from "./words.js";
 
-const LABELLED = 40; // members whose names fit around the ring; of more, those in trouble
-const DRAWN = 250; // members that can be told apart on it
-const ROWS = 24; // of a table that is read at a glance
+const LABELLED = 40; // names that fit around the ring; above this, only unhealthy members get one
+const DRAWN = 250; // the most members that are distinguishable on the ring
+const ROWS = 24; // the longest table that is shown by default
 const TILES = 500;
 const MARKS = {
   alive: "is-running",
@@ -24,15 +24,15 @@ const mark = (word) => html("i", { class: MARKS[word] ?? "seen-none" });
 
 const isCalm = ({ status, leads }) => (status === "alive" || status === "ready") && !leads;
 
-/** Put an element in its place, unless the same stands there: somebody may be reading it. */
+/** Replace an element only if it has changed, because the user may be reading it. */
 export function put(place, element) {
   if (!place.firstChild?.isEqualNode(element)) place.replaceChildren(element);
 }
 
-/** The path of a member's page, as Nomad's own page has it. */
+/** Return the path of a member's page, which is the same as in Nomad's UI. */
 export const pathOf = (name) => `/ui/servers/${encodeURIComponent(name)}`;
 
-/** The seconds that a suspect still has; `tick` keeps them up to date. */
+/** Return a countdown to the end of a suspicion; `tick` updates it. */
 const countdown = (until) => html("span", { class: "countdown", "data-until": until }, left(until));
 const left = (until) => span(Math.max(until - performance.now(), 0) / 1000);
 
@@ -42,16 +42,16 @@ export function tick() {
   }
 }
 
-/** A status with its colour; a suspect's time runs. */
+/** Return a coloured status label, with a countdown for a suspect. */
 export const statusOf = ({ status, until }) =>
   html("span", {}, mark(status), visible(status), until ? [", ", countdown(until)] : null);
 
-/** All of a list: a table, or if that would be long, tiles with a button for the table. */
+/** A list shown as a table or, if it is long, as tiles with a button to show the table. */
 export class Listing {
   constructor(place, tabulate) {
     this.place = place;
     this.tabulate = tabulate;
-    this.isTable = false; // whether somebody wants one in any case
+    this.isTable = false; // whether the user asked for the table
   }
 
   show(items) {
@@ -68,7 +68,7 @@ export class Listing {
   }
 }
 
-/** The names alone; if there are very many, those in trouble first, and not all. */
+/** Return tiles with names only. A very long list is truncated, with unhealthy members first. */
 function tiles(items) {
   const isCut = items.length > TILES;
   const shown = isCut
@@ -114,7 +114,7 @@ export function clientsTable(nodes) {
   const rows = nodes.map((node) => ({
     cells: [visible(node.name), statusOf(node), ...[node.host, node.dc, node.id].map(visible)],
   }));
-  return makeTable(["Name", "Status", "Address", "Datacenter", "Id"], rows);
+  return makeTable(["Name", "Status", "Address", "Datacenter", "ID"], rows);
 }
 
 export function ring(members) {
@@ -132,7 +132,7 @@ export function ring(members) {
       .map((accuser) => line(...places.get(accuser), ...places.get(name), "accuses")));
   const drawn = members.map((member) => {
     const [cx, cy] = places.get(member.name);
-    const isOutside = members.length <= LABELLED; // Else names would be cut off, and cover others.
+    const isOutside = members.length <= LABELLED; // Otherwise names would be clipped or overlap.
     return svg("g", {}, [
       svg("circle", { cx, cy, r, class: MARKS[member.status] ?? "seen-none" }),
       member.leads && svg("path", { d: crown(cx, cy, r + 2.5), class: "leads" }),
@@ -145,5 +145,5 @@ export function ring(members) {
   return svg("svg", attributes, accusations, drawn);
 }
 
-/** A circle around the leader. */
+/** Draw a circle around the leader. */
 const crown = (x, y, r) => `M${x - r} ${y}a${r} ${r} 0 1 0 ${2 * r} 0a${r} ${r} 0 1 0 ${-2 * r} 0`;

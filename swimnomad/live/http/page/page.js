@@ -1,4 +1,4 @@
-// The cluster as one agent sees it: what it answers every few seconds, and its events at once.
+// The cluster as one agent sees it, updated by polling and by the agent's event stream.
 
 import { Refused, ask, follow, hasToken, useToken } from "./api.js";
 import { Cluster } from "./cluster.js";
@@ -11,12 +11,12 @@ import { Listing, clientsTable, membersTable, pathOf, put, ring, tick } from "./
 import { visible } from "./record.js";
 import { Watch } from "./watch.js";
 
-const POLL = 5000; // ms between two looks when nothing happens
-const HURRY = 1000; // ms between them while somebody is suspected: others may accuse him, too
-const SETTLE = 150; // ms that events are gathered before the next look
-const RETRY = 1000; // ms until an agent that is gone is asked again
-const SILENCE = 5000; // ms without a sign of life after which it counts as gone
-const TICK = 100; // ms between two numbers of a countdown
+const POLL = 5000; // ms between polls when idle
+const HURRY = 1000; // ms between polls during a suspicion, which other members may confirm
+const SETTLE = 150; // ms to batch events before the next poll
+const RETRY = 1000; // ms between attempts to reconnect
+const SILENCE = 5000; // ms without a heartbeat after which the agent is considered unreachable
+const TICK = 100; // ms between countdown updates
 
 const $ = (id) => document.getElementById(id);
 
@@ -28,30 +28,30 @@ const faults = new Faults($("faults"), refreshSoon);
 const membersList = new Listing($("members"), membersTable);
 const clientsList = new Listing($("nodes"), clientsTable);
 
-// --- what is shown -------------------------------------------------------------------------------
+// --- rendering -----------------------------------------------------------------------------------
 
 function notice(words, isBad = false) {
   $("notice").textContent = visible(words);
   $("notice").className = isBad ? "bad" : "";
 }
 
-/** The member whose page this is; empty on the page of all. */
+/** Return the name of the member in the URL, or "" on the overview page. */
 function chosen() {
   const place = pathOf("");
   if (!location.pathname.startsWith(place)) return "";
   try {
     return decodeURIComponent(location.pathname.slice(place.length));
   } catch {
-    return ""; // Somebody has typed it.
+    return ""; // A malformed URL, typed by hand.
   }
 }
 
 function tellTrouble(error) {
-  if (error instanceof Refused) notice(`The agent answers: ${error.message}`, true);
-  else notice("The agent does not answer. What is shown is as it was last.", true);
+  if (error instanceof Refused) notice(`The agent returned an error: ${error.message}`, true);
+  else notice("The agent is unreachable. Showing the last known state.", true);
 }
 
-/** Show what there is; what was not answered yet, or cannot be, says so. */
+/** Render the available data, with placeholders for pending and failed requests. */
 function show() {
   const { pool } = cluster;
   if (pool.error) tellTrouble(pool.error);
@@ -68,7 +68,7 @@ function show() {
   $("all").hidden = !name;
   $("overview").hidden = $("pool").hidden = Boolean(name);
   $("member").hidden = !name;
-  $("happens").hidden = !isServer; // A client does not gossip, and so tells of no events.
+  $("happens").hidden = !isServer; // A client does not gossip, so it has no events.
   watch.showOnly(name);
   watch.goOn();
   events.showOnly(name);
@@ -85,7 +85,7 @@ function showAll({ members, leader, peers, gossip }) {
   for (const { status } of members) counts[status] = (counts[status] ?? 0) + 1;
   put($("overview"), facts({
     Members: Object.entries(counts).map(([status, number]) => `${number} ${status}`).join(", "),
-    Leader: leader || "none is known",
+    Leader: leader || "none elected",
     "Raft peers": peers.length || "none",
     "Health score": gossip?.HealthScore,
     "Membership checksum": gossip?.Checksum.slice(0, 8),
@@ -97,27 +97,27 @@ function showAll({ members, leader, peers, gossip }) {
 function showClients(isHidden) {
   const { clients, pool } = cluster;
   const words = !cluster.knowsClients
-    ? "They cannot be listed: nobody leads this region, and this agent has no state of its own."
+    ? "Cannot list client nodes: the region has no leader and this agent has no local state."
     : clients.error
-      ? `They cannot be listed: ${clients.error.message}`
+      ? `Cannot list client nodes: ${clients.error.message}`
       : !clients.isKnown
-        ? "Asking for them …"
+        ? "Loading…"
         : pool.value.leader
           ? ""
-          : "Nobody leads this region: this is what was known last.";
+          : "The region has no leader. Showing the last known state.";
   $("clients").hidden = isHidden || (!words && !clients.value.length);
   $("stale").textContent = visible(words);
   $("nodes").hidden = !clients.value.length;
   clientsList.show(clients.value);
 }
 
-/** Other agents of a cluster usually have the same port for their API, and so this page. */
+/** Return the URL of another agent's page, assuming that it uses the same HTTP port. */
 function pageOf({ host }) {
   const place = host?.includes(":") ? `[${host}]` : host;
   return `${location.protocol}//${place}:${cluster.pool.value.self.config.Ports.HTTP}/ui/`;
 }
 
-// --- what is asked -------------------------------------------------------------------------------
+// --- requests ------------------------------------------------------------------------------------
 
 let next = null;
 function refreshSoon() {
@@ -127,34 +127,34 @@ function refreshSoon() {
   }, SETTLE);
 }
 
-let current = new AbortController(); // ends the present conversation with the agent
+let current = new AbortController(); // aborts the current session with the agent
 
 const ended = () => new Promise((done) => current.signal.addEventListener("abort", done));
 const sleep = (ms) => Promise.race([new Promise((done) => setTimeout(done, ms)), ended()]);
 
-/** Whether the agent is gone, or the token no longer allows to read. */
+/** Return whether the agent is unreachable or the token has lost its read permission. */
 const isOver = ({ error }) => error && (!(error instanceof Refused) || error.status === 403);
 
-let latest = 0; // when the last event happened
+let latest = 0; // time of the last event
 
-/** Take in events until the agent falls silent. */
+/** Process events until the stream ends or times out. */
 async function listen() {
   const silence = new AbortController();
   current.signal.addEventListener("abort", () => silence.abort());
-  let heard = performance.now(); // when the last sign of life came
+  let heard = performance.now(); // time of the last event or heartbeat
   const timer = setInterval(() => {
     if (performance.now() - heard > SILENCE) silence.abort();
   }, RETRY);
-  let known = latest; // What had happened by then comes again.
+  let known = latest; // Events up to this time are replayed.
   let isFirst = true;
   try {
     for await (const event of follow("/v1/swimnomad/events?recent", silence.signal)) {
       heard = performance.now();
       if (isOver(cluster.pool)) return;
       if (isFirst) {
-        // From here on no event is missed; another look finds what happened since the first.
+        // No event is missed from here on. Poll again for changes since the first poll.
         cluster.isListening = true;
-        events.tellQuiet("Nothing has happened lately.");
+        events.tellQuiet("No recent events.");
         refreshSoon();
       }
       isFirst = false;
@@ -170,18 +170,18 @@ async function listen() {
   }
 }
 
-/** Show the cluster for as long as the agent answers. */
+/** Keep the page up to date for as long as the agent responds. */
 async function stay() {
-  // Who asks first is never refused afterwards: refusals are errors in the browser's console.
+  // Check permissions first: a denied request would log an error in the browser console.
   cluster.rights = await ask("/v1/swimnomad/rights");
   const mayRead = cluster.allows("agent:read", "node:read");
-  // Another token may allow to break links as well.
+  // A different token may also allow fault injection.
   $("access").hidden = mayRead && cluster.takesFaults === cluster.rights.faults;
   if (!mayRead) {
     const { problem } = cluster.rights;
-    notice(`This agent wants a token that may read agents and nodes.${problem && ` ${problem}.`}`);
+    notice(`Enter an ACL token with agent:read and node:read.${problem && ` ${problem}.`}`);
     cluster.rights = null;
-    await (hasToken() ? sleep(POLL) : ended()); // A token may be too new to be known here.
+    await (hasToken() ? sleep(POLL) : ended()); // A new token may not be replicated yet.
     return;
   }
   await cluster.refresh();
@@ -195,12 +195,12 @@ async function stay() {
       }
     } catch (error) {
       if (!(error instanceof Refused)) throw error;
-      events.tellQuiet(`No events can be shown: ${error.message}`); // It has too many readers.
-      cluster.isListening = true; // as far as that goes
+      events.tellQuiet(`Cannot show events: ${error.message}`); // Too many subscribers.
+      cluster.isListening = true; // there is no replay to wait for
     }
     await sleep(POLL);
   }
-  throw cluster.pool.error ?? new Error("the agent has ended its events");
+  throw cluster.pool.error ?? new Error("the agent closed the event stream");
 }
 
 async function run() {
@@ -212,7 +212,7 @@ async function run() {
       if (current.signal.aborted) continue;
       if (!(error instanceof Refused)) history.setAnswering(false);
       tellTrouble(error);
-      cluster.rights = null; // The next agent may have other settings.
+      cluster.rights = null; // The agent may restart with different settings.
       await sleep(RETRY);
     }
   }
@@ -224,7 +224,7 @@ $("access").addEventListener("submit", (submission) => {
   current.abort();
 });
 
-/** Members' pages are views of this one: its history goes on. */
+/** Navigate to member pages without reloading, so that the history is kept. */
 document.addEventListener("click", (event) => {
   const link = event.target.closest?.("a");
   const isPlain = !(event.ctrlKey || event.metaKey || event.shiftKey || event.altKey);

@@ -1,6 +1,6 @@
-// The time of day: a cluster that runs has no beginning that its times could be counted from.
+// Wall-clock times. Unlike a simulated run, a live cluster has no start time to count from.
 
-/** Seconds since the epoch as local time, with so many digits after the second. */
+/** Format a Unix time as local time, with the given number of fractional digits. */
 export function timeOfDay(seconds, digits = 0) {
   const moment = new Date(seconds * 1000);
   const clock = moment.toLocaleTimeString("en-GB");
@@ -8,11 +8,11 @@ export function timeOfDay(seconds, digits = 0) {
   return digits ? `${clock}.${rest}` : clock;
 }
 
-/** The same with the day before it, unless that is today. */
+/** Format a Unix time as local time, preceded by the date unless it is today. */
 export const dayAndTime = (seconds, digits) =>
   seconds < midnight()
     ? `${new Date(seconds * 1000).toLocaleDateString("en-CA")} ${timeOfDay(seconds, digits)}`
     : timeOfDay(seconds, digits);
 
-/** The last midnight, in seconds since the epoch. */
+/** Return the most recent local midnight as a Unix time. */
 export const midnight = () => new Date().setHours(0, 0, 0, 0) / 1000;

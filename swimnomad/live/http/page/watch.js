@@ -1,26 +1,26 @@
-// The timeline of a cluster that runs: the lanes of reports, with one observer and the time of day.
+// The timeline of a live cluster: the report's lanes, with one observer and wall-clock times.
 
 import { doubtsAt, lastAt } from "./record.js";
 import { Timeline } from "./timeline.js";
 import { timeOfDay } from "./times.js";
 
-const EVERY = 1000; // ms between two pictures while nothing happens
+const EVERY = 1000; // ms between redraws when idle
 
 export class Watch extends Timeline {
   constructor(history) {
     super(history.run, history.cursor);
     this.history = history;
-    this.only = ""; // the member that is shown alone
+    this.only = ""; // the selected member, if any
     setInterval(() => this.goOn(), EVERY);
     document.addEventListener("visibilitychange", () => this.goOn());
   }
 
   goOn() {
-    const isHeld = this.frame.matches(":active"); // Somebody is choosing a stretch.
+    const isHeld = this.frame.matches(":active"); // The user is selecting a time range.
     if (!document.hidden && !isHeld && this.frame.clientWidth) this.history.goOn();
   }
 
-  /** Show the lane of one member, or all. */
+  /** Show the lane of one member, or all lanes. */
   showOnly(name) {
     if (name === this.only) return;
     this.only = name;
@@ -66,14 +66,14 @@ export class Watch extends Timeline {
           ? "left"
           : isMember
             ? "alive"
-            : "not a member, or not watched yet";
+            : "not a member, or not observed yet";
     const near = (5 * (this.scale.to - this.scale.from)) / (this.scale.right - this.scale.left);
     const refuted = node.refutes.filter((one) => Math.abs(one.at - at) < near);
     const health = lastAt(node.health, at)?.score ?? 0;
     return [
       `${node.short} at ${this.clock(at)}: ${seen}`,
-      ...refuted.map((one) => `${this.clock(one.at)}: refutes being ${one.claim}`),
-      ...(health ? [`its own health score is ${health}`] : []),
+      ...refuted.map((one) => `${this.clock(one.at)}: refutes the ${one.claim} message`),
+      ...(health ? [`local health score ${health}`] : []),
     ];
   }
 }

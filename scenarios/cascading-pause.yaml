@@ -1,19 +1,19 @@
 # Four servers pause for 15 s each, overlapping. Are the healthy ones marked failed too?
 #
-# A cascade: a hypervisor suspends its guests in turn, or a slow disk stalls one agent after the
-# other. Each node that resumes finds its timers overdue and its probes unanswered, while the next
-# one really is frozen. With plain SWIM it would suspect healthy nodes, frozen nodes would miss the
-# refutations, and the damage would spread. Local health, and a suspicion timeout that shrinks only
-# with confirmations, limit it to the nodes that are frozen.
+# A hypervisor suspends its guests in turn, or a slow disk stalls one agent after another. Each node
+# resumes with overdue timers and unanswered probes while the next one is paused. With plain SWIM it
+# would suspect healthy nodes, paused nodes would miss the refutations, and the failures would
+# cascade. Lifeguard's local health and confirmation-based suspicion timeout confine them to the
+# paused nodes.
 #
-# Watch that nodes 5 to 8 are never failed. In a cluster this small they refute in time even without
-# Lifeguard: try the overrides of detached-node-without-lifeguard.yaml, then more nodes and loss.
+# Nodes 5 to 8 are never marked failed. In a cluster this small they refute in time even without
+# Lifeguard: try the overrides from detached-node-without-lifeguard.yaml, then add nodes and loss.
 #
-# In the report: four frozen stretches overlap in the timeline, and above each the others turn from
-# suspect to failed until that node resumes and refutes (▲). Nodes 5 to 8 are never suspected.
+# In the report: four overlapping pauses in the timeline. Each paused node goes from suspect to
+# failed, then resumes and refutes (▲). Nodes 5 to 8 are never suspected.
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
-description: Four nodes freeze for 15 s each, overlapping; the other four are never declared failed.
+description: Four nodes pause for 15 s each, overlapping; the other four are never marked failed.
 cluster:
   nodes: 8
   profile: lan

@@ -1,17 +1,17 @@
 # Nodes crash and restart all the time. Does the cluster converge again?
 #
-# As in a pool of spot machines, or with a faulty deployment: every 6 s a random node is killed, and
-# it restarts 8 s later without its data. Messages about failures, returns and refutations overlap,
-# and a node may die again before all others know of its return. Each return begins at incarnation 1
-# while others remember more: the trap of mass-restart.yaml, again and again.
+# This resembles a pool of spot instances or a bad deployment: every 6 s a random node is killed,
+# and it restarts 8 s later without its data. Failures, rejoins and refutations overlap, and a node
+# may die again before all peers know that it is back. Each node restarts at incarnation 1 while its
+# peers remember a higher one, which repeatedly triggers the problem in mass-restart.yaml.
 #
-# Watch the time to convergence once the churn is over. Try `compat: upstream`.
+# Watch the time to convergence after the churn ends. Try `compat: upstream`.
 #
-# In the report: most deaths turn red above their lane five to six seconds after the kill, and each
-# return begins with a refutation (▲). The cluster has converged when the last red is gone.
+# In the report: most lanes turn red 5 to 6 s after the kill, and each restart is followed by a
+# refutation (▲). The cluster has converged when no red remains.
 #
 # Topic: crashes and restarts. Backends: all.
-description: For a minute and a half nodes die and return at random; then all views agree.
+description: Random nodes crash and restart for 90 s; then membership converges.
 cluster:
   nodes: 10
   profile: lan

@@ -1,16 +1,15 @@
 # A server dies and no operator steps in. Is it still a member a minute later?
 #
-# With Nomad's own timings gossip needs half a minute and more to declare a server failed. Every ten
-# seconds the leader looks for such members (Nomad calls that Autopilot). As long as a clear
-# majority is alive it forces the failed ones out: `failed` becomes `left`, and Raft has one peer
-# less. On real servers of Nomad 1.0.4 a killed one of three was failed after 38 to 57 s, and left 1
-# to 6 s later.
+# With Nomad's timings, gossip takes at least 30 s to mark a server failed. The leader checks for
+# failed servers every 10 s (Nomad's Autopilot). As long as a clear majority is alive, it forces
+# them to leave: `failed` becomes `left`, and the Raft peer is removed. On three real Nomad 1.0.4
+# servers, a killed one was marked failed after 38 to 57 s, and left 1 to 6 s later.
 #
-# To see `failed` for longer, switch this off, or kill two of three: then no server is removed. Try
-# `kill: [s2, s3]`.
+# To keep the server `failed` for longer, disable cleanup or kill two of the three, in which case no
+# server is removed. Try `kill: [s2, s3]`.
 #
-# In the report: above s3's lane the two others pass from half a minute of suspect to a few seconds
-# of failed, and then to left, without a step that does it.
+# In the report: s3 is suspect for about 30 s, failed for a few seconds, and then left, without a
+# force-leave step.
 #
 # Topic: leaders and writes. Backends: all.
 description: One of three servers is killed; the leader removes it from gossip and from Raft.

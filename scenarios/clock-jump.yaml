@@ -1,21 +1,21 @@
 # A machine's clock jumps. Is any node marked failed?
 #
-# A virtual machine is suspended and resumed, or a hypervisor corrects its guest: the clock from
-# which a node takes its timeouts is a minute ahead at once. All timers of node-2 are due in one
-# moment: the probe that was sent a millisecond ago has failed, suspicions have run out, dead
-# members are old enough to be forgotten. Afterwards node-4's clock runs a tenth too fast for a
-# while: it probes a little more often and waits a little less, which does no harm.
+# When a virtual machine resumes or a hypervisor corrects its guest's time, the clock that drives a
+# node's timers can jump ahead by a minute. All of node-2's timers then fire at once: a probe sent a
+# millisecond ago times out, suspicions expire, and dead members are reaped. Later, node-4's clock
+# runs 10% fast for a while. It probes slightly more often with slightly shorter timeouts, which is
+# harmless.
 #
-# No node is declared failed because another one's clock jumps: node-2 can at worst suspect the
-# others for a moment, and they refute that.
+# One node's clock jump does not get another marked failed. At worst, node-2 briefly suspects its
+# peers, and they refute.
 #
-# Watch that no status changes. Try a jump while node-5 is under suspicion: pause it 3 s before.
+# No status should change. Try a jump while node-5 is suspected, by pausing node-5 3 s earlier.
 #
-# In the report: nothing but the two steps in the timeline: nobody is even suspected, so there are
-# no close calls.
+# In the report: the timeline shows only the two steps. No node is suspected, so there are no close
+# calls.
 #
 # Topic: slow nodes and wrong clocks. Backends: sim.
-description: One clock jumps by a minute, another runs fast; nobody is ever reported failed.
+description: One clock jumps by a minute and another runs fast; no node is marked failed.
 cluster:
   nodes: 6
   profile: lan

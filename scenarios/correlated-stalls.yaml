@@ -1,19 +1,18 @@
 # Half of the nodes stall at the same moment, repeatedly. Is any node marked failed?
 #
-# Reproduces dskit#1034, correlated stalls: nodes that share a machine, a disk or a CPU quota stall
-# together. For the running nodes, half of the helpers of an indirect probe do not answer either.
-# For the stalled ones no time has passed, so all others seem late when they resume. The stalls here
-# are shorter than a suspicion, so every suspected node resumes in time to refute, and none should
-# be declared failed.
+# Reproduces dskit#1034: nodes that share a machine, a disk or a CPU quota stall together. For the
+# running nodes, half of the indirect probes go unanswered too. The stalled nodes do not notice the
+# time passing, so every peer seems late when they resume. These stalls are shorter than the
+# suspicion timeout, so every suspect resumes in time to refute, and none should be marked failed.
 #
-# Watch that the status of no node changes. Try stalls of 12 s: then the stalled nodes are declared
-# failed, correctly, but never a running one.
+# No status should change. Try stalls of 12 s: the stalled nodes are then correctly marked failed,
+# but the running ones never are.
 #
-# In the report: six lanes freeze together, five times. Close calls lists who was suspected
-# meanwhile; even the closest refutes with seconds left.
+# In the report: six lanes pause together, five times. Close calls lists the suspected nodes; even
+# the closest refutes with seconds to spare.
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
-description: Six of twelve nodes stall together for 3 s, five times; nobody is ever reported failed.
+description: Six of twelve nodes stall together for 3 s, five times; no node is marked failed.
 cluster:
   nodes: 12
   profile: lan

@@ -1,18 +1,18 @@
 # A node dies during bursts of packet loss. How fast is it detected, and does any node flap?
 #
-# Made for `swimnomad sweep`: shorter probe intervals and smaller suspicion multipliers find a dead
-# node sooner, and declare more of the living ones failed. No check counts those; the sweep does.
+# Designed for `swimnomad sweep`: shorter probe intervals and smaller suspicion multipliers detect a
+# crash sooner, but cause more false positives. The sweep counts those; the checks do not.
 #
 #   swimnomad sweep crash-during-loss --set cluster.overrides.probe_interval=1s,3s \
 #     --set cluster.overrides.suspicion_mult=1,2,4
 #
-# All runs last equally long and begin with a cluster that stands, so traffic can be compared. Try
-# your own network: `network.latency`, `network.loss`, `network.burst`.
+# All runs have the same length and start from a converged cluster, so their traffic is comparable.
+# To model your own network, set `network.latency`, `network.loss` and `network.burst`.
 #
-# In the report: Close calls lists the running nodes that were suspected, and refuted in time.
+# In the report: Close calls lists the live nodes that were suspected and refuted in time.
 #
 # Topic: bad networks. Backends: sim.
-description: Twelve nodes lose datagrams in bursts, and one of them dies.
+description: Twelve nodes lose UDP packets in bursts, and one of them crashes.
 cluster:
   nodes: 12
   profile: lan

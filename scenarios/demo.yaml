@@ -1,25 +1,25 @@
 # What does a cluster notice when a server crashes, is forced out, leaves, or comes back?
 #
-# Five servers elect a leader. s3 is killed without warning: probes go unanswered, so it becomes
-# suspect, and failed because it does not refute that. An operator then tells one server that s3 will
-# not come back, and failed becomes left everywhere. s5 leaves by itself: it announces that, so it is
-# left at once and never suspect. At last s3 starts again at its old address. The others list it as
-# left; it refutes that with a higher incarnation and is alive again.
+# Five servers elect a leader. s3 is killed: its peers' probes go unanswered, so they suspect it,
+# and mark it failed when it does not refute. An operator then runs force-leave on one server, and
+# failed becomes left everywhere. s5 leaves gracefully, so it is marked left immediately and never
+# suspected. Finally s3 restarts at its old address. Its peers list it as left; it refutes that with
+# a higher incarnation and is alive again.
 #
-# `swimnomad demo` runs this file on real agents and tells what happens as it happens. So does
-# `swimnomad run demo --narrate` in virtual time.
+# `swimnomad demo` runs this file on real agents and narrates events as they happen. `swimnomad run
+# demo --narrate` does the same in simulated time.
 #
-# The timings are LAN timings at double pace: a crash is known after about 3 s. The profile `local`
-# probes as often, but sends each message on only twice, not four times. With five servers gossip
-# then often misses one of them, which learns from the next push/pull, up to 30 s later.
+# The timings are LAN timings at double speed, so a crash is detected in about 3 s. The `local`
+# profile probes just as often, but retransmits each message twice instead of four times. With five
+# servers, gossip then often misses one, which learns from the next push/pull up to 30 s later.
 #
-# Try `profile: nomad` and `scale: 1` to see how long servers of a real Nomad region would take.
+# Try `profile: nomad` and `scale: 1` to see how long a real Nomad region would take.
 #
-# In the report: in the timeline s3 turns from alive to suspect, failed, left and alive again, while
-# s5 turns to left at once.
+# In the report: s3 goes from alive to suspect, failed, left and alive again, while s5 goes straight
+# to left.
 #
 # Topic: crashes and restarts. Backends: all.
-description: A server crashes and is declared left, another one leaves, and the first comes back.
+description: One server crashes and is forced to leave, another leaves, and the first rejoins.
 cluster:
   nodes: [s1, s2, s3, s4, s5]
   profile: lan

@@ -1,22 +1,21 @@
 # One node receives few packets, and Lifeguard is off. Which nodes are marked failed?
 #
-# Reproduces consul#5928 and consul#5567 as they were before Lifeguard: the same node-20 as in
-# detached-node.yaml, which sends normally but receives little. Without local health it probes and
-# suspects at full pace; without long suspicions it declares nodes failed within seconds, because it
-# missed their refutations; without the buddy rule suspected nodes learn of it late. Each failure is
-# gossiped, refuted, and gossiped again. In the end the healthy nodes declare node-20 failed as
-# well, because it hears of the suspicion too late to refute it.
+# Reproduces consul#5928 and consul#5567 as they were before Lifeguard. As in detached-node.yaml,
+# node-20 sends normally but receives little. Without local health it probes and suspects at the
+# full rate. Without long suspicion timeouts it marks peers failed within seconds, because it misses
+# their refutations. Without the buddy system, suspects learn of a suspicion late. Each failure is
+# gossiped, refuted and gossiped again. Eventually the healthy nodes mark node-20 failed too,
+# because it hears of the suspicion too late to refute it.
 #
-# Each Lifeguard setting is one line under `overrides`. Watch how soon node-20 declares a healthy
-# node failed, and how soon it is declared failed itself. Try to turn the settings on again one by
-# one; with all of them on, the step that waits for its failure is never done.
+# Each Lifeguard setting is one line under `overrides`. Watch how soon node-20 marks a healthy node
+# failed, and how soon it is marked failed itself. Try enabling the settings one by one; with all of
+# them on, the step that waits for its failure never completes.
 #
-# In the report: nearly every close call begins with a suspicion by node-20, and the suspected nodes
-# have about five seconds left, not half a minute as in detached-node.yaml. At the end node-20's own
-# lane turns red.
+# In the report: node-20 starts nearly every close call, and the suspects have about 5 s left,
+# compared with 30 s in detached-node.yaml. At the end, node-20's own lane turns red.
 #
 # Topic: bad networks. Backends: sim.
-description: A half-deaf node declares healthy ones failed, and is itself; after the heal all agree.
+description: A node with heavy inbound loss marks healthy peers failed, and is marked failed itself.
 cluster:
   nodes: 20
   profile: lan

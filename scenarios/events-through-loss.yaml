@@ -1,16 +1,16 @@
 # A user event is sent while 25% of UDP packets are lost. Do all nodes get it?
 #
-# Serf gossips events like all messages: each node sends a message a few times to random others.
-# There are many copies, so losing some does not matter. A node that missed all of them gets the
-# event with the next push/pull, which carries recent events: up to 30 s late.
+# Serf gossips events like any other message: each node retransmits them a few times to random
+# peers. There are many copies, so losing some is harmless. A node that misses every copy gets the
+# event up to 30 s late, from the next push/pull, which includes recent events.
 #
-# Watch when the last node has the event. Try `push_pull_interval: 0s` and 60% loss.
+# Watch when the last node receives the event. Try `push_pull_interval: 0s` and 60% loss.
 #
-# In the report: no lane turns yellow under the loss. The check `event-delivered` says how long the
-# last node waited.
+# In the report: no lane turns yellow despite the loss. The `event-delivered` check shows the delay
+# to the last node.
 #
 # Topic: events, queries and keys. Backends: sim.
-description: Under 25 % loss an event reaches all twenty nodes, by gossip or by push/pull.
+description: Despite 25% loss, an event reaches all twenty nodes by gossip or push/pull.
 cluster:
   nodes: 20
   profile: lan

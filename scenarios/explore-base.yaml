@@ -2,18 +2,18 @@
 #
 #   swimnomad explore explore-base --runs 2000
 #
-# takes this cluster, adds random faults to it and checks all invariants after every step of every
-# node. Under the rules of real memberlist and Serf it soon finds their known faults:
+# adds random faults to this cluster and checks all invariants after every step of every node. With
+# the exact rules of memberlist and Serf, it quickly finds their known bugs:
 #
 #   swimnomad explore explore-base --runs 2000 --compat upstream
 #
-# Three nodes are enough for faults that need a third node, and keep the schedules short.
+# Three nodes are enough for bugs that involve a third party, and keep the schedules short.
 #
-# In the report: three lanes in which nothing happens. Run the file that `explore` writes with
-# `--report` to see what it found.
+# In the report: three uneventful lanes. To see what `explore` found, run the file that it writes
+# with `--report`.
 #
 # Topic: clusters to explore. Backends: sim.
-description: Three nodes that only have to find each other.
+description: Three nodes form a cluster, with no faults.
 cluster:
   nodes: 3
   profile: local

@@ -2,22 +2,21 @@
 #
 #   swimnomad explore explore-servers --runs 2000
 #
-# adds random faults to this cluster: those of any node, disks that lose power, tear writes, fill up
-# or are slow, servers that begin with a copy of another one's disk or come back at new addresses,
-# and datagrams that announce servers that do not exist. Raft calls the servers by their addresses
-# in one half of the runs and by their IDs in the other. After every step of every server the
-# invariants of Raft are checked (one leader a term, no acknowledged write is lost, a refused one
-# never takes effect …), and at the end whether the clients' history is linearizable.
+# adds random faults to this cluster: the usual node faults; power loss, torn writes, and full or
+# slow disks; servers that start from a copy of another server's disk or restart at a new address;
+# and packets that announce nonexistent servers. Raft identifies servers by address in half of the
+# runs and by ID in the rest. Raft's invariants are checked after every step of every server (one
+# leader per term, no acknowledged write is lost, no rejected write takes effect, and so on). At the
+# end, the clients' history is checked for linearizability.
 #
-# The faults begin when there is a leader: servers that join before may be in the first
-# configuration of one server and not in that of another, which Nomad allows, though it breaks
-# Raft's guarantees.
+# Faults start only after a leader is elected. Servers that join earlier can end up with different
+# initial configurations, which Nomad allows although it breaks Raft's guarantees.
 #
-# In the report: one leader throughout. Run the file that `explore` writes with `--report` to see
-# what it found.
+# In the report: one leader throughout. To see what `explore` found, run the file that it writes
+# with `--report`.
 #
 # Topic: clusters to explore. Backends: sim.
-description: Three servers with a leader, and clients that write.
+description: Three servers elect a leader and serve client writes.
 cluster:
   nodes: 3
   profile: local

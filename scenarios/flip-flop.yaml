@@ -1,22 +1,21 @@
 # One node receives nothing for 20 s, then everything for 20 s, and so on. Which nodes fail?
 #
-# Reproduces figure 9 of the paper on Rapid (Suresh et al., USENIX ATC 2018): one per cent of the
-# nodes lose all that they are sent, on and off, while what they send arrives. The node's probes go
-# out and the acks are lost, so it suspects all others; whether they are declared failed depends on
-# how soon they hear of it. In the paper memberlist's lists keep flapping.
+# Reproduces figure 9 of the Rapid paper (Suresh et al., USENIX ATC 2018): 1% of the nodes
+# intermittently lose all inbound packets, while their outbound packets arrive. Such a node never
+# receives acks for its probes, so it suspects all of its peers. Whether they are marked failed
+# depends on how soon they hear of the suspicion. In the paper, memberlist keeps flapping.
 #
-# Here the flapping node may fail and return, which is correct. But no healthy node reports another
-# healthy one as failed. A suspicion reaches the suspected node in about a second, and it refutes
-# long before the suspicion runs out; the deaf node misses the refutation, but all others receive
-# it.
+# Here the faulty node may be marked failed and recover, which is correct, but no healthy node marks
+# another healthy node failed. A suspicion reaches the suspect in about a second, and it refutes
+# long before the timeout. Only the faulty node misses the refutation.
 #
-# Watch who sees whom as failed. Try `overrides: {suspicion_mult: 1, lha_suspicion: false}`.
+# Watch which nodes mark which failed. Try `overrides: {suspicion_mult: 1, lha_suspicion: false}`.
 #
-# In the report: node-30's lane turns red in both of its deaf spells. The close calls of all others
-# begin with its suspicions, and they refute with more than ten seconds left.
+# In the report: node-30's lane turns red during both outages. It starts the close calls of all
+# other nodes, which refute with more than 10 s left.
 #
 # Topic: bad networks. Backends: all.
-description: One node of thirty is deaf for 20 s of every 40 s; the healthy ones never see each other as failed.
+description: One of thirty nodes receives nothing for 20 s in every 40 s; its peers see each other as alive.
 cluster:
   nodes: 30
   profile: lan

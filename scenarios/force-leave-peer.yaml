@@ -1,18 +1,19 @@
 # Two of five servers die and are forced out. Do the Raft peers follow?
 #
-# Raft and gossip each have a list of servers. One that failed stays in both, since it might return;
-# but it counts for the quorum: of five servers with two dead ones, no third may fail. `force-leave`
-# makes it `left` in gossip, and the leader then takes it out of Raft. For years the two lists could
-# drift apart in Nomad: servers that gossip had forgotten kept their vote (nomad#1026, nomad#1925).
+# Raft and gossip each keep a list of servers. A failed server stays in both, because it might come
+# back, and it still counts towards the quorum: with two of five servers dead, the cluster cannot
+# survive another failure. `force-leave` marks it `left` in gossip, and the leader then removes it
+# from Raft. For years the two lists could diverge in Nomad: servers that gossip had reaped kept
+# their vote (nomad#1026, nomad#1925).
 #
-# With `cleanup: true`, Nomad's default, the leader does all of this by itself, within ten seconds
-# after gossip has declared the server failed. See cleanup.yaml.
+# With `cleanup: true`, Nomad's default, the leader does this automatically within 10 s of the
+# server being marked failed. See cleanup.yaml.
 #
-# In the report: lanes 4 and 5 turn from suspect to failed, and to left with the step. Where one of
-# them led, the leader's lane has another one long before gossip declares it failed.
+# In the report: lanes 4 and 5 go from suspect to failed, and to left at the force-leave step. If
+# one of them was the leader, a new one is elected long before gossip marks it failed.
 #
 # Topic: leaders and writes. Backends: all.
-description: Two of five servers die and are declared left; three remain, also in Raft.
+description: Two of five servers crash and are forced to leave; three Raft peers remain.
 cluster:
   nodes: 5
   profile: local
@@ -32,7 +33,7 @@ expect:
   - status: {of: [node-4, node-5], as: left}
     within: 60s
     of: forced
-  # A server that left is no peer any more.
+  # A server that has left is no longer a Raft peer.
   - peers:
     within: bound
     of: forced

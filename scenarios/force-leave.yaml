@@ -1,15 +1,15 @@
 # Two dead servers will not come back. What do force-leave and prune do to their entries?
 #
-# A failed member stays in all lists for a day and more, because it might return; until then the
-# others keep trying to reach it. `force-leave` tells the cluster that it is gone for good: the
-# member becomes `left` everywhere, whichever server is asked to do it. With `prune` its record is
-# erased at once instead of being kept for a while.
+# A failed member stays in every member list for a day or more in case it comes back, and its peers
+# keep trying to reconnect. `force-leave` tells the cluster that it is permanently gone: the member
+# becomes `left` everywhere, whichever server receives the command. With `prune`, its entry is
+# removed immediately instead of being kept for a while.
 #
-# In the report: node-5's lane turns from failed to left. Node-4's turns from failed to nothing: who
-# sees whom has no entry for it any more.
+# In the report: node-5's lane goes from failed to left. node-4 goes from failed to absent, and
+# disappears from the "Who sees whom" matrix.
 #
 # Topic: leaving and pruning. Backends: all.
-description: A killed node is declared left from another, a second one is pruned.
+description: One crashed node is forced to leave, and another is pruned.
 cluster:
   nodes: 5
   profile: lan

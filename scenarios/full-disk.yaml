@@ -1,17 +1,17 @@
 # The leader's disk is full. Are writes still possible?
 #
-# A leader that cannot write an entry to its disk must not acknowledge it. The followers alone could
-# be a majority for its writes, but it could not even store a vote. So it stops with an error
-# message, and the others elect a new leader. When the disk has room again it is restarted, and
-# catches up from the log of the new leader.
+# A leader must not acknowledge an entry that it cannot write to disk. Its followers alone could
+# form a majority, but it could not even persist a vote. It therefore exits with an error, and the
+# others elect a new leader. When space is available again, it is restarted and catches up from the
+# new leader's log.
 #
-# The disk fills up while there are no writes: watch that nothing happens before the next write.
+# The disk fills up while the cluster is idle, so nothing happens until the next write.
 #
-# In the report: nothing happens when the disk fills up; the leader dies with the first write, and
-# its lane has a gap of a second or two before the next one leads.
+# In the report: the leader exits on the first write after the disk fills up. The leader lane then
+# has a gap of 1 to 2 s until the next election.
 #
 # Topic: leaders and writes. Backends: sim.
-description: The leader can write no more and stops; it returns when there is room again.
+description: The leader exits when its disk is full, and rejoins when space is available.
 cluster:
   nodes: 3
   profile: local

@@ -1,21 +1,21 @@
 # Many nodes leave at once and the intent queue is short. Are leaves mistaken for crashes?
 #
-# Reproduces consul#9927 and consul#7960, "Intent queue depth exceeds limit, dropping messages!". A
-# leave is an intent that Serf gossips. Intents wait in a queue, which is cut to its maximum now and
-# then; the oldest go. If a leave message is dropped that others have not passed on yet, nodes that
-# never received it see a member vanish: `failed` instead of `left`, and an alert for each.
+# Reproduces consul#9927 and consul#7960, "Intent queue depth exceeds limit, dropping messages!".
+# Serf gossips a leave as an intent. The intent queue is periodically truncated to its limit, oldest
+# first. If a leave is dropped before it has spread, nodes that never received it mark the member
+# `failed` instead of `left`, and each such failure raises an alert.
 #
-# Here eight of sixteen leave together, and a queue may hold a single message (`queue_depth_max`,
-# 4096 by default), checked five times a second. The cluster itself is not harmed: all remaining
-# nodes agree that the others are gone, as `left` or as `failed`.
+# Here eight of sixteen nodes leave together. The queue is limited to one message
+# (`queue_depth_max`, 4096 by default) and is checked five times a second. The cluster itself is
+# unharmed: all remaining nodes agree that the others are gone, whether `left` or `failed`.
 #
-# Watch how many are `failed` rather than `left`: most reports. With 4096 none is.
+# Most departures are reported as `failed` rather than `left`. With a limit of 4096, none are.
 #
-# In the report: red above the lanes of those who leave: some node saw them vanish before the leave
+# In the report: red above a leaving node's lane means that a peer marked it failed before its leave
 # message arrived. With a long queue there is only grey.
 #
 # Topic: leaving and pruning. Backends: sim.
-description: Half of the nodes leave while intents are dropped; the others agree that they are gone.
+description: Half of the nodes leave while intents are dropped; the rest agree that they are gone.
 cluster:
   nodes: 16
   profile: lan

@@ -1,16 +1,16 @@
 # Junk floods the gossip port. Is a crash still detected, and does any node flap?
 #
-# A port scanner, a misdirected log shipper, or an attacker: five hundred datagrams of random bytes
-# a second for 20 s. Each is parsed, found invalid, counted and dropped; nothing that a stranger
-# sends may stop a node or make it suspect others. A crash meanwhile is detected in the usual time.
+# A port scanner, a misdirected log shipper or an attacker sends 500 UDP packets of random bytes per
+# second for 20 s. Each one is parsed, rejected, counted and dropped. Invalid input must never stop
+# a node or make it suspect its peers. A crash during the flood is detected in the usual time.
 #
-# Watch the dropped messages in the journal, and the detection. Try `no-errors` as a check.
+# Watch the dropped messages in the journal, and the detection time. Try the `no-errors` check.
 #
-# In the report: Errors lists the first of the dropped datagrams. The death of node-5 looks like
-# that in kill-one.yaml, and no other lane turns yellow.
+# In the report: Errors lists the first dropped packets. node-5's crash looks the same as in
+# kill-one.yaml, and no other lane turns yellow.
 #
 # Topic: bad networks. Backends: all.
-description: A node is flooded with junk while another one dies; only the dead one is declared failed.
+description: One node is flooded with junk while another crashes; only the crashed one is marked failed.
 cluster:
   nodes: 5
   profile: local

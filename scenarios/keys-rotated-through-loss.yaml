@@ -1,17 +1,16 @@
 # The gossip key is rotated while 10% of UDP packets are lost. Does any node lose contact?
 #
-# A key is rotated in three steps: all nodes install the new one, all encrypt with it, all remove
-# the old one. Each is a Serf query, and after a lost query or a lost reply a node may not have done
-# it. So each step is repeated until all have confirmed it: going on too early leaves a node that
-# cannot read what the others send, which looks like a failure.
+# Key rotation has three steps: all nodes install the new key, switch to it, and remove the old one.
+# Each step is a Serf query, and either the query or a reply can be lost, so each is repeated until
+# all nodes confirm it. Continuing too early leaves a node unable to decrypt its peers' messages,
+# which looks like a failure.
 #
-# Watch how long it takes until all have confirmed. Try more loss: at 30% few rounds are complete.
+# Watch how long it takes all nodes to confirm. Try more loss: at 30%, few rounds get all replies.
 #
-# In the report: no lane turns yellow between the step and the heal, which is how long the rotation
-# took.
+# In the report: the rotation lasts from its step to the end of the loss, and no lane turns yellow.
 #
 # Topic: events, queries and keys. Backends: all.
-description: Under 10 % loss six encrypted nodes get a new gossip key, and none of them is lost by it.
+description: Six nodes rotate their gossip key under 10% loss, and none loses contact.
 cluster:
   nodes: 6
   profile: lan

@@ -1,20 +1,19 @@
 # One server crashes. How long until all peers know?
 #
-# A member that is killed cannot send a leave message. Some other member happens to probe it, gets
-# no answer, asks helpers, and then suspects it: a suspicion gives the suspected member time to
-# refute. Only if it does not is it declared failed. So detection takes a probe round or two plus
-# the suspicion timeout: with the profile `local` and five nodes the minimum is 3 s, the maximum 18
-# s, and what you see is in between, because each confirmation by another member shortens the
-# suspicion. Now and then one member misses the message (`local` sends each one only twice) and
-# learns of the failure from the next push/pull, up to 15 s later.
+# A killed member cannot send a leave message. Eventually a peer probes it, gets no ack, tries
+# indirect probes, and then suspects it. The suspicion gives the member time to refute; if it does
+# not, it is marked failed. Detection therefore takes one or two probe rounds plus the suspicion
+# timeout. With the `local` profile and five nodes, that timeout starts at 18 s and shrinks towards
+# 3 s as other members confirm the suspicion. Occasionally a member misses the failure message
+# (`local` sends each one only twice) and learns of it from the next push/pull, up to 15 s later.
 #
-# Try `profile: nomad` to see why an operator of real Nomad servers waits for half a minute and more.
+# Try `profile: nomad` to see why real Nomad servers take 30 s or more.
 #
-# In the report: Messages shows the ping that got no answer, the helpers that were asked, and the
-# suspicion as it spreads. In the timeline the others turn from suspect to failed almost together.
+# In the report: Messages shows the unanswered ping, the indirect probes, and the suspicion
+# spreading. In the timeline, all peers go from suspect to failed at almost the same time.
 #
 # Topic: crashes and restarts. Backends: all.
-description: Five servers, one is killed; all others report it failed, and nobody else.
+description: One of five servers is killed; all peers mark it failed, with no false positives.
 cluster:
   nodes: 5
   profile: local

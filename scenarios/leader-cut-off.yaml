@@ -1,20 +1,19 @@
 # The leader and one follower are partitioned from three servers. Is a write lost?
 #
-# The three are a majority: they hear from no leader, and elect one. The old leader goes on until it
-# notices that most do not answer; that takes half a second, and then it knows of no leader, too.
-# Clients that ask these two get the error "No cluster leader": a minority must refuse, or the two
-# sides would diverge. Entries that the old leader accepted in its last moments never reached a
-# majority. After the heal they are dropped, and the two servers catch up. These writes were never
-# acknowledged.
+# The three form a majority, so they elect a new leader when the heartbeats stop. The old leader
+# steps down after half a second, when it notices that it has lost its quorum. Clients of the two
+# minority servers then get "No cluster leader": a minority must reject requests, or the two sides
+# would diverge. The last entries that the old leader accepted never reached a majority and were
+# never acknowledged. When the partition ends, they are discarded and the two servers catch up.
 #
-# Watch `no-lost-writes`: writes that were refused, or whose outcome is unknown, are from that time.
-# Try `side: [leader, random 2]`: then the old leader is on the side of the majority, and stays.
+# Watch `no-lost-writes`: the failed and indeterminate writes come from this period. Try `side:
+# [leader, random 2]`, which puts the leader in the majority, where it keeps its role.
 #
-# In the report: the old leader steps down half a second after the cut, and the majority elects one
-# a second later. Only then do the first suspicions begin.
+# In the report: the old leader steps down half a second into the partition, and the majority elects
+# a new one a second later. The first suspicions start only after that.
 #
 # Topic: leaders and writes. Backends: all.
-description: A minority with the leader is cut off during writes; the majority elects anew.
+description: The leader is partitioned into a minority during writes; the majority elects a new one.
 cluster:
   nodes: 5
   profile: local

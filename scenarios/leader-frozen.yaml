@@ -1,22 +1,22 @@
 # The leader pauses for 4.5 s. How long is there no leader, and is a write lost?
 #
-# A process can freeze without dying: a virtual machine is moved, a disk hangs, somebody presses
-# Ctrl-Z. The others elect a new leader after a second or two. The old one notices nothing. When it
-# resumes, seconds have passed, and its followers have elected another leader. It must confirm with
-# a majority that it leads before it answers a read: that is what `linearizable` checks here.
+# A process can pause without dying: a virtual machine is migrated, a disk hangs, or someone presses
+# Ctrl-Z. The other servers elect a new leader within a second or two. The old leader is unaware of
+# this when it resumes, so it must confirm its leadership with a majority before it serves a read.
+# The `linearizable` check verifies that.
 #
-# Gossip is slower than Raft: all four others suspect the frozen server within about four seconds,
-# and with these timings a suspect has at least four more to refute. It resumes in time, mostly with
-# about a second left. Try a pause of 10s: the others declare it failed. That is no false positive,
-# since a frozen process cannot be told from a dead one.
+# Gossip is slower than Raft. All four peers suspect the paused server within about 4 s, and with
+# these timings it has at least 4 s more to refute. It resumes in time, usually with about a second
+# left. Try a 10s pause: it is then marked failed. That is not a false positive, because a paused
+# process is indistinguishable from a dead one.
 #
-# In the report: the leader's lane passes to another server a second or two after the freeze. Above
-# the frozen server's lane the number of those that suspect it rises to four, until it resumes and
-# refutes (▲). Close calls says how much time was left. No write succeeds during the pause: all
-# five clients end up waiting for the paused server.
+# In the report: another server becomes leader a second or two into the pause. The number of peers
+# that suspect the paused server rises to four, until it resumes and refutes (▲). Close calls shows
+# how much time was left. No write succeeds during the pause: all five clients end up waiting for
+# the paused server.
 #
 # Topic: leaders and writes. Backends: all.
-description: The leader is frozen during writes; another one is elected, and it refutes in time.
+description: The leader pauses during writes and is replaced; it resumes in time to refute the suspicion.
 cluster:
   nodes: 5
   profile: lan

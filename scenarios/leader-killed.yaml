@@ -1,20 +1,19 @@
 # The leader dies, twice, while clients write. Is a write lost?
 #
-# Servers of a region elect one of them, and every write goes through it: it counts once a majority
-# has it on disk. Followers hear the leader ten times a second. When they hear nothing for a second
-# or two, one of them stands for election, and a majority decides in one round trip; so there is a
-# new leader long before gossip declares the old one failed. Clients notice: some writes are
-# refused, and of some the outcome is unknown. But no acknowledged write is lost, since only a
-# server that has all of them can win an election.
+# Every write goes through the region's leader, and is committed once a majority has it on disk. The
+# leader sends ten heartbeats a second. After a second or two without one, a follower starts an
+# election, which takes one round trip, so there is a new leader long before gossip marks the old
+# one failed. Some client writes fail and some are indeterminate, but no acknowledged write is lost,
+# because only a server that has all of them can win an election.
 #
-# Watch `no-lost-writes`: how many were refused, and of how many the outcome is unknown. Try `nodes:
-# 4`: that is one server more, and survives no more failures than three do.
+# Watch the number of failed and indeterminate writes in `no-lost-writes`. Try `nodes: 4`: four
+# servers tolerate no more failures than three.
 #
-# In the report: two short gaps in the leader's lane, each over long before the dead node's lane
+# In the report: two short gaps in the leader lane, each ending long before the killed node's lane
 # turns red.
 #
 # Topic: leaders and writes. Backends: all.
-description: The leader is killed during writes, comes back, and so does its successor.
+description: Two successive leaders are killed during writes, and both restart.
 cluster:
   nodes: 5
   profile: local

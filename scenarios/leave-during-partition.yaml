@@ -1,19 +1,18 @@
 # A server leaves while half of the cluster cannot hear it. How do they list it in the end?
 #
-# The leave message reaches only the near side: there node-1 has left. For the far side it failed
-# long ago, like every node of the near side. After the heal a push/pull carries the leave over. It
-# is newer than what the far side knew, so `failed` becomes `left` everywhere without a
+# The leave message reaches only the near side, which marks node-1 left. The far side has already
+# marked it failed, along with the rest of the near side. When the partition ends, a push/pull
+# delivers the leave. It is newer than the failure, so `failed` becomes `left` everywhere without a
 # `force-leave`.
 #
-# The split is half a minute old when node-1 leaves. Try it 3 s after the cut: most copies of the
-# leave message are then gossiped to the far side and lost, and with every second seed some node on
-# the near side does not receive it.
+# node-1 leaves 30 s into the partition. Try 3 s: most copies of the leave message are then sent to
+# the far side and lost, and in half of all seeds a node on the near side misses it.
 #
-# Watch the far side's view of node-1 before and after the heal. Try `kill` in place of `leave`: it
-# remains failed for all.
+# Watch the far side's view of node-1 before and after the partition ends. Try `kill` instead of
+# `leave`: node-1 stays failed everywhere.
 #
-# In the report: after the leave node-1's lane is partly red and partly grey: the far side says
-# failed, the near side left. Some time after the heal all of it is grey.
+# In the report: after the leave, node-1's lane is part red (failed, on the far side) and part grey
+# (left, on the near side). It turns fully grey some time after the partition ends.
 #
 # Topic: leaving and pruning. Backends: sim.
 description: A node leaves during a partition; the far side sees it as failed, later as left.
@@ -28,7 +27,7 @@ steps:
   - after: {status: {of: [node-4, node-5, node-6], as: failed, seen-by: [node-1, node-2, node-3]}}
     timeout: 90s
     event: alone
-  # From here on the near side does not gossip to the far side any more.
+  # By now the near side has stopped gossiping to the far side.
   - after: 32s
     leave: node-1
     id: farewell

@@ -1,20 +1,20 @@
 # A server leaves gracefully. Is that mistaken for a crash?
 #
-# A node that leaves announces it, waits until the message has had time to spread, and then stops.
-# The others list it as `left`, never as `failed`, so there is no alert. In kill-one.yaml it takes
-# seconds of suspicion until they know.
+# A leaving node announces its departure, waits for the message to spread, and then stops. Its peers
+# list it as `left`, never `failed`, so no alert fires. Compare kill-one.yaml, where they find out
+# only after several seconds of suspicion.
 #
-# The announcement is gossiped, so each node must send it often enough. Try `profile: local`, which
-# repeats half as often: with some seeds a member misses the announcement, sees the node vanish, and
-# says `failed` after all. Real Serf does the same.
+# The announcement is gossiped, so it needs enough retransmissions. Try `profile: local`, which has
+# half as many: with some seeds a member misses the announcement and marks the node `failed`. Real
+# Serf does the same.
 #
-# When it comes back under its name it is alive again.
+# When the node rejoins under the same name, it is alive again.
 #
-# In the report: node-4's lane turns grey within a second and never yellow or red; its return begins
-# with a refutation (▲) of its old status.
+# In the report: node-4's lane turns grey within a second, and never yellow or red. When it rejoins,
+# it refutes (▲) its old status.
 #
 # Topic: leaving and pruning. Backends: all.
-description: One node leaves, is seen as left and never as failed, and returns.
+description: One node leaves and rejoins; it is marked left, never failed.
 cluster:
   nodes: 5
   profile: lan
@@ -30,7 +30,7 @@ expect:
   - status: {of: node-4, as: left, seen-by: [node-1, node-2, node-3, node-5]}
     within: 5s
     of: farewell
-  # From the moment it has gone: left, and alive when it returns; `failed` is not among them.
+  # After the leave it is left, then alive when it rejoins, and never failed.
   - status: {of: node-4, as: [left, alive], seen-by: [node-1, node-2, node-3, node-5]}
     always: true
     of: farewell

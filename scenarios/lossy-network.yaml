@@ -1,17 +1,16 @@
 # 20% of UDP packets are lost on every link. Is a live node marked failed?
 #
-# One unanswered probe does not make a member fail: helpers probe it on other paths, the prober
-# tries once more over TCP, where the kernel retransmits, and a suspected member hears of the
-# suspicion and refutes in time. So loss alone makes no member fail, and a real crash is still
-# detected.
+# One unanswered probe does not get a member marked failed. Indirect probes take other paths, the
+# prober falls back to TCP, where the kernel retransmits, and a suspect can refute. Loss alone
+# therefore causes no failures, and a real crash is still detected.
 #
-# Raise the share to 60% and watch the suspicions; turn the TCP fallback off and watch the rest.
+# Raise the loss rate to 60% to see suspicions, then disable the TCP fallback as well.
 #
-# In the report: an empty timeline until node-8 dies: losing a fifth of all datagrams makes no node
-# suspect. In the detection chart one node may be late: it learns of the death from a push/pull.
+# In the report: the timeline is empty until node-8 crashes, because 20% loss causes no suspicions.
+# One node may be late in the detection chart, having learned of the crash from a push/pull.
 #
 # Topic: bad networks. Backends: all.
-description: A fifth of all datagrams is lost for two minutes; only the dead node is declared failed.
+description: 20% of UDP packets are lost for two minutes; only the crashed node is marked failed.
 cluster:
   nodes: 8
   profile: local

@@ -1,22 +1,23 @@
 # Many dead members are pruned at once. Do they stay away?
 #
-# Reproduces consul#9962: thousands of nodes were pruned at once and came back, again and again. A
-# prune is a message that is gossiped once. A node that misses it keeps listing the member, and no
-# push/pull removes it, because the nodes that received the prune no longer have a record to send.
-# In Consul's pool such a server also set off the leave once more wherever the name had been erased.
+# Reproduces consul#9962, where thousands of nodes were pruned at once and kept reappearing. A prune
+# is gossiped only once. A node that misses it keeps the member, and push/pull cannot correct that,
+# because the other nodes no longer have a record to send. In Consul's pool, such a server also
+# triggered the leave again on every node that had removed the name.
 #
-# Here four of twelve nodes are dead. While they are pruned from node-1, node-8 is cut off; and
-# since some gossip still goes to the dead nodes, now and then another node misses one of the four
-# messages, too. What was erased stays erased. But only when the prune is repeated from a server
-# that still lists the four, do all lists become clean.
+# Here four of twelve nodes are dead. node-1 prunes them while node-8 is isolated. Some gossip still
+# goes to the dead nodes, so another node occasionally misses one of the four messages too. Pruned
+# members do not reappear, but they are gone from all lists only after the prune is repeated on a
+# server that still has them.
 #
-# Watch node-8's list from the heal to the first repetition. Try to leave out the repetitions.
+# Watch node-8's list between the end of its isolation and the first repeated prune. Try removing
+# the repeats.
 #
-# In the report: who sees whom, after the heal: node-8's row still has the four dead as failed,
-# while in the rows of the others they are gone.
+# In the report: after the isolation ends, the "Who sees whom" matrix shows the four dead nodes as
+# failed in node-8's row, and absent from the others.
 #
 # Topic: leaving and pruning. Backends: sim.
-description: Dead members are pruned while a node is cut off; it lists them until the prune is repeated.
+description: An isolated node misses a prune and keeps the dead members until the prune is repeated.
 cluster:
   nodes: 12
   profile: lan
@@ -31,14 +32,14 @@ steps:
     id: cut
   - prune: {target: [node-9, node-10, node-11, node-12], by: node-1}
     id: pruned
-  # Long enough for the messages to have made their way round.
+  # Long enough for the messages to spread.
   - after: 10s
     heal: cut
     id: mended
   - after: converged
     timeout: 120s
     event: one-again
-  # Two exchanges of states later.
+  # Two push/pull intervals later.
   - after: 60s
     event: not-forgotten
     id: later

@@ -1,33 +1,32 @@
 # Half of the nodes restart and forget a crash. Is the crashed node accepted when it returns?
 #
-# Reproduces memberlist#311: in a pool of thousands that was restarted at one go, some members
-# remained dead for others for a long time while running undisturbed.
+# Reproduces memberlist#311: after a pool of thousands of nodes was restarted at once, some running
+# members stayed dead in their peers' lists for a long time.
 #
-# A node counts its own claims with an incarnation number and begins at 1 whenever its process does.
-# Here node-6 dies, and all say "dead, incarnation 1". At that moment nodes 1 to 3 restart and
-# remember nothing of it, while nodes 4 and 5 run on and do. node-6 comes back, joins through the
-# restarted ones, and announces "alive, incarnation 1". For nodes 4 and 5 that is no newer than the
-# failure they know of. Real memberlist drops such a message silently, so node-6 never learns that
-# it should refute. A push/pull would tell it, but in a large pool those are minutes apart: here the
-# interval is that of some thousand members, and Serf's attempts to reconnect are off, for
-# memberlist alone has none.
+# A node's incarnation number restarts at 1 with its process. Here node-6 crashes, and all peers
+# record "dead, incarnation 1". Nodes 1 to 3 then restart and lose that record, while nodes 4 and 5
+# keep it. node-6 restarts, joins through the restarted nodes, and announces "alive, incarnation 1".
+# For nodes 4 and 5, that is no newer than the failure. memberlist silently drops such a message, so
+# node-6 never learns that it must refute. A push/pull would tell it, but in a large pool those are
+# minutes apart. This scenario uses the interval for a few thousand members, and disables Serf's
+# reconnect attempts because plain memberlist has none.
 #
-# Our nodes answer an outdated message with the status they know; node-6 refutes it and is alive
-# again at once.
+# swimnomad nodes reply to a stale message with the status they have, so node-6 refutes it and is
+# alive again immediately.
 #
 # Watch the time to convergence. Try `compat: upstream`, and then a short push_pull_interval.
 #
-# In the report: node-6 refutes (▲) the claim that it is dead the moment it returns, and its lane is
-# green for all at once.
+# In the report: node-6 refutes (▲) its dead status as soon as it rejoins, and its lane turns green
+# for all peers at once.
 #
 # Topic: crashes and restarts. Backends: sim.
-description: Half of the nodes restart and forget that a member failed; it returns, and all see it alive.
+description: Half of the nodes restart and forget a crash; the crashed node rejoins and all see it alive.
 cluster:
   nodes: 6
   profile: lan
   overrides: {push_pull_interval: 240s, reconnect_interval: 0s}
 steps:
-  # Of some that join at once, one may hear by an exchange alone: its first is up to 480 s away.
+  # After concurrent joins, a node may depend on its first push/pull, up to 480 s away.
   - after: converged
     timeout: 600s
     kill: node-6
@@ -37,7 +36,7 @@ steps:
     kill: [node-1, node-2, node-3]
   - after: 1s
     restart: {target: [node-1, node-2, node-3], data: empty}
-  # Before the others forget it, which they do from 30 s after its death on.
+  # Before its peers forget it, which starts 30 s after the crash.
   - after: 2s
     restart: {target: node-6, data: empty}
     id: return

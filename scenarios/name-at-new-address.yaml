@@ -1,20 +1,20 @@
 # A server is rebuilt elsewhere and keeps its name. When do the others accept it?
 #
 # Reproduces memberlist#157, "allow a node's address to change while keeping the same name". A name
-# belongs to an address. A node that leaves gives it up: the same name may return from anywhere at
-# once (node-4 here). A node that crashes does not: the owner might only be unreachable while
-# another node claims its name. So the others refuse it and report a conflict, until the owner has
-# been dead for `dead_node_reclaim_time`: 30 s here, as in Consul. With 0, memberlist's default, a
-# name is never handed over; only when the dead owner is forgotten by the gossip layer, which is 30
-# s after its death, too, with this profile (`gossip_to_the_dead_time`), can anybody have it.
+# is bound to an address. A node that leaves releases its name, which can be reused from any address
+# immediately (node-4 here). A crashed node does not, because it might only be unreachable. Peers
+# reject the new claimant and report a conflict until the owner has been dead for
+# `dead_node_reclaim_time` (30 s here, as in Consul). With memberlist's default of 0, a name cannot
+# be reclaimed until the gossip layer forgets its dead owner, which also takes 30 s with this
+# profile (`gossip_to_the_dead_time`).
 #
-# Watch how long node-5 is refused. Try 1s.
+# Watch how long node-5 is rejected. Try a reclaim time of 1s.
 #
-# In the report: for most of a minute node-5 runs below and is failed above: it is refused under its
-# own name. Errors lists the conflicts.
+# In the report: for most of a minute, node-5 is running but its peers list it as failed, because
+# they reject its new address. Errors lists the conflicts.
 #
 # Topic: names and neighbouring clusters. Backends: sim.
-description: A node that left returns elsewhere at once, one that crashed only after the reclaim time.
+description: A node that left can move at once; one that crashed must wait for the reclaim time.
 cluster:
   nodes: 5
   profile: lan

@@ -1,18 +1,17 @@
 # A second server starts under a name that is taken. Which one keeps it?
 #
-# Two machines came from one image, with the same node name (consul#733 shows the log it makes). The
-# others know node-3 at one address and hear it claimed from another. While the owner is alive the
-# new node is refused, both report a conflict, and Serf lets all members vote which of the two they
-# know. The new node loses the vote.
+# Two machines built from one image have the same node name (consul#733 shows the resulting log).
+# Peers know node-3 at one address and see it claimed from another. While the owner is alive, the
+# new node is rejected and both report a conflict. Serf then asks all members which address they
+# have on record, and the new node loses the vote.
 #
-# Watch that node-3 stays alive in all lists, and the reported conflicts in the journal. Try to kill
-# node-3 meanwhile: name-at-new-address.yaml shows when the name is free.
+# node-3 stays alive in all lists, and the journal records the conflicts. Try killing node-3 during
+# the conflict; name-at-new-address.yaml shows when the name becomes available.
 #
-# In the report: Errors lists the conflicts with the second node-3; in the timeline the first one is
-# never suspected.
+# In the report: Errors lists the conflicts with the second node-3. The original is never suspected.
 #
 # Topic: names and neighbouring clusters. Backends: sim.
-description: A second node of the same name appears for a minute; the first one is never suspected.
+description: A duplicate node name appears for a minute; the original node is never suspected.
 cluster:
   nodes: 5
   profile: lan

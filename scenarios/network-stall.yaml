@@ -1,19 +1,19 @@
 # No packets get through for 8 s, for all nodes at once. Is any node marked failed?
 #
-# Reproduces istio#60955 and dskit#1034: while endpoints change, the proxies of a service mesh accept
-# connections that they cannot complete. Probes, indirect probes and the TCP fallback fail together,
-# so a helper is no second opinion. What saves the members is time: with `suspicion_mult` 8 a
-# suspicion lasts 8 to 48 s, the longer the fewer others confirm it.
+# Reproduces istio#60955 and dskit#1034: while endpoints change, a service mesh's proxies accept
+# connections that they cannot complete. Direct probes, indirect probes and the TCP fallback all
+# fail together, so only the suspicion timeout protects the members. With `suspicion_mult` 8 it is 8
+# to 48 s, depending on the number of confirmations.
 #
-# Watch that every member is suspected, and none is failed. Try 4, the profile's own: now and then
-# somebody is failed. Then try 9: nearly everybody is. memberlist waits for two confirmations less
-# than the setting says, and for none if eight nodes cannot give so many; then the shortest time
-# counts, and 9 s are over before the accused have heard of it. Try `packets: late`, too.
+# Every member is suspected, and none is marked failed. Try the profile's default of 4: a node is
+# occasionally marked failed. Then try 9: nearly all are. memberlist expects `suspicion_mult` - 2
+# confirmations, or none if the cluster is too small to supply that many. The minimum timeout then
+# applies, and its 9 s pass before the suspects hear of it. Also try `packets: late`.
 #
 # In the report: the stalls are bands across all lanes. Close calls shows how much time was left.
 #
 # Topic: bad networks. Backends: all.
-description: The network of eight nodes stalls for 8 s, three times; nobody is reported as failed.
+description: The network stalls for 8 s, three times; none of the eight nodes is marked failed.
 cluster:
   nodes: 8
   profile: lan

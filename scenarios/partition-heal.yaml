@@ -1,19 +1,18 @@
 # The network is partitioned and heals. Do both sides find each other again by themselves?
 #
-# During the partition each side declares the other failed, since it cannot reach it. Afterwards no
-# operator has to do anything. A failed member stays in the list; memberlist keeps gossiping to
-# members that failed recently, and Serf tries now and then to reconnect to a failed one. The first
-# contact brings a push/pull, every member learns that it is listed as failed, refutes that with a
-# higher incarnation, and all views agree again.
+# During the partition, each side marks the other failed. Recovery needs no operator. Failed members
+# stay in the list: memberlist keeps gossiping to recently failed ones, and Serf periodically tries
+# to reconnect. The first contact triggers a push/pull. Each member learns that it is listed as
+# failed and refutes that with a higher incarnation, and membership converges.
 #
-# The measured time stands beside a bound computed from the profile; see `within: bound`.
+# The measured time is compared with a bound computed from the profile; see `within: bound`.
 #
-# In the report: who sees whom, at any moment of the cut: two green squares and red everywhere else.
-# In the timeline the side of three takes longer to declare the others failed than the side of
-# seven.
+# In the report: during the partition, the "Who sees whom" matrix has two green blocks and is red
+# elsewhere. In the timeline, the side with three nodes takes longer to mark the other side failed
+# than the side with seven.
 #
 # Topic: bad networks. Backends: all.
-description: Three nodes are cut off from seven, long enough to be declared failed, then healed.
+description: Three nodes are partitioned from seven for long enough to be marked failed, then rejoin.
 cluster:
   nodes: [few-1, few-2, few-3, many-1, many-2, many-3, many-4, many-5, many-6, many-7]
   profile: local
@@ -22,8 +21,8 @@ steps:
     timeout: 60s
     partition: {side: few-*}
     id: cut
-  # By then from both sides the other one is gone.
-  # Not a multiple of 30 s, at which Serf tries to reconnect: that would be luck or bad luck.
+  # By then each side has marked the other failed.
+  # Avoid a multiple of Serf's 30 s reconnect interval, where the result would depend on luck.
   - after: 75s
     heal: cut
     id: mended
@@ -34,7 +33,7 @@ expect:
   - status: {of: many-*, as: failed, seen-by: few-*}
     within: 75s
     of: cut
-  # Nobody doubts those on the same side.
+  # Nodes on the same side keep seeing each other as alive.
   - status: {of: few-*, as: alive, seen-by: few-*}
     always: true
     of: cut

@@ -1,16 +1,16 @@
 # A server pauses, as in a long garbage collection, and resumes. Which nodes are marked failed?
 #
-# For the others a frozen process and a dead one look alike, and after a while they declare it
-# failed. When it resumes, all its timers are overdue and a burst of datagrams waits for it. With
-# plain SWIM it would now suspect all others, since its probes seem unanswered. Here its local
-# health score shows that the fault may be its own, so it gives the others more time, learns that it
-# is listed as failed, refutes that, and is alive again.
+# Peers cannot distinguish a paused process from a dead one, so they eventually mark it failed. When
+# it resumes, all its timers are overdue and a backlog of packets is waiting. With plain SWIM it
+# would suspect its peers, because its probes appear unanswered. Here its local health score
+# indicates that the problem may be its own, so it extends its timeouts. It learns that it is listed
+# as failed, refutes that, and is alive again.
 #
-# In the report: node-3's lane turns red while it is frozen and it refutes (▲) when it resumes. Its
-# health score, under Charts, rises for a moment; no other lane turns yellow.
+# In the report: node-3's lane turns red during the pause, and it refutes (▲) when it resumes. Its
+# health score, under Charts, rises briefly. No other lane turns yellow.
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
-description: A node is paused until it is declared failed, then resumes; no other node fails.
+description: A node is paused until it is marked failed, then resumes; no other node is marked failed.
 cluster:
   nodes: 5
   profile: local

@@ -1,18 +1,17 @@
 # Power fails, again and again, in the middle of writes. Does a server lose what it acknowledged?
 #
-# A server may acknowledge an entry only once it is on disk. What was written but not yet
-# synchronised (fsync) is lost when the power fails. So every vote and every entry is synchronised
-# before the answer is sent. A server that skipped that would be faster, but could lose its vote,
-# vote twice in one term, and so elect two leaders.
+# Data that has been written but not yet synced (fsync) is lost in a power failure, so a server
+# syncs every vote and entry before it responds. Skipping the sync would be faster, but the server
+# could forget its vote, vote twice in one term, and so elect two leaders.
 #
-# Here a server loses its power every four seconds, the leader as likely as any other, and is back
-# after two. Try `slow: 50ms` beside `crash: lose`: then there are always unfinished writes.
+# Here a random server, possibly the leader, loses power every 4 s and restarts 2 s later. Try
+# `slow: 50ms` together with `crash: lose`, so that there are always unsynced writes.
 #
-# In the report: a new leader after each power cut that hits the old one. Most servers are back
-# before they are declared failed, so their lanes turn yellow and hardly ever red.
+# In the report: a new leader is elected whenever the old one loses power. Most servers restart
+# before they are marked failed, so their lanes turn yellow but rarely red.
 #
 # Topic: leaders and writes. Backends: sim.
-description: Servers lose power during writes, one after the other; no acknowledged write is lost.
+description: Servers lose power in turn during writes; no acknowledged write is lost.
 cluster:
   nodes: 5
   profile: local

@@ -1,19 +1,19 @@
 # A running server is pruned. Does it disappear from the list for good?
 #
-# Reproduces a rule of Serf (serf.go, handlePrune): `force-leave -prune` marks the member as
-# leaving, waits 6 s and erases it, even if the member has refuted that meanwhile. A running one
-# has, but its record is erased all the same. It keeps gossiping and answers probes, but is in no
-# list until the gossip layer declares it failed and sees it return.
+# Reproduces a Serf behaviour (serf.go, handlePrune): `force-leave -prune` marks the member as
+# leaving, waits 6 s and removes it, even if it has refuted in the meantime. The member keeps
+# gossiping and answering probes, but appears in no member list until the gossip layer marks it
+# failed and sees it rejoin.
 #
-# Our nodes keep a member that has refuted, and one that refutes later is listed again.
+# swimnomad nodes keep a member that has refuted, and list it again if it refutes later.
 #
-# Watch node-4 in the lists of the others from 6 s after the prune on. Try `compat: upstream`, and
-# `force-leave` in place of `prune`, whose target returns under both.
+# Watch node-4 in its peers' lists from 6 s after the prune. Try `compat: upstream`. Also try
+# `force-leave` instead of `prune`: the target then recovers in both modes.
 #
 # In the report: node-4 stays alive in all lists.
 #
 # Topic: leaving and pruning. Backends: sim.
-description: A running node is pruned by mistake, refutes that, and is in every list again.
+description: A live node is pruned by mistake, refutes the leave, and remains in every member list.
 cluster:
   nodes: 5
   profile: lan

@@ -1,18 +1,18 @@
 # Queries are asked while two of seven nodes are cut off, and after the heal. Which nodes reply?
 #
-# Serf gossips a query and collects replies for a few seconds. Unlike events, queries are not part
-# of a push/pull. So nodes that are cut off miss it, and now and then another node gets no copy by
-# chance: each node sends a message only a few times. A program that needs all replies must ask
-# several times.
+# Serf gossips a query and collects replies for a few seconds. Unlike events, queries are not
+# included in a push/pull, so partitioned nodes miss them. Each node retransmits a message only a
+# few times, so a reachable node occasionally misses one too. A program that needs every reply must
+# retry.
 #
-# Watch how often it takes more than one query. Try `times: 1`, and then `profile: local`, whose
-# nodes repeat a message half as often.
+# Watch how often more than one query is needed. Try `times: 1`, and then `profile: local`, which
+# has half as many retransmissions.
 #
-# In the report: the two sides of the partition see each other as failed. After the heal some
-# suspicions are still open: close calls names those that ended just in time.
+# In the report: the two sides mark each other failed. Some suspicions are still open when the
+# partition ends; Close calls lists those that were refuted just in time.
 #
 # Topic: events, queries and keys. Backends: all.
-description: The near side of a partition replies to queries, and after the heal all nodes do.
+description: During a partition only the near side replies to queries; afterwards all nodes do.
 cluster:
   nodes: 7
   profile: lan

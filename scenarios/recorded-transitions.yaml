@@ -1,19 +1,18 @@
 # A history recorded on real Nomad is replayed. When is the crash detected, and how does it end?
 #
-# Three servers of Nomad 1.0.4, with the clean-up of dead servers switched off, were recorded while
-# things happened to one of them: an operator forced it out while it was alive, which it refuted at
-# once; it was killed, and failed 44 s later; it was forced out, twice, and was left; it came back
-# with its data; and it left by itself. The steps have the times of the recording. The two others
-# must see the recorded states, in this order, and nothing else. (Nomad also shows `leaving` for a
-# second at the end. Here that counts as alive.)
+# The recording is of three Nomad 1.0.4 servers with dead server cleanup disabled. One of them was
+# forced to leave while alive, and refuted immediately; was killed, and marked failed 44 s later;
+# was forced to leave twice, and marked left; restarted with its data; and finally left gracefully.
+# The steps use the recorded times. The other two servers must see exactly the recorded states, in
+# order. (Nomad also shows `leaving` for a second at the end, which counts as alive here.)
 #
-# Try `cleanup: true`: then the leader forces out the dead server long before the operator does.
+# Try `cleanup: true`: the leader then removes the dead server long before the operator does.
 #
-# In the report: above s3's lane the recorded order: suspect, failed, left, alive, left. The first
-# step leaves no trace, because s3 refutes it at once.
+# In the report: s3's lane shows the recorded sequence: suspect, failed, left, alive, left. The
+# first step is not visible, because s3 refutes it immediately.
 #
 # Topic: crashes and restarts. Backends: all.
-description: Force-leave of a living and of a dead server, return and leave, as recorded from Nomad.
+description: Force-leave of a live and a dead server, a rejoin and a leave, as recorded from Nomad.
 cluster:
   nodes: [s1, s2, s3]
   profile: nomad
@@ -43,7 +42,7 @@ expect:
   - detected:
     within: 64s
     of: crash
-  # Raft follows: without the dead one, with the one that came back, without the one that left.
+  # Raft follows: the peer is removed, added again when it rejoins, and removed when it leaves.
   - peers:
     within: bound
     of: forced

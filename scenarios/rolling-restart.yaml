@@ -1,20 +1,19 @@
 # Five servers are restarted in turn, waiting for convergence. Is any of them marked failed?
 #
-# The proper way to restart a cluster: a server leaves, is started again, and only when all agree
-# again does the next one go. A server that leaves is `left`, never `failed`, so there is no alert.
-# mass-restart.yaml shows how it can go wrong.
+# This is the safe way to restart a cluster: each server leaves and restarts, and the next one waits
+# until membership has converged. A server that leaves is `left`, never `failed`, so no alert fires.
+# mass-restart.yaml shows what can go wrong otherwise.
 #
-# Watch that no status is ever `failed`; but for one run in twenty-five (seed 35 is one), in which
-# some node misses a leave message, as happens among real Serf agents. leave-gracefully.yaml has
-# more on that.
+# Normally no server is marked `failed`. In one run in 25 (seed 35 is one), a node misses a leave
+# message, which also happens with real Serf agents. See leave-gracefully.yaml.
 #
-# Try `kill` in place of `leave`: most restarts are too quick to be noticed, but not all. Try it
+# Try `kill` instead of `leave`: most restarts are too quick to be noticed, but not all. Also try it
 # without waiting for `converged`.
 #
-# In the report: a staircase of short grey stretches, one for each server, and no red.
+# In the report: a staircase of short grey periods, one for each server, and no red.
 #
 # Topic: crashes and restarts. Backends: all.
-description: Five servers leave and return in turn; none is ever reported failed.
+description: Five servers leave and rejoin in turn; none is marked failed.
 cluster:
   nodes: 5
   profile: lan

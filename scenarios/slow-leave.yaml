@@ -1,19 +1,19 @@
 # A server leaves over a bad link. Do the others hear of it before it stops?
 #
-# Reproduces consul#8435, where leaves took too long to spread: a node that leaves gossips its
-# intent, then its departure, waits a moment for each to spread, and stops, whether they arrived or
-# not. Nodes that received neither will find it failed. Here the leaving node loses a third of its
-# datagrams and the rest takes 300 ms. What helps is to repeat each message more often than the four
-# times (for up to nine members) of the profile `lan`.
+# Reproduces consul#8435, where leaves spread too slowly. A leaving node gossips its intent and then
+# its departure, waits briefly after each, and stops whether or not they were delivered. Peers that
+# received neither mark it failed. Here the leaving node loses a third of its UDP packets, and the
+# rest take 300 ms. The fix is to send each message more than the four times that the `lan` profile
+# uses for up to nine members.
 #
-# Watch when the last observer sees node-4 as left. Try it without `retransmit_mult`: with every
-# second seed a node reports `failed`.
+# Watch when the last peer marks node-4 left. Try it without `retransmit_mult`: in half of all
+# seeds, a peer reports `failed`.
 #
-# In the report: node-4 is suspected again and again before it leaves, and refutes in time; then its
-# lane turns grey, not red.
+# In the report: node-4 is repeatedly suspected before it leaves, and refutes in time. Its lane then
+# turns grey, not red.
 #
 # Topic: leaving and pruning. Backends: sim.
-description: A node on a slow and lossy link leaves; all others see it as left and never as failed.
+description: A node leaves over a slow, lossy link; all peers mark it left, never failed.
 cluster:
   nodes: 7
   profile: lan

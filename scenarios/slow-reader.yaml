@@ -1,21 +1,22 @@
 # A server's process is starved of CPU. Does it get healthy nodes marked failed?
 #
-# Reproduces consul#1212 and the experiments of Lifeguard (Dadgar, Phillips and Currey, 2017),
-# section 5: a node that is alive but slow. Whatever arrives at node-5, and each of its timers,
-# waits for up to 2 s. Its acks come late, so others suspect it; the acks it waits for are read
-# late, so it suspects the others. Refutations are delayed in the same way.
+# Reproduces consul#1212 and the experiments in section 5 of the Lifeguard paper (Dadgar, Phillips
+# and Currey, 2017): a node that is alive but slow. Every incoming packet and every timer on node-5
+# is delayed by up to 2 s. It sends acks late, so its peers suspect it, and it reads their acks
+# late, so it suspects them. Refutations are delayed too.
 #
-# Lifeguard's answer is local health: node-5 sees its probes fail, and gives the others more time.
-# No node declares one of the others failed, not even node-5.
+# Lifeguard handles this with local health: node-5 notices that its probes fail and extends its
+# timeouts. No node, including node-5, marks a healthy node failed.
 #
-# Watch nodes 1 to 4 and 6 to 8. Try a delay of {uniform: [0s, 6s]}, then awareness_max_multiplier: 1
-# and lha_suspicion: false on top, and see how often node-5 itself is failed (`false_positives`).
+# Watch nodes 1 to 4 and 6 to 8. Try a delay of `{uniform: [0s, 6s]}`, then add
+# `awareness_max_multiplier: 1` and `lha_suspicion: false`, and see how often node-5 itself is
+# marked failed (`false_positives`).
 #
-# In the report: node-5 is a suspect for most of the minute. Close calls says how little time its
-# late answers left; in nearly half of all runs it is declared failed all the same.
+# In the report: node-5 is suspected for most of the minute. Close calls shows how narrowly it
+# refutes; in nearly half of all runs it is still marked failed.
 #
 # Topic: slow nodes and wrong clocks. Backends: all.
-description: One of eight nodes is starved for a minute; no healthy node is declared failed.
+description: One of eight nodes is starved of CPU for a minute; no healthy node is marked failed.
 cluster:
   nodes: 8
   profile: lan

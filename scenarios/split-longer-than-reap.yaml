@@ -1,17 +1,17 @@
 # A partition outlasts the reaping of failed members. What brings the two sides together?
 #
-# Answers serf#605, "can serf recover a single cluster following a long network partition?". As long
-# as a failed member is in the list, others try to reconnect to it, and one contact is enough to
-# merge the two sides: see partition-heal.yaml. But a failed member is kept only for so long
-# (`reconnect_timeout`, 24 h by default; here one minute), then it is reaped. From then on neither
-# side knows the other one. Even after the heal there are two separate clusters, until a member of
-# one joins a member of the other. Agents with retry-join do not help: they join once.
+# Answers serf#605, "can serf recover a single cluster following a long network partition?". Nodes
+# try to reconnect to any failed member that is still in their list, and one contact merges the two
+# sides (see partition-heal.yaml). But a failed member is reaped after `reconnect_timeout` (24 h by
+# default, one minute here), and from then on neither side knows the other. They remain separate
+# clusters after the partition ends, until a member of one joins the other. retry-join does not
+# help, because it stops after the first successful join.
 #
-# Watch that nothing happens for a minute after the heal, and everything at once after the join. Try
-# `reconnect_timeout: 10m`.
+# Nothing happens for a minute after the partition ends; the join then merges the sides immediately.
+# Try `reconnect_timeout: 10m`.
 #
-# In the report: who sees whom, after the heal: two green squares, and nothing between them until
-# the join.
+# In the report: after the partition ends, the "Who sees whom" matrix shows two separate green
+# blocks until the join.
 #
 # Topic: bad networks. Backends: sim.
 description: A partition outlasts the reaping of failed members; only a join merges the two sides.
@@ -31,7 +31,7 @@ steps:
     timeout: 60s
     heal: cut
     id: mended
-  # Twice the interval of reconnects, four times that of exchanges.
+  # Two reconnect intervals, or four push/pull intervals.
   - after: 60s
     event: still-two
     id: waited

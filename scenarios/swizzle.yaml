@@ -1,18 +1,18 @@
 # Nodes lose their network one by one and get it back in another order. Does the cluster converge?
 #
-# The "swizzle" of FoundationDB's simulation tests: clog a random subset, one after the other, then
-# unclog it in another order. So all stages overlap: nodes that are not suspected yet, nodes that
-# are failed everywhere, and nodes that return while others are still cut off. After real outages,
-# too, nodes rarely return in the order in which they were lost.
+# This is the "swizzle" from FoundationDB's simulation tests: isolate a random subset of nodes one
+# by one, then reconnect them in a different order. All stages overlap: some nodes are not yet
+# suspected, some are failed everywhere, and some rejoin while others are still isolated. Real
+# outages rarely end in the order in which they began, either.
 #
-# Watch the time to convergence after the last heal beside the computed bound. Try other seeds:
-# each draws other nodes.
+# Compare the time to convergence after the last node reconnects with the computed bound. Try other
+# seeds, which select different nodes.
 #
-# In the report: stretches of being cut off that overlap in one order and end in another. The time
-# from the last heal until no lane has any red is what the bound is about.
+# In the report: overlapping periods of isolation that start in one order and end in another. The
+# bound applies to the time from the last reconnection until no red remains.
 #
 # Topic: bad networks. Backends: all.
-description: Four random nodes are cut off in turn and return in another order; then all views agree.
+description: Four random nodes are isolated in turn and reconnect in another order; membership converges.
 cluster:
   nodes: 9
   profile: local

@@ -1,20 +1,20 @@
 # A firewall blocks TCP to one node. Is it marked failed, and can it rejoin after a restart?
 #
-# Reproduces serf#498: two agents logged "Push/Pull failed: i/o timeout" all day long, and yet each
-# listed the other as alive. That is correct: probes and gossip use UDP, and a member that answers
-# probes is alive. The member list does not show that push/pulls fail.
+# Reproduces serf#498: two agents logged "Push/Pull failed: i/o timeout" all day, yet each listed
+# the other as alive. That is correct, because probes and gossip use UDP, and a member that answers
+# probes is alive. Failing push/pulls are not visible in the member list.
 #
-# But joins fail, too. node-6 is behind the firewall, restarts, and cannot join anybody by TCP; it
-# stays alone until the port is opened. Crashes are detected as usual.
+# Joins do fail, however. node-6 restarts behind the firewall, cannot join over TCP, and stays alone
+# until the port is opened. Crashes are detected as usual.
 #
-# Watch how long node-6 knows no other member. (Lists do not become equal: node-6 never hears of
-# node-5.) Try `transport: udp` here: joins work, probing does not.
+# Watch how long node-6 has no peers. (The lists never become identical, because node-6 never hears
+# of node-5.) Try `transport: udp`: joins then work, but UDP probes do not.
 #
-# In the report: a minute in which node-6 runs below and is failed above: it is back, but the others
-# cannot learn of it.
+# In the report: for a minute node-6 is running but listed as failed, because it cannot tell its
+# peers that it is back.
 #
 # Topic: bad networks. Backends: all.
-description: A node without TCP is seen alive and sees a death, but after a restart it cannot join.
+description: A node without TCP stays alive and detects a crash, but cannot rejoin after a restart.
 cluster:
   nodes: 6
   profile: local

@@ -1,22 +1,22 @@
 # Three servers, one dies. Does the local health of the other two suffer?
 #
-# Reproduces memberlist pull request #350. A prober that gets no answer asks helpers, and counts the
-# helpers that do not even say "it does not answer me either": then the fault may be its own, and
-# its local health score rises, which makes it slower. With three servers there is exactly one
-# helper. memberlist used to pick helpers by a limited number of random draws and missed the only
-# one about once in forty rounds; so the score of a healthy server rose.
+# Reproduces memberlist pull request #350. When a direct probe fails, the prober asks other members
+# to probe indirectly and counts the missing nacks. A missing nack suggests a local problem, so the
+# prober's health score rises and it slows down. With three servers, there is exactly one member to
+# ask. memberlist used to select it with a limited number of random tries, and missed it in about
+# one round in forty, which raised a healthy server's score.
 #
-# Our selection looks at every member. Both survivors stay at health 0 while they probe and suspect
-# the third and declare it failed.
+# swimnomad considers every member. Both survivors keep a health score of 0 while they probe the
+# third server, suspect it and mark it failed.
 #
-# Try `profile: nomad`, the timings of real Nomad servers: the score rises all the same, because a
-# helper says no after 3 s, 6 s into a round that ends after 5 s. Try to pause node-2 meanwhile.
+# Try `profile: nomad`, the timings of real Nomad servers. The score then rises anyway, because the
+# nack is sent after 3 s, which is 6 s into a 5 s round. Also try pausing node-2 during detection.
 #
-# In the report: Messages shows the only helper saying that it gets no answer either (nack). Under
-# Charts, both health scores stay at 0.
+# In the report: Messages shows the nack for the only indirect probe. Under Charts, both health
+# scores stay at 0.
 #
 # Topic: crashes and restarts. Backends: sim.
-description: One of three servers dies; the others declare it failed and keep a health score of 0.
+description: One of three servers crashes; the others mark it failed and keep a health score of 0.
 cluster:
   nodes: 3
   profile: local

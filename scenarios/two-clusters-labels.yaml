@@ -1,23 +1,23 @@
 # A machine moves between two clusters that have different labels. Do they stay separate?
 #
-# As in two-clusters-merge.yaml (memberlist#241, mimir#6187) the machine of a-3 dies and is given to
-# the other cluster, with the same address and without data. But here each cluster has a label. It
-# stands before everything that a node sends, and a node with another one, or none, drops the packet
-# or closes the connection. Memberlist has labels for this case.
+# As in two-clusters-merge.yaml (memberlist#241, mimir#6187), a-3 crashes and its machine is
+# reassigned to the other cluster, with the same address and no data. Here, however, each cluster
+# has a label, which memberlist provides for this purpose. The label prefixes everything that a node
+# sends, and a node with a different label or none drops the packet or closes the connection.
 #
-# a-1 and a-2 keep a-3 as failed, for three days as Nomad's servers do. All that time they try to
-# reconnect to its old address now and then, and are refused. The other cluster has a new member and
-# never learns of them.
+# a-1 and a-2 list a-3 as failed for three days, as Nomad servers do. They periodically try to
+# reconnect to its old address and are rejected. The other cluster gains a member and never learns
+# of them.
 #
-# Watch the member lists: no list has members of both clusters. Try it without the keys `labels` and
-# `label`: all six are one cluster from the start. two-clusters-merge.yaml shows how two separate
-# clusters merge.
+# No member list should contain members of both clusters. Try removing the `labels` and `label`
+# keys: all six nodes then form one cluster from the start. two-clusters-merge.yaml shows how two
+# separate clusters merge.
 #
-# In the report: who sees whom has two green squares that never touch. a-3 is failed for its old
-# cluster and alive for the new one.
+# In the report: the "Who sees whom" matrix has two green blocks that never merge. a-3 is failed in
+# its old cluster and alive in the new one.
 #
 # Topic: names and neighbouring clusters. Backends: all.
-description: A machine moves from one cluster to another at its old address, and both stay apart.
+description: A machine moves to another cluster and keeps its address; labels keep the clusters separate.
 cluster:
   nodes: [a-1, a-2, a-3, b-1, b-2, b-3]
   profile: local

@@ -1,23 +1,23 @@
 # A machine moves between two clusters that have no labels. Do they merge into one?
 #
-# Reproduces memberlist#241: addresses of pods are reused. A pod of one Alertmanager cluster came
-# back with an address that had belonged to a member of another, and the two lists became one.
+# Reproduces memberlist#241, caused by reused pod addresses. A pod in one Alertmanager cluster
+# restarted with an address that had belonged to a member of another, and the clusters merged.
 # Grafana saw Loki and Mimir merge in the same way (mimir#6187).
 #
-# Nodes a-1 to a-3 are one cluster, b-1 to b-3 another. The machine of a-3 dies and is given to the
-# other cluster: same address, no data, configured to join b-1. But a-1 and a-2 still list a failed
-# member at that address. They try to reconnect to it, the push/pull succeeds, and each side learns
+# Nodes a-1 to a-3 form one cluster, and b-1 to b-3 another. a-3 crashes and its machine is
+# reassigned to the other cluster: same address, no data, configured to join b-1. a-1 and a-2 still
+# list a failed member at that address. They reconnect, the push/pull succeeds, and each side learns
 # of three more members.
 #
-# A label, another one for each cluster, prevents it (two-clusters-labels.yaml), as does a key.
+# A different label (two-clusters-labels.yaml) or gossip key for each cluster prevents this.
 #
 # Watch when a-1 first sees b-1. Try `reconnect_interval: 0s`.
 #
-# In the report: who sees whom has two green squares. They merge when a-1 or a-2 reconnects to the
-# old address of a-3.
+# In the report: the "Who sees whom" matrix has two green blocks, which merge when a-1 or a-2
+# reconnects to a-3's old address.
 #
 # Topic: names and neighbouring clusters. Backends: sim.
-description: A machine moves from one cluster to another at its old address, and the two clusters merge.
+description: A machine moves to another cluster and keeps its address; the two clusters merge.
 cluster:
   nodes: [a-1, a-2, a-3]
   profile: local
@@ -37,7 +37,7 @@ steps:
     event: merged
     id: merged
 expect:
-  # Up to here they are strangers, half a minute and several exchanges of states long.
+  # Until now the clusters have stayed separate, for 30 s and several push/pulls.
   - status: {of: "b-*", as: none, seen-by: "a-*"}
     within: 100ms
     of: crash

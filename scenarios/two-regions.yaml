@@ -1,17 +1,17 @@
 # Two regions, 80 ms apart, and the link between them breaks. Does each side stay stable?
 #
-# Servers of all regions share one gossip pool, so a probe may cross an ocean. 80 ms and 1 % loss
-# are no problem for the timings of real Nomad servers: no node is suspected. When the link breaks,
-# each region declares the other one failed after a while, and none of its own servers.
+# Servers in all regions share one gossip pool, so a probe may cross an ocean. Nomad's timings
+# tolerate 80 ms and 1% loss without any suspicions. When the link fails, each region eventually
+# marks the other region's servers failed, but none of its own.
 #
-# Watch how long the other region takes to be failed, and how soon all views agree again. Try
-# `profile: local`, made for one machine, over the same link.
+# Watch how long detection and recovery take. Try `profile: local`, which is designed for a single
+# machine, over the same link.
 #
-# In the report: no lane turns yellow before the cut. After it each side needs about a minute and a
-# half to declare the other failed. After the heal all views agree within seconds.
+# In the report: no lane turns yellow before the partition. Each side then takes about 90 s to mark
+# the other failed. Membership converges within seconds after the partition ends.
 #
 # Topic: bad networks. Backends: sim.
-description: Two regions are partitioned until each has declared the other failed, and find each other again.
+description: Two regions are partitioned until each marks the other failed, then reconnect.
 cluster:
   regions: {europe: [eu-1, eu-2, eu-3], america: [us-1, us-2, us-3]}
   profile: nomad
@@ -32,7 +32,7 @@ steps:
   - after: {status: {of: "eu-*", as: failed, seen-by: "us-*"}}
     timeout: 300s
     event: other-side
-  # A verdict still on its way would cross the mended line and be believed until it is contradicted.
+  # A failure message still being gossiped would cross the restored link and apply until refuted.
   - after: 65s
     heal: cut
     id: mended

@@ -1,19 +1,19 @@
 # A firewall blocks UDP to one node, and probes have no TCP fallback. Which nodes flap?
 #
-# Reproduces serf#283 as it was reported in 2015: the member fails, returns with the next push/pull
-# or attempt to reconnect, both over TCP, and fails again, endlessly. A cycle of about 30 s in the
-# log, Serf's reconnect interval, is a sign that TCP passes and UDP does not.
+# Reproduces serf#283 as reported in 2015: the member is marked failed, rejoins over TCP with the
+# next push/pull or reconnect attempt, and is marked failed again, indefinitely. A cycle of about
+# 30 s in the log (Serf's reconnect interval) suggests that TCP works and UDP does not.
 #
 # udp-blocked.yaml shows the same firewall with the fallback, which is the default today.
 #
-# Watch the first two failures and the return between them; after the heal it stays alive. Try
-# `stream_pings: true`: the step that waits for a failure never begins.
+# Watch the first two failures and the rejoin between them. Once UDP is unblocked, the node stays
+# alive. Try `stream_pings: true`: the step that waits for a failure never starts.
 #
-# In the report: node-6's lane turns red, green, and red again: a member that can be reached over
-# TCP only.
+# In the report: node-6's lane turns red, green and red again, which is typical of a member that is
+# reachable only over TCP.
 #
 # Topic: bad networks. Backends: sim.
-description: A node without UDP and without the TCP fallback fails, returns and fails until it is healed.
+description: Without the TCP fallback, a node whose UDP is blocked flaps until the block is removed.
 cluster:
   nodes: 6
   profile: lan

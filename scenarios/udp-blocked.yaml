@@ -1,21 +1,21 @@
 # A firewall blocks UDP to one node. Does it flap, and how late does it learn of a crash?
 #
-# Reproduces serf#283 (and serf#216, which calls it the most frequent support request): a rule was
-# written for TCP only. Probes and gossip use UDP, so the member failed; push/pulls use TCP, so half
-# a minute later it was alive again, and so on. That was before probes fell back to TCP (memberlist
-# pull request #37).
+# Reproduces serf#283 (and serf#216, which calls it the most frequent support request): a firewall
+# rule allows only TCP. Probes and gossip use UDP, so the member was marked failed. Push/pulls use
+# TCP, so it was alive again 30 s later, and the cycle repeated. That was before probes fell back to
+# TCP (memberlist pull request #37).
 #
-# With that fallback the member stays alive everywhere. But gossip does not reach it: it learns of
-# the others by push/pull only, up to 15 s late with the profile `local`. Watch how late it learns
-# of the crash. udp-blocked-flapping.yaml is the same without the fallback.
+# With the fallback, the member stays alive everywhere. It receives no gossip, however, and learns
+# of changes only by push/pull, up to 15 s late with the `local` profile. Watch how late it learns
+# of the crash. udp-blocked-flapping.yaml is the same scenario without the fallback.
 #
-# Try `direction: in`: the member then at least tells others what it has seen.
+# Try `direction: in`, which still lets the member send gossip.
 #
-# In the report: node-5's lane is nearly all red soon after its death, and the last part follows
-# many seconds later: that is node-6, which waits for a push/pull.
+# In the report: node-5's lane turns almost fully red soon after its crash. The last part, many
+# seconds later, is node-6, which has to wait for a push/pull.
 #
 # Topic: bad networks. Backends: all.
-description: One node has no UDP for two minutes and is never declared failed; it learns of a crash late.
+description: One node has no UDP for two minutes; it is never marked failed, but learns of a crash late.
 cluster:
   nodes: 6
   profile: local

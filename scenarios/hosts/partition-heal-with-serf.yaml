@@ -1,18 +1,18 @@
 # The same cut as in partition-heal.yaml, but three of the ten members are real Serf agents.
 #
-# Two of them are cut off together with one of ours, the third stays with the majority: each side
-# has both kinds, and both must come to the same views and find each other again. Real agents follow
-# the rules of memberlist and Serf alone; ours have stricter ones and must still work with them.
+# Two of them are partitioned together with one swimnomad agent, and the third stays with the
+# majority. Each side has both kinds of agent, which must agree on membership and reconnect. Serf
+# agents follow only the rules of memberlist and Serf; swimnomad's stricter rules must interoperate.
 #
-# Only on hosts, as root, with Debian's package serf:
+# Requires the hosts backend, root, and Debian's serf package:
 #
 #     swimnomad run hosts/partition-heal-with-serf --on hosts
 #
-# In the report: who sees whom has two green squares during the cut, as in partition-heal.yaml,
-# whichever kind of agent looks.
+# In the report: as in partition-heal.yaml, the "Who sees whom" matrix shows two green blocks during
+# the partition, for both kinds of agent.
 #
 # Topic: bad networks. Backends: hosts.
-description: Three nodes are cut off from seven, then healed; three of the ten are real Serf agents.
+description: Three nodes are partitioned from seven, then rejoin; three of the ten are real Serf agents.
 cluster:
   nodes: [few-1, few-2, few-3, many-1, many-2, many-3, many-4, many-5, many-6, many-7]
   kind: {serf: [few-2, few-3, many-7]}
@@ -32,7 +32,7 @@ expect:
   - status: {of: many-*, as: failed, seen-by: few-*}
     within: 75s
     of: cut
-  # Nobody doubts those on the same side.
+  # Nodes on the same side keep seeing each other as alive.
   - status: {of: few-*, as: alive, seen-by: few-*}
     always: true
     of: cut

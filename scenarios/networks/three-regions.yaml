@@ -1,8 +1,8 @@
 # Three regions of AWS: Virginia, Ireland and Tokyo, each with a third of the nodes.
 #
-# Delays are half of the average round trips of 81, 145 and 212 ms that
-# acomputerscientistlearnsaws.blogspot.com/2017/04/aws-regions.html lists. How they vary, and the
-# loss, is assumed.
+# The delays are half of the mean round-trip times (81, 145 and 212 ms) listed at
+# acomputerscientistlearnsaws.blogspot.com/2017/04/aws-regions.html. Jitter and loss are
+# assumptions.
 latency: {uniform: [0.1ms, 1ms]}
 sites: {virginia: 1, ireland: 1, tokyo: 1}
 links:

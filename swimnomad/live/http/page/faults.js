@@ -140,7 +140,7 @@ export class Faults {
       cells: [
         visible(name),
         effectOf(fault),
-        visible(listed(fault.hosts.map(nameOf)) || "everybody"),
+        visible(listed(fault.hosts.map(nameOf)) || "all"),
         this.button("Remove", () => order("DELETE", `${PATH}/${encodeURIComponent(name)}`)),
       ],
     }));

@@ -141,7 +141,9 @@ def test_a_fault_may_come_from_a_file(
     file.write_bytes(b"")
     words = ["faults", "set", "slow", "--file", str(file), "--address"]
     with fake_agent({SET: reply({})}) as agent:
-        swimnomad(*words, agent.address).assert_usage_error(str(file), "it is empty", '{"hosts"')
+        swimnomad(*words, agent.address).assert_usage_error(
+            str(file), "the input is empty", '{"hosts"'
+        )
         file.write_text('{"burst": {"enter": 0.1, "leave": 0.4}}\r\n', encoding=encoding)
         outcome = swimnomad(*words, agent.address)
         assert "loss 20% in bursts of 2.5, on links to all hosts" in outcome.out

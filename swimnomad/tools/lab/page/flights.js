@@ -106,7 +106,7 @@ export class Flights {
     return { x: start.x + across * share, y: start.y + down * share };
   }
 
-  /** Let a packet go on; whether it can still be seen. */
+  /** Advance a packet, and return whether it is still visible. */
   move(flight, seconds, at) {
     if (flight.after && !flight.after.hasLanded) return true;
     flight.after = null;

@@ -61,7 +61,7 @@ export class World {
     this.moveCursor();
   }
 
-  /** The timeline grows; a stretch that somebody has zoomed to stays, unless it ends at the end. */
+  /** Extend the timeline. A zoomed range stays fixed unless it reaches the end. */
   moveCursor() {
     const { cursor, now } = this;
     const { from, to, end } = cursor;
@@ -79,7 +79,7 @@ export class World {
     if (now !== undefined) this.now = Math.max(now, this.now);
   }
 
-  /** Move the clock on by so many seconds of the reader's time; return what it shows. */
+  /** Advance the clock by this many real seconds, and return the displayed time. */
   tick(seconds) {
     if (this.isPaused) return (this.shown = this.now);
     const { speed } = this;

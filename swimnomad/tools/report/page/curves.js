@@ -83,14 +83,14 @@ function drawDetections(run, width) {
       drawSpread(run, width, failed),
     ];
   }
-  const nobody = "No killed or paused node was marked failed while it was down";
+  const undetected = "No killed or paused node was marked failed while it was down";
   const suspected = findDetections(run, "suspect").filter(({ after }) => after.length);
-  if (!suspected.length) return [html("p", {}, `${nobody}, and none was suspected.`)];
+  if (!suspected.length) return [html("p", {}, `${undetected}, and none was suspected.`)];
   return [
     html(
       "p",
       { class: "faint" },
-      `${nobody}. The chart shows the peers that suspected it, by time since it stopped.`,
+      `${undetected}. The chart shows the peers that suspected it, by time since it stopped.`,
     ),
     drawSpread(run, width, suspected, "doubted"),
   ];
@@ -216,7 +216,7 @@ function drawTraffic(run, width) {
   ];
 }
 
-/** All of them, drawn anew at the width they have. */
+/** Redraw all charts at their current width. */
 export class Curves {
   constructor(run) {
     this.run = run;

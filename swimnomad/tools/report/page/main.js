@@ -1,4 +1,4 @@
-// Puts the page together: the record stands in it as compressed text.
+// Build the report from the record, which is embedded in the page as compressed text.
 
 import { drawCloseCalls } from "./calls.js";
 import { Cursor } from "./cursor.js";

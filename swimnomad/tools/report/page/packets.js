@@ -18,7 +18,7 @@ const escaped = (words) => words.replace(/[.*+?^${}()|[\]\\]/g, "\\$&");
 const namesOf = (node) =>
   new RegExp(`(?<![\\w.-])(${escaped(node.short)}|${escaped(node.name)})(?![\\w-])`);
 
-/** What stands in a packet, in ever fewer words: first what concerns the member or the probe. */
+/** Describe a packet, from longest to shortest; messages on the member or probe come first. */
 export function wordings({ contents, transport }, node) {
   if (!contents.length) return [transport];
   const name = namesOf(node);

@@ -101,7 +101,7 @@ export function closeCalls(episodes) {
     .sort((one, other) => rank(one) - rank(other) || one.from - other.from);
 }
 
-/** A moment when others were most in doubt of anybody: verdicts weigh more than suspicions. */
+/** Find the moment of greatest disagreement; failure events weigh more than suspicions. */
 export function worstMoment(run, from = 0, to = run.end) {
   const changes = run.nodes.flatMap(({ doubts }) => {
     let before = 0;
@@ -160,11 +160,11 @@ function troublesOf(node, at) {
   ];
 }
 
-/** For each node that died or stood still: after how long each of the others had a verdict. */
-export function findDetections(run, verdict = "failed") {
+/** For each killed or paused node, find how long each peer took to detect it. */
+export function findDetections(run, status = "failed") {
   const seen = new Map();
   for (const one of run.changes) {
-    if (one.kind !== "sees" || one.state !== verdict || one.observer === one.subject) continue;
+    if (one.kind !== "sees" || one.state !== status || one.observer === one.subject) continue;
     if (!seen.has(one.subject)) seen.set(one.subject, []);
     seen.get(one.subject).push(one.at);
   }

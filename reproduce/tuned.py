@@ -24,6 +24,7 @@ from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import Kinds
 from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.tools.batch.compare import aged, standing
+from swimnomad.tools.batch.statistics import nearest_rank
 from swimnomad.tools.engines import Engine, open_engine
 from swimnomad.tools.sweep.runs import RunRequest, run_all
 from swimnomad.tools.sweep.store import RunStore, default_folder
@@ -33,7 +34,7 @@ from swimnomad.tools.tune.saving import demonstration
 from swimnomad.tools.tune.search import Effort, SettingsSearch
 from swimnomad.tools.tune.showing import settings_text
 from swimnomad.tools.tune.targets import Targets, read_targets
-from swimnomad.tools.tune.trials import Evidence, Purpose, Trials, nearest_rank
+from swimnomad.tools.tune.trials import Evidence, Purpose, Trials
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "how-to" / "tuning.md"
 BEGIN, END = "<!-- tuned -->", "<!-- end -->"

@@ -14,14 +14,9 @@ import click
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.failures import STDOUT, write_json, writing
 from swimnomad.errors import UsageError
+from swimnomad.tools.batch.statistics import Estimate
 from swimnomad.tools.sweep.conclusion import conclusion
-from swimnomad.tools.sweep.measures import (
-    MEASURES,
-    Estimate,
-    display_order,
-    show_interval,
-    show_number,
-)
+from swimnomad.tools.sweep.measures import MEASURES, display_order, show_interval, show_number
 from swimnomad.tools.sweep.outcomes import (
     CellValue,
     Combination,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from swimnomad.scenario.runtime.flap_text import describe_flaps
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
-from swimnomad.tools.batch.statistics import Percentile, percentile
+from swimnomad.tools.batch.statistics import Estimate, percentile
 
 if TYPE_CHECKING:
     from swimnomad.scenario.runtime.result import Result
@@ -26,7 +26,7 @@ def summarize_runs(results: Sequence[Result]) -> Iterator[str]:
     yield from _convergence(results)
 
 
-def show_interval(found: Percentile) -> str:
+def show_interval(found: Estimate) -> str:
     """Format a percentile of durations with its confidence interval."""
     value = show_seconds(found.value)
     if found.low is None or found.high is None:

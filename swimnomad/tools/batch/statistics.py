@@ -1,4 +1,4 @@
-"""Pass rates and percentiles across runs, with confidence intervals.
+"""Rates, percentiles and counts across runs, with confidence intervals, and paired comparisons.
 
 Runs differ only in their seed, so they are independent. Failure events within a run are not, as
 they depend on the same suspicion. Percentiles are therefore taken over one value per run.
@@ -10,13 +10,21 @@ Percentiles use a distribution-free interval between two order statistics. The n
 below the true quantile q is binomial(n, q), so the l-th and u-th smallest values enclose it with
 the probability that this number is in [l, u). With few runs, a bound may not exist.
 
-Source: E. B. Wilson, JASA 1927; H. A. David, Order Statistics, §7.1.
+Counts of rare events use the mean over runs, with a Poisson interval (Byar's approximation).
+Overdispersed counts are first divided by their variance-to-mean ratio, so three false positives in
+one run count as about one event. With no events, the upper bound follows from the number of runs.
+
+Comparisons are paired by seed and use the exact sign test, ignoring ties.
+
+Sources: E. B. Wilson, JASA 1927; H. A. David, Order Statistics, §7.1; N. E. Breslow, N. E. Day,
+Statistical Methods in Cancer Research II, §2.3 (Byar); P. McCullagh, J. A. Nelder, Generalized
+Linear Models, §6.2 (overdispersion).
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import lru_cache
 
 from swimnomad.base.names import Value
@@ -24,10 +32,14 @@ from swimnomad.base.names import Value
 CONFIDENCE = 0.95
 Z = 1.959963984540054
 """The standard normal quantile with an upper tail probability of (1 − CONFIDENCE) / 2."""
+EXACT_SIGNS_MAX = 1000
+"""Maximum number of seeds for the exact sign test; above it, a normal approximation is used."""
+BISECTION_STEPS = 60
+"""Number of bisection steps, enough to exhaust the precision of a float."""
 
 
-class Percentile(Value, frozen=True):
-    """A percentile with its confidence interval; a bound is None if there are too few values."""
+class Estimate(Value, frozen=True):
+    """A value with its confidence interval; a bound is None if there are too few runs."""
 
     value: float
     low: float | None
@@ -42,7 +54,14 @@ def wilson_interval(successes: int, count: int) -> tuple[float, float]:
     return max(middle - spread, 0.0), min(middle + spread, 1.0)
 
 
-def percentile(values: Sequence[float], share: float) -> Percentile:
+def nearest_rank(values: Sequence[float], share: float) -> float:
+    """Return the nearest-rank quantile of `values`, or NaN if there are none."""
+    if not values:
+        return math.nan
+    return sorted(values)[max(math.ceil(share * len(values)) - 1, 0)]
+
+
+def percentile(values: Sequence[float], share: float) -> Estimate:
     """Return a nearest-rank percentile with its confidence interval.
 
     Args:
@@ -52,8 +71,8 @@ def percentile(values: Sequence[float], share: float) -> Percentile:
     ordered = sorted(values)
     count = len(ordered)
     low, high = order_statistics(count, share)
-    return Percentile(
-        ordered[math.ceil(share * count) - 1],
+    return Estimate(
+        nearest_rank(ordered, share),
         ordered[low - 1] if low >= 1 else None,
         ordered[high - 1] if high <= count else None,
     )
@@ -77,6 +96,77 @@ def order_statistics(count: int, share: float) -> tuple[int, int]:
             high = successes + 1
             break
     return low, high
+
+
+def mean_count(counts: Sequence[float]) -> Estimate:
+    """Return the mean count per run, with a Poisson interval corrected for overdispersion."""
+    runs, total = len(counts), sum(counts)
+    mean = total / runs
+    variance = sum((count - mean) ** 2 for count in counts) / max(runs - 1, 1)
+    size = max(variance / mean, 1.0) if total else 1.0
+    if runs == 1:
+        size = max(total, 1.0)  # all counts may stem from a single event
+    events = total / size
+    low = 0.0
+    if events:
+        low = events * max(1 - 1 / (9 * events) - Z / (3 * math.sqrt(events)), 0.0) ** 3
+    above = events + 1
+    high = above * (1 - 1 / (9 * above) + Z / (3 * math.sqrt(above))) ** 3
+    return Estimate(mean, low * size / runs, high * size / runs)
+
+
+def is_changed(before: Sequence[float], after: Sequence[float]) -> int:
+    """Compare runs paired by seed: return -1 or 1 if significantly lower or higher, else 0."""
+    higher = sum(new > old for old, new in zip(before, after, strict=True))
+    lower = sum(new < old for old, new in zip(before, after, strict=True))
+    if _sign_test(min(higher, lower), higher + lower) > 1 - CONFIDENCE:
+        return 0
+    return 1 if higher > lower else -1
+
+
+@lru_cache(maxsize=4096)
+def _sign_test(fewer: int, count: int) -> float:
+    """Return the two-sided p-value for at most `fewer` heads in `count` fair coin flips."""
+    if count > EXACT_SIGNS_MAX:
+        return math.erfc(max(count - 2 * fewer - 1, 0) / math.sqrt(2 * count))
+    ways: int = sum(math.comb(count, k) for k in range(fewer + 1))
+    return min(2.0 * ways / (1 << count), 1.0)
+
+
+@lru_cache(maxsize=1024)  # tune asks for the same counts for many candidates
+def upper_bound(happened: int, count: int, confidence: float) -> float:
+    """Return the Clopper-Pearson upper bound for `happened` events in `count` trials."""
+    if happened >= count:
+        return 1.0
+
+    def is_too_high(probability: float) -> bool:
+        at_most = math.fsum(_binomial(k, count, probability) for k in range(happened + 1))
+        return at_most < 1 - confidence
+
+    return _bisect(is_too_high, 1.0)
+
+
+def gamma_quantile(shape: int, share: float) -> float:
+    """Return the `share` quantile of the gamma distribution with this shape and scale 1."""
+
+    def is_above(total: float) -> bool:
+        log = math.log(total)
+        terms = (math.exp(k * log - total - math.lgamma(k + 1)) for k in range(shape))
+        return 1 - math.fsum(terms) > share
+
+    return _bisect(is_above, float(shape))
+
+
+def _bisect(is_past: Callable[[float], bool], end: float) -> float:
+    """Bisect for the point between 0 and `end` at which `is_past` becomes true."""
+    low, high = 0.0, end
+    for _ in range(BISECTION_STEPS):
+        middle = (low + high) / 2
+        if is_past(middle):
+            high = middle
+        else:
+            low = middle
+    return high
 
 
 def _binomial(successes: int, count: int, share: float) -> float:

@@ -15,7 +15,7 @@ from xml.etree.ElementTree import Element
 from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval
-from swimnomad.tools.batch.statistics import Percentile, percentile
+from swimnomad.tools.batch.statistics import Estimate, percentile
 from swimnomad.tools.report.markup import tag
 
 BINS_MAX, TICKS_MAX, SEEDS_NAMED_MAX = 28, 6, 8
@@ -44,7 +44,7 @@ class Distribution:
     shares: Sequence[float] = (0.5, 0.9, 0.99)
 
     @cached_property
-    def percentiles(self) -> Mapping[str, Percentile]:
+    def percentiles(self) -> Mapping[str, Estimate]:
         """The marked percentiles with their confidence intervals, by name."""
         found = list(self.values.values())
         return {f"p{share * 100:g}": percentile(found, share) for share in self.shares}
@@ -177,7 +177,7 @@ def _axis(low: float, high: float, across: Callable[[float], float]) -> Iterator
         yield tag("text", text, class_="tick", x=across(place * step), y=FLOOR + 14)
 
 
-def _marks(found: Mapping[str, Percentile], across: Callable[[float], float]) -> Iterator[Element]:
+def _marks(found: Mapping[str, Estimate], across: Callable[[float], float]) -> Iterator[Element]:
     """Draw a line for each percentile, shifting labels right to avoid overlap."""
     free = 0.0
     for name, one in found.items():

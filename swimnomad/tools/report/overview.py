@@ -18,7 +18,7 @@ from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.scenario.spec.units import show_seconds
 from swimnomad.tools.batch.runs_summary import show_interval, summarize_runs
-from swimnomad.tools.batch.statistics import Percentile, wilson_interval
+from swimnomad.tools.batch.statistics import Estimate, wilson_interval
 from swimnomad.tools.report.distributions import distributions_of, histogram
 from swimnomad.tools.report.markup import document, tag
 from swimnomad.tools.report.page import page_style
@@ -298,7 +298,7 @@ def _table(headings: Sequence[str], rows: Sequence[Sequence[Element | str]]) -> 
     return tag("div", tag("table", tag("thead", head), tag("tbody", *body)), class_="wide")
 
 
-def _percentiles(found: Mapping[str, Percentile]) -> Element:
+def _percentiles(found: Mapping[str, Estimate]) -> Element:
     parts = (tag("span", tag("b", name), f" {show_interval(one)}") for name, one in found.items())
     return tag("p", *parts, class_="percentiles")
 

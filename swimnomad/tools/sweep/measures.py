@@ -1,18 +1,10 @@
-"""The measures that a sweep takes from each run, and their statistics across runs.
+"""The measures that a sweep takes from each run, and how they are formatted.
 
 Each run contributes one value per measure, because events within a run are correlated: all failure
 events for a crash depend on the same suspicion, and a stall misleads several nodes at once.
 
-Times and rates use the median over runs, with an interval between two order statistics.
-
-Counts of rare events use the mean over runs, with a Poisson interval (Byar's approximation).
-Overdispersed counts are first divided by their variance-to-mean ratio, so three false positives in
-one run count as about one event. With no events, the upper bound follows from the number of runs.
-
-Comparisons are paired by seed and use the exact sign test, ignoring ties.
-
-Source: N. E. Breslow, N. E. Day, Statistical Methods in Cancer Research II, §2.3 (Byar);
-P. McCullagh, J. A. Nelder, Generalized Linear Models, §6.2 (overdispersion).
+Times and rates use the median over runs, and counts of rare events the mean. The methods are in
+`tools/batch/statistics.py`.
 """
 
 from __future__ import annotations
@@ -21,20 +13,15 @@ import math
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum
-from functools import lru_cache
 
-from swimnomad.base.names import Value
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.tools.batch.statistics import CONFIDENCE, Z, percentile
+from swimnomad.tools.batch.statistics import Estimate, mean_count, percentile
 
 NEVER = math.inf
 """The time recorded for an event that never occurred."""
 
 FLAPS, DETECTION, TRAFFIC = "flaps", "detection_p99_s", "bytes_per_node_second"
 """Names of the measures that the conclusion and the trade-off chart use."""
-
-EXACT_SIGNS_MAX = 1000
-"""Maximum number of seeds for the exact sign test; above it, a normal approximation is used."""
 
 
 class Quantity(Enum):
@@ -126,14 +113,6 @@ def display_order(names: Iterable[str]) -> list[str]:
     return sorted(names, key=lambda name: name != FLAPS)
 
 
-class Estimate(Value, frozen=True):
-    """A value with its confidence interval; a bound is None if there are too few runs."""
-
-    value: float
-    low: float | None
-    high: float | None
-
-
 def show_number(number: float | None, quantity: Quantity) -> str:
     """Format a number with its unit, or as `–` if it is unknown."""
     if quantity is Quantity.COUNT and number is not None and 0 < number < 100:
@@ -184,42 +163,4 @@ def estimate(values: Sequence[float], quantity: Quantity) -> Estimate:
         values: One value per run, possibly `NEVER`. Must not be empty.
         quantity: The kind of value.
     """
-    if quantity is Quantity.COUNT:
-        return mean_count(values)
-    found = percentile(values, 0.5)
-    return Estimate(found.value, found.low, found.high)
-
-
-def mean_count(counts: Sequence[float]) -> Estimate:
-    """Return the mean count per run, with a Poisson interval corrected for overdispersion."""
-    runs, total = len(counts), sum(counts)
-    mean = total / runs
-    variance = sum((count - mean) ** 2 for count in counts) / max(runs - 1, 1)
-    size = max(variance / mean, 1.0) if total else 1.0
-    if runs == 1:
-        size = max(total, 1.0)  # all counts may stem from a single event
-    events = total / size
-    low = 0.0
-    if events:
-        low = events * max(1 - 1 / (9 * events) - Z / (3 * math.sqrt(events)), 0.0) ** 3
-    above = events + 1
-    high = above * (1 - 1 / (9 * above) + Z / (3 * math.sqrt(above))) ** 3
-    return Estimate(mean, low * size / runs, high * size / runs)
-
-
-def is_changed(before: Sequence[float], after: Sequence[float]) -> int:
-    """Compare runs paired by seed: return -1 or 1 if significantly lower or higher, else 0."""
-    higher = sum(new > old for old, new in zip(before, after, strict=True))
-    lower = sum(new < old for old, new in zip(before, after, strict=True))
-    if _sign_test(min(higher, lower), higher + lower) > 1 - CONFIDENCE:
-        return 0
-    return 1 if higher > lower else -1
-
-
-@lru_cache(maxsize=4096)
-def _sign_test(fewer: int, count: int) -> float:
-    """Return the two-sided p-value for at most `fewer` heads in `count` fair coin flips."""
-    if count > EXACT_SIGNS_MAX:
-        return math.erfc(max(count - 2 * fewer - 1, 0) / math.sqrt(2 * count))
-    ways: int = sum(math.comb(count, k) for k in range(fewer + 1))
-    return min(2.0 * ways / (1 << count), 1.0)
+    return mean_count(values) if quantity is Quantity.COUNT else percentile(values, 0.5)

@@ -10,18 +10,9 @@ import msgspec
 
 from swimnomad.base.names import Value
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.tools.batch.statistics import wilson_interval
+from swimnomad.tools.batch.statistics import Estimate, is_changed, wilson_interval
 from swimnomad.tools.sweep.grid import Grid, Setting
-from swimnomad.tools.sweep.measures import (
-    DETECTION,
-    FLAPS,
-    MEASURES,
-    NEVER,
-    Estimate,
-    Quantity,
-    estimate,
-    is_changed,
-)
+from swimnomad.tools.sweep.measures import DETECTION, FLAPS, MEASURES, NEVER, Quantity, estimate
 
 if TYPE_CHECKING:
     import numpy as np

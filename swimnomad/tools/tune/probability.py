@@ -20,17 +20,16 @@ out, because then only luck prevented the event.
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 
 from swimnomad.base.names import Value
+from swimnomad.tools.batch.statistics import gamma_quantile, upper_bound
 
 TAIL_SHARE = 5
 """The tail is fitted to the 1 / TAIL_SHARE of the trials with the smallest reserves."""
 TAIL_MIN = 3
 TRUST = 1000.0
 """Maximum factor by which extrapolation may lower the counted bound; other effects take over."""
-STEPS = 60
-"""Number of bisection steps, enough to exhaust the precision of a float."""
 
 
 class Episode(Value, frozen=True):
@@ -78,53 +77,8 @@ def estimate_probability(episodes: Sequence[Episode], confidence: float = 0.95) 
         return counted
     # Split the allowed error probability evenly between the two factors (Bonferroni).
     each = (1 + confidence) / 2
-    slowest = excess / _least_gamma(tail, 1 - each)
+    slowest = excess / gamma_quantile(tail, 1 - each)
     upper = upper_bound(tail, count, each) * math.exp(-threshold / slowest)
     upper = max(upper, counted.upper / TRUST)
     best = tail / count * math.exp(-threshold * tail / excess)
     return Probability(best, upper, is_counted=False) if upper < counted.upper else counted
-
-
-def upper_bound(happened: int, count: int, confidence: float) -> float:
-    """Return the Clopper-Pearson upper bound for `happened` events in `count` trials."""
-    if happened >= count:
-        return 1.0
-
-    def is_too_high(probability: float) -> bool:
-        return _binomial(happened, count, probability) < 1 - confidence
-
-    return _first(is_too_high, 1.0)
-
-
-def _binomial(most: int, count: int, probability: float) -> float:
-    """Return the binomial probability of at most `most` events in `count` trials."""
-    log, other, whole = math.log(probability), math.log1p(-probability), math.lgamma(count + 1)
-    return math.fsum(
-        math.exp(
-            whole - math.lgamma(k + 1) - math.lgamma(count - k + 1) + k * log + (count - k) * other
-        )
-        for k in range(most + 1)
-    )
-
-
-def _least_gamma(shape: int, share: float) -> float:
-    """Return the `share` quantile of the gamma distribution with this shape and scale 1."""
-
-    def is_above(total: float) -> bool:
-        log = math.log(total)
-        terms = (math.exp(k * log - total - math.lgamma(k + 1)) for k in range(shape))
-        return 1 - math.fsum(terms) > share
-
-    return _first(is_above, float(shape))
-
-
-def _first(is_past: Callable[[float], bool], end: float) -> float:
-    """Bisect for the point between 0 and `end` at which `is_past` becomes true."""
-    low, high = 0.0, end
-    for _ in range(STEPS):
-        middle = (low + high) / 2
-        if is_past(middle):
-            high = middle
-        else:
-            low = middle
-    return high

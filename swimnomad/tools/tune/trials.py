@@ -15,7 +15,6 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal
 
@@ -31,6 +30,7 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.quantities import LARGE
 from swimnomad.scenario.steps.links import StallStep
 from swimnomad.scenario.steps.nodes import KillStep
+from swimnomad.tools.batch.statistics import nearest_rank
 from swimnomad.tools.tune.causes import CALM_ROUNDS, FalsePositiveCause, causes_in, with_loss_raised
 from swimnomad.tools.tune.probability import Episode, Probability, estimate_probability
 from swimnomad.tools.tune.targets import MONTH, Targets
@@ -126,13 +126,6 @@ class Evidence:
             ]
             total += cause.per_second * (sum(probabilities) / len(found) if found else 1.0)
         return total
-
-
-def nearest_rank(values: Sequence[float], share: float) -> float:
-    """Return the nearest-rank quantile of `values`, or NaN if there are none."""
-    if not values:
-        return math.nan
-    return sorted(values)[max(math.ceil(share * len(values)) - 1, 0)]
 
 
 def choose_simulator(targets: Targets, on: str) -> str:

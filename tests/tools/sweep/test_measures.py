@@ -6,16 +6,8 @@ import random
 
 import pytest
 
-from swimnomad.tools.sweep.measures import (
-    NEVER,
-    Estimate,
-    Quantity,
-    estimate,
-    is_changed,
-    mean_count,
-    show_interval,
-    show_number,
-)
+from swimnomad.tools.batch.statistics import Estimate, is_changed, mean_count
+from swimnomad.tools.sweep.measures import NEVER, Quantity, estimate, show_interval, show_number
 
 
 def test_counts_have_the_interval_of_a_poisson_distribution() -> None:

@@ -7,7 +7,8 @@ import random
 
 import pytest
 
-from swimnomad.tools.tune.probability import Episode, estimate_probability, upper_bound
+from swimnomad.tools.batch.statistics import upper_bound
+from swimnomad.tools.tune.probability import Episode, estimate_probability
 
 
 def test_counted_bounds_are_exact() -> None:

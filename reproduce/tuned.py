@@ -24,9 +24,10 @@ from swimnomad.scenario.runtime.result import Result
 from swimnomad.scenario.spec.cluster import Kinds
 from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.tools.batch.compare import aged, standing
+from swimnomad.tools.batch.many import Job
 from swimnomad.tools.batch.statistics import nearest_rank
 from swimnomad.tools.engines import Engine, open_engine
-from swimnomad.tools.sweep.runs import RunRequest, run_all
+from swimnomad.tools.sweep.runs import run_all
 from swimnomad.tools.sweep.store import RunStore, default_folder
 from swimnomad.tools.tune.advice import Option, advice_of
 from swimnomad.tools.tune.causes import FalsePositiveCause
@@ -132,7 +133,9 @@ def outcomes(
         counts += [(cause, STALLS) for cause in causes]
         for purpose, count in counts:
             seeds = range(SEEDS_FROM, SEEDS_FROM + (2 if is_quick else count))
-            requests = [RunRequest(plan.scenario(purpose, seed), seed) for seed in seeds]
+            requests = [
+                Job(plan.scenario(purpose, seed), seed, has_journal=False) for seed in seeds
+            ]
             for _, result in sorted(run_all(engine, requests, store), key=lambda found: found[0]):
                 evidence.add(purpose, result)
         episodes = [one for found in evidence.episodes.values() for one in found]
@@ -161,7 +164,10 @@ def on_hosts(
             for name, step in zip(names, scenario.steps, strict=False)
         )
         scenario = msgspec.structs.replace(scenario, cluster=cluster, steps=steps)
-    requests = [RunRequest(aged(standing(scenario), seed), seed) for seed in range(1, SIM_RUNS + 1)]
+    requests = [
+        Job(aged(standing(scenario), seed), seed, has_journal=False)
+        for seed in range(1, SIM_RUNS + 1)
+    ]
     simulated = [time for _, result in run_all(engine, requests, store) for time in times(result)]
     if is_serf:
         cluster = msgspec.structs.replace(scenario.cluster, kind=Kinds(serf=names))

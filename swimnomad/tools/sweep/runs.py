@@ -1,4 +1,4 @@
-"""Execute simulated runs for `sweep` and `tune`, reusing cached results."""
+"""Run the jobs of `sweep` and `tune`, reusing cached results."""
 
 from __future__ import annotations
 
@@ -6,24 +6,14 @@ from collections.abc import Generator, Iterable, Iterator
 from contextlib import closing
 from itertools import chain
 
-from swimnomad.base.names import Value
-from swimnomad.scenario.run import run_scenario
-from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.batch.many import Job, run_job
 from swimnomad.tools.engines import Engine, JobCrashed, WorkerDied
 from swimnomad.tools.sweep.store import RunStore
 
 
-class RunRequest(Value, frozen=True):
-    """A request to run a validated scenario with one seed, on `sim` or `model`."""
-
-    scenario: Scenario
-    seed: int
-    on: str = "sim"
-
-
 def run_all(
-    engine: Engine, requests: Iterable[RunRequest], store: RunStore | None = None
+    engine: Engine, requests: Iterable[Job], store: RunStore | None = None
 ) -> Generator[tuple[int, Result]]:
     """Execute the requests and yield each one's zero-based index with its result.
 
@@ -31,7 +21,7 @@ def run_all(
 
     Args:
         engine: Executes the runs.
-        requests: The runs to execute.
+        requests: The jobs to run. They must not write files; use `run_jobs` for those.
         store: Cache that is consulted first and receives new results.
 
     Raises:
@@ -46,9 +36,9 @@ def run_all(
         yield number, known
     else:
         return  # everything was cached, so do not start any workers
-    waiting: dict[int, tuple[int, RunRequest | Result]] = {}
+    waiting: dict[int, tuple[int, Job | Result]] = {}
 
-    def jobs() -> Iterator[RunRequest | Result]:
+    def jobs() -> Iterator[Job | Result]:
         for job, (place, one) in enumerate(chain([(number, request)], numbered)):
             # Send cached results through the engine too: the caller must see each one before the
             # next request is consumed.
@@ -56,10 +46,10 @@ def run_all(
             yield waiting[job][1]
 
     try:
-        with closing(engine.run(run_request, jobs())) as answers:
+        with closing(engine.run(_run_unless_cached, jobs())) as answers:
             for job, result in answers:
                 number, given = waiting.pop(job)
-                if store is not None and isinstance(given, RunRequest):
+                if store is not None and isinstance(given, Job):
                     store.put(given.scenario, result)
                 yield number, result
     except (JobCrashed, WorkerDied) as error:
@@ -67,13 +57,9 @@ def run_all(
         raise
 
 
-def _find(request: RunRequest, store: RunStore | None) -> Result | None:
+def _find(request: Job, store: RunStore | None) -> Result | None:
     return None if store is None else store.get(request.scenario, request.seed, request.on)
 
 
-def run_request(request: RunRequest | Result) -> Result:
-    """Execute one run, or pass a cached result through unchanged."""
-    if isinstance(request, Result):
-        return request
-    # Skip the journal: hashing it takes a quarter of the run time.
-    return run_scenario(request.scenario, request.seed, on=request.on, has_journal=False)
+def _run_unless_cached(job: Job | Result) -> Result:
+    return job if isinstance(job, Result) else run_job(job).result

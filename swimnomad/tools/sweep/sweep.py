@@ -7,10 +7,11 @@ from collections.abc import Generator, Iterator
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines import Engine, JobCrashed
 from swimnomad.tools.sweep.grid import Grid
 from swimnomad.tools.sweep.outcomes import Outcomes
-from swimnomad.tools.sweep.runs import RunRequest, run_all
+from swimnomad.tools.sweep.runs import run_all
 from swimnomad.tools.sweep.store import RunStore
 
 RUNS_MAX = 1_000_000
@@ -81,10 +82,10 @@ class Sweep:
         under_way: dict[int, tuple[int, int]] = {}
         """The combination index and seed of each pending request."""
 
-        def requests() -> Iterator[RunRequest]:
+        def requests() -> Iterator[Job]:
             for number, (combination, seed) in enumerate(places):
                 under_way[number] = combination, seed
-                yield RunRequest(self.scenarios[combination], seed, self.grid.on)
+                yield Job(self.scenarios[combination], seed, on=self.grid.on, has_journal=False)
 
         results = run_all(engine, requests(), self._store)
         try:

@@ -18,8 +18,9 @@ from typing import Literal
 
 from swimnomad.base.names import Value
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines import Engine
-from swimnomad.tools.sweep.runs import RunRequest, run_all
+from swimnomad.tools.sweep.runs import run_all
 from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.tune.causes import FalsePositiveCause
 from swimnomad.tools.tune.choices import (
@@ -85,7 +86,7 @@ class _Request:
     choice: Choice
     evidence: Evidence
     purpose: Purpose | FalsePositiveCause
-    run: RunRequest
+    run: Job
 
 
 class SettingsSearch:
@@ -301,7 +302,9 @@ class SettingsSearch:
         first = 2 * self._seed * SEEDS_APART + (SEEDS_APART if evidence is choice.full else 0)
         for number in range(done, done + count):
             seed = first + number
-            run = RunRequest(plan.scenario(purpose, seed), seed, plan.simulator(purpose))
+            run = Job(
+                plan.scenario(purpose, seed), seed, on=plan.simulator(purpose), has_journal=False
+            )
             yield _Request(choice, evidence, purpose, run)
 
     def _do(self, requests: Iterable[_Request], share: float) -> set[int]:

@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
+from swimnomad.tools.batch.many import Job, run_job
 from swimnomad.tools.sweep.grid import parse_setting
-from swimnomad.tools.sweep.runs import RunRequest, run_request
 from swimnomad.tools.sweep.simulator import choose_grid
 from swimnomad.tools.tune.advice import advice_of
 from swimnomad.tools.tune.search import Effort, SettingsSearch
@@ -89,7 +89,9 @@ def test_tune_runs_all_members_of_a_large_cluster() -> None:
     plan, evidence = Trials(targets, timings_of("lan"), "model"), Evidence()
     stall, loss = plan.causes
     for purpose in ("crashes", "quiet", stall):
-        result = run_request(RunRequest(plan.scenario(purpose, 1), 1, plan.simulator(purpose)))
+        result = run_job(
+            Job(plan.scenario(purpose, 1), 1, on=plan.simulator(purpose), has_journal=False)
+        ).result
         assert (result.backend, result.nodes) == ("model", 2000)
         evidence.add(purpose, result)
     assert 14.2 < evidence.detection < 22

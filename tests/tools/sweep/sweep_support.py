@@ -7,7 +7,7 @@ from typing import Any
 
 from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.runtime.kinds import Scenario
-from swimnomad.tools.sweep.runs import RunRequest
+from swimnomad.tools.batch.many import Job
 
 
 class CountingEngine:
@@ -20,7 +20,7 @@ class CountingEngine:
 
     def run(self, work: Callable[[Any], Any], jobs: Iterable[Any]) -> Generator[tuple[int, Any]]:
         for number, job in enumerate(jobs):
-            if isinstance(job, RunRequest):
+            if isinstance(job, Job):
                 self.seeds.append(job.seed)
             yield number, work(job)
 

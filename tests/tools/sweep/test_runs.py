@@ -15,16 +15,17 @@ import pytest
 from swimnomad.errors import UsageError
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.result import Result
+from swimnomad.tools.batch.many import Job
 from swimnomad.tools.engines.simulation_code import SIMULATION_PARTS
 from swimnomad.tools.sweep import store as store_module
-from swimnomad.tools.sweep.runs import RunRequest, run_all
+from swimnomad.tools.sweep.runs import run_all
 from swimnomad.tools.sweep.store import FILE_NAME, RunStore, scenario_digest
 from tests.tools.sweep.sweep_support import CountingEngine, kill_one
 
 
-def requests(first: int, last: int) -> list[RunRequest]:
+def requests(first: int, last: int) -> list[Job]:
     scenario = kill_one()
-    return [RunRequest(scenario, seed) for seed in range(first, last + 1)]
+    return [Job(scenario, seed, has_journal=False) for seed in range(first, last + 1)]
 
 
 def timeless(result: Result) -> dict[str, object]:
@@ -56,11 +57,11 @@ def test_requests_may_depend_on_earlier_results(tmp_path: Path) -> None:
     """Also on kept ones: the next request is made only after the last result was seen."""
     seen: list[int] = []
 
-    def endless() -> Iterator[RunRequest]:
+    def endless() -> Iterator[Job]:
         scenario = kill_one()
         for number in count():
             assert len(seen) == number
-            yield RunRequest(scenario, number)
+            yield Job(scenario, number, has_journal=False)
 
     with RunStore(tmp_path) as store:
         list(run_all(CountingEngine(), requests(2, 3), store))

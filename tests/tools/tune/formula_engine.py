@@ -10,7 +10,7 @@ from typing import Any
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 from swimnomad.scenario.runtime.result import CheckResult, Load, Result, detection_of
 from swimnomad.scenario.steps.links import StallStep
-from swimnomad.tools.sweep.runs import RunRequest
+from swimnomad.tools.batch.many import Job
 
 REFUTED_AFTER = 0.5
 """Seconds after a stall, on average."""
@@ -31,7 +31,7 @@ class FormulaEngine:
                 yield number, job if isinstance(job, Result) else outcome(job)
 
 
-def outcome(request: RunRequest) -> Result:
+def outcome(request: Job) -> Result:
     """Detection takes three probe intervals and a suspicion; a stall must be shorter than that."""
     scenario, rng = request.scenario, random.Random(request.seed)
     settings: dict[str, Any] = scenario.cluster.overrides

@@ -5,7 +5,6 @@ They have no HTTP API or built-in fault injection. Requires Serf 0.8 or later (D
 
 from __future__ import annotations
 
-import re
 import shutil
 import signal
 import subprocess
@@ -19,9 +18,6 @@ import trio
 from swimnomad.base.names import Address
 from swimnomad.errors import OperationError, UsageError
 
-_EVENT = re.compile(
-    rb"serf: Event(Member\w+)(?: \(forced\))?: (\S+)|agent: Received event: user-event: (.+)"
-)
 _ANSWER_TIME = 10.0
 _POLL = 0.05
 _LINE_BYTES_MAX = 65_536
@@ -93,8 +89,8 @@ class RealSerf:
                     await trio.sleep(_POLL)
         raise OperationError(f"the serf agent {self.name} did not start", may_have_happened=True)
 
-    async def events(self) -> AsyncIterator[tuple[str, str]]:
-        """Yield the events in the agent's log until it exits; see `event_in`."""
+    async def log_lines(self) -> AsyncIterator[str]:
+        """Yield the lines of the agent's log until it exits."""
         assert self._process is not None
         assert self._process.stdout is not None
         rest = b""
@@ -102,8 +98,7 @@ class RealSerf:
             *lines, rest = (rest + chunk).split(b"\n")
             rest = rest[-_LINE_BYTES_MAX:]
             for line in lines:
-                if event := event_in(line):
-                    yield event
+                yield line.decode(errors="replace")
 
     async def ask(self, command: str, *arguments: str) -> bytes:
         """Run a `serf` subcommand against the agent and return its output.
@@ -151,14 +146,3 @@ class RealSerf:
         if self._process is None or not self.is_running:
             raise UsageError(f"the serf agent {self.name} is not running")
         return self._process
-
-
-def event_in(line: bytes) -> tuple[str, str] | None:
-    """Return the kind and subject of the event in a log line, or None if there is none.
-
-    Kinds use Serf's names, such as `MemberFailed`; a user event is `Received`.
-    """
-    if not (found := _EVENT.search(line)):
-        return None
-    kind, subject = (found[1], found[2]) if found[1] else (b"Received", found[3])
-    return kind.decode(), subject.decode(errors="replace")

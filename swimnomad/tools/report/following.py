@@ -26,6 +26,7 @@ from swimnomad.errors import SwimnomadError
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent, EventTranslator
 from swimnomad.scenario.backends.agents.events import SentByKind as Traffic
+from swimnomad.scenario.backends.agents.log_events import longest_suspicion
 from swimnomad.scenario.runtime.observer import (
     HealthScoreChanged,
     Life,
@@ -34,7 +35,6 @@ from swimnomad.scenario.runtime.observer import (
     TrafficSampled,
     ViewChanged,
 )
-from swimnomad.tools.report.log_events import longest_suspicion
 from swimnomad.tools.report.record import VERSION, Header
 
 SILENCE_MAX = 3.0

@@ -11,6 +11,7 @@ import msgspec
 from swimnomad.nomad.api.answers import Self
 from swimnomad.nomad.api.reading import LogFrames
 from swimnomad.scenario.backends.agents.events import AgentEvent
+from swimnomad.scenario.backends.agents.log_events import read_line, stamped
 from swimnomad.tools.report.agent_source import (
     LINE_BYTES_MAX,
     AgentSource,
@@ -19,7 +20,6 @@ from swimnomad.tools.report.agent_source import (
     no_agent,
 )
 from swimnomad.tools.report.following import Look, NotThere
-from swimnomad.tools.report.log_events import read_line, stamped
 
 
 class NomadSource(AgentSource):

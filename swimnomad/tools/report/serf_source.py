@@ -20,8 +20,8 @@ from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.protocol.wire.dialect import load_untrusted
 from swimnomad.protocol.wire.objects import ObjectSplitter
 from swimnomad.scenario.backends.agents.events import AgentEvent
+from swimnomad.scenario.backends.agents.log_events import read_line, stamped
 from swimnomad.tools.report.following import ListedMember, Look, NotThere
-from swimnomad.tools.report.log_events import read_line, stamped
 
 PORT: Final = 7373
 ANSWER_TIME: Final = 10.0

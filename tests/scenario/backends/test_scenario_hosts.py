@@ -12,7 +12,6 @@ import psutil
 import pytest
 
 from swimnomad.errors import ConfigError
-from swimnomad.live.hosts.real_serf import event_in
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.result import Result
@@ -26,22 +25,6 @@ def run(text: str, settle: float = 0.0) -> Result:
     result = run_scenario(scenario, on="hosts")
     assert result.passed, result.checks
     return result
-
-
-@pytest.mark.parametrize(
-    ("line", "event"),
-    [
-        (b"serf: EventMemberJoin: b.global 10.77.0.2", ("MemberJoin", "b.global")),
-        (b"serf: EventMemberLeave (forced): b.global 10.77.0.2", ("MemberLeave", "b.global")),
-        (b"serf: EventMemberReap: b.global", ("MemberReap", "b.global")),
-        (b"agent: Received event: user-event: new version", ("Received", "new version")),
-        (b"agent: Received event: member-leave", None),
-    ],
-)
-def test_the_log_of_a_real_serf_agent_is_understood(
-    line: bytes, event: tuple[str, str] | None
-) -> None:
-    assert event_in(b"    2026/12/19 18:47:00 [INFO] " + line) == event
 
 
 @pytest.mark.live

@@ -10,9 +10,10 @@ import logging
 import pickle
 import subprocess
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import nullcontext
 from pathlib import Path
+from typing import cast
 
 import msgspec
 import trio  # noqa: TID251 - real agents run in real time
@@ -26,8 +27,10 @@ from swimnomad.nomad.gossip.gossip_view import checksum_of
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.backends.agents.api import AgentApi
 from swimnomad.scenario.backends.agents.backend import SEEN_BY_STATUS, AgentsBackend, run_on_fleet
+from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT
 from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.kept_files import run_folder
+from swimnomad.scenario.backends.agents.log_events import read_line
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
 from swimnomad.scenario.runtime.facts import Facts, Seen
 from swimnomad.scenario.runtime.kinds import Scenario
@@ -44,12 +47,6 @@ from swimnomad.scenario.steps.machines import StarveStep
 
 log = logging.getLogger(__name__)
 MODULE = "swimnomad.scenario.backends.hosts.backend"
-_SEEN_BY_EVENT: Mapping[str, Seen] = {
-    "MemberJoin": "alive",
-    "MemberLeave": "left",
-    "MemberFailed": "failed",
-    "MemberReap": "none",
-}
 
 
 def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None) -> Result:
@@ -204,11 +201,13 @@ class HostsBackend(AgentsBackend):
 
     async def _follow_real(self, name: str) -> None:
         """Read a Serf agent's log until it exits, timestamping each event on arrival."""
-        async for kind, subject in self._real[name].events():
-            if kind == "Received":
-                self._facts.saw_user_event(self.now, name, subject)
-            else:
-                self._saw_by_real(self.now, name, subject, _SEEN_BY_EVENT.get(kind))
+        async for line in self._real[name].log_lines():
+            event = read_line(line, name)
+            if event and event.event == "user-event":
+                self._facts.saw_user_event(self.now, name, event.name)
+            elif event and event.event.startswith("member-"):
+                seen = cast("Seen", SEEN_BY_EVENT[event.event])
+                self._saw_by_real(self.now, name, event.node, seen)
 
     def _saw_by_real(self, now: float, name: str, member: str, seen: Seen | None) -> None:
         """Record a Serf agent's view of a member. Its member list and log may report it twice."""

@@ -1,4 +1,4 @@
-"""Parse membership events from the logs of Serf agents and Nomad servers.
+"""Parse membership and user events from the logs of Serf agents and Nomad servers.
 
 The log shows the suspicions that the agent raises itself, but neither those it hears from peers nor
 their refutation. `longest_suspicion` bounds when one must have ended. Written for Serf 0.8 and
@@ -20,6 +20,7 @@ from swimnomad.scenario.backends.agents.events import AgentEvent
 _SLOWEST: Final = msgspec.structs.replace(SwimConfig(name=""), **profile_settings("wan"))
 """Nomad always uses the WAN profile. A Serf agent may, and its RPC does not say."""
 
+_USER_EVENT = re.compile(r"agent: Received event: user-event: (.+)")
 _MEMBER = re.compile(r"serf: EventMember(Join|Leave|Failed|Reap)( \(forced\))?: (\S+)")
 _MEMBER_WORDS: Final = {
     "Join": "member-joined",
@@ -36,6 +37,9 @@ _REFUTES = re.compile(r"memberlist: Refuting an? (\w+) message \(from: ([^)]*)\)
 
 def read_line(line: str, agent: str) -> AgentEvent | None:
     """Return the event described by a line of `agent`'s log, or None."""
+    # Match user events first: their names are free text and may look like any other line.
+    if found := _USER_EVENT.search(line):
+        return AgentEvent("user-event", name=found[1])
     if found := _MEMBER.search(line):
         return AgentEvent(_MEMBER_WORDS[found[1]], node=found[3], forced=found[2] is not None)
     if found := _SUSPECTS.search(line):

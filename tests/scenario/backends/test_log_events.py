@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from swimnomad.scenario.backends.agents.events import AgentEvent
-from swimnomad.tools.report.log_events import longest_suspicion, read_line
+from swimnomad.scenario.backends.agents.log_events import longest_suspicion, read_line
 
 NOW = "2026/12/22 10:00:00"
 
@@ -38,6 +38,16 @@ NOW = "2026/12/22 10:00:00"
             "[WARN] memberlist: Refuting a suspect message (from: b)",
             AgentEvent("self-refuted", node="a", claim="suspect", accuser="b"),
         ),
+        ("[INFO] serf: EventMemberReap: b.global", AgentEvent("member-reaped", node="b.global")),
+        (
+            "[INFO] agent: Received event: user-event: new version",
+            AgentEvent("user-event", name="new version"),
+        ),
+        (
+            "[INFO] agent: Received event: user-event: serf: EventMemberFailed: b",
+            AgentEvent("user-event", name="serf: EventMemberFailed: b"),
+        ),
+        ("[INFO] agent: Received event: member-leave", None),
         ("[INFO] agent: Serf agent starting", None),
     ],
 )

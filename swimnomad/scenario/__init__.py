@@ -1,1 +1,4 @@
-"""Scenario files: what happens to a cluster and what must hold, on any backend."""
+"""Scenarios: faults to inject into a cluster and checks on the outcome, on any backend.
+
+Start with `run.py`, the public entry point, then `runner.py`.
+"""

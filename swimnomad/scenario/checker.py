@@ -25,7 +25,7 @@ COSTLY_POLL = 1.0
 STARTING = ("start", "restart")
 """Steps that take real processes a while, and simulated ones no time."""
 EPSILON = 1e-9
-"""Seconds by which a deadline may be missed: the clock is a float."""
+"""Tolerance for deadlines, in seconds, since the clock is a float."""
 
 
 class Checker:
@@ -196,7 +196,7 @@ class Checker:
         )
 
     async def _begin(self, pending: Pending, scene: Scene) -> None:
-        """Set the check to work; its time counts from the start of the scene."""
+        """Start a check. Its time limit counts from the start of the scene."""
         expectation, start = pending.expectation, scene.start
         if expectation.word == "load":
             usage = await self._backend.usage()
@@ -224,17 +224,17 @@ class Checker:
             self._late.append((step.id, begin))
 
     async def _begin_healed(self, steps: Sequence[str]) -> None:
-        """Begin the checks that wait for faults that a heal has ended: of some steps, or all."""
+        """Start the checks that were waiting for the faults of these steps, or of all steps."""
         for step, begin in self._late:
             if not steps or step in steps:
                 await begin()
 
     def _time_needed(self, check: CheckKind) -> float:
-        """Seconds that were computed for a check."""
+        """Return the computed time in which a check must pass again, in seconds."""
         return check.time_needed(self._scenario.cluster, self._node_count())
 
     def _belongs(self, pending: Pending, step: TimedStep) -> bool:
-        """Whether an expectation counts from this step; without a name it is the last one."""
+        """Return whether an expectation counts from this step; the default is the last step."""
         of = pending.expectation.of
         if pending.check is not None or pending.result is not None:
             return False
@@ -258,7 +258,7 @@ class Checker:
                 self._decide(pending, judgement.holds, "at the end", hint=hint)
 
     def _why_too_soon(self, expectation: Expectation, calm_since: float) -> str:
-        """Why a check that does not hold at the end had no time to, and how to give it some."""
+        """Return advice for a check that failed only because the run ended too soon."""
         word, steps, now = expectation.word, self._scenario.steps, self._backend.now
         needed, passed = self._time_needed(expectation.args), now - calm_since
         kind = expectation.args.KIND
@@ -267,7 +267,7 @@ class Checker:
         since = "its last step" if steps else "the cluster was started"
         duration = f"`duration: {math.ceil(now - self._origin + needed)}s` at the top"
         ways = duration
-        # From the last step on: what was sent or seen before that would not count.
+        # `within` counts from the last step, so it cannot help a check of earlier events.
         if kind == "state" and (not steps or expectation.of in ("", steps[-1].id)):
             within = "bound" if expectation.args.HAS_BOUND else f"{math.ceil(needed)}s"
             ways = f"`within: {within}` beside {word}, or {duration}"

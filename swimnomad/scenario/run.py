@@ -1,4 +1,4 @@
-"""Runs a scenario file: the entry point for the command line and for tests."""
+"""The public entry point for running a scenario, from the command line or from Python."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ def run_file(
     """Run a scenario file on a backend.
 
     Args:
-        path: The file.
+        path: The scenario file.
         on: `sim`, `model`, `live`, `hosts` or `compose`.
-        seed: Determines everything on `sim` and `model`; elsewhere, what steps choose at random.
-        journal_path: Where `sim` writes its journal; None for nowhere.
+        seed: Random seed. On real agents it determines only the random choices of steps.
+        journal_path: File for the journal on `sim`; None writes no file.
 
     Raises:
-        ConfigError: If the file is wrong or asks for what the backend cannot do.
+        ConfigError: If the file is invalid, or needs something that the backend lacks.
         OperationError: If the cluster could not be started.
     """
     scenario = load_scenario(path, on)
@@ -66,25 +66,24 @@ def run_scenario(
     base: str | None = None,
     on_unwritten: Callable[[str], None] | None = None,
 ) -> Result:
-    """Run a scenario that was loaded or checked for this backend; see `run_file`.
+    """Run a scenario that has been validated for this backend.
 
     Args:
-        scenario: What to run; nothing is read from files.
-        seed: As for `run_file`.
+        scenario: The scenario; no files are read.
+        seed: See `run_file`.
         on: `sim`, `model`, `live`, `hosts` or `compose`.
-        journal_path: Where `sim` writes its journal; None for nowhere.
-        keep_in: Folder where the logs and journals of real agents are kept; None for nowhere.
-        has_journal: Whether to hash what happens; without, a run takes less time.
-        observe: On `sim`, called with the `World` after everything that happens in it. What it
-            raises ends the run.
-        on_progress: Called with what a run on real agents is at, whenever that changes.
-        watched_by: Notified of everything that happens, and closed at the end.
-        base: On `live`, the first of neighbouring addresses for the agents; None for any.
+        journal_path: File for the journal on `sim`; None writes no file.
+        keep_in: Directory in which to keep the logs and journals of real agents.
+        has_journal: Whether to compute the journal's hash, which slows a run down.
+        observe: On `sim`, called with the `World` after every event. An exception ends the run.
+        on_progress: Called with a description of the current step.
+        watched_by: The observer of the run; it is closed at the end.
+        base: On `live`, the first of the agents' consecutive addresses; None picks any.
         on_unwritten: Called with a message if the journal fills the disk. The run then continues
             without the journal; with None it raises.
 
     Raises:
-        OperationError: If the cluster could not be started or the journal not be written.
+        OperationError: If the cluster could not be started, or the journal could not be written.
     """
     start = perf_counter()
     facts = Facts(excuse_grace(scenario))
@@ -134,7 +133,7 @@ def _run_simulated(
             observe=observe,
             has_journal=has_journal,
             on_disk_full=None if on_unwritten is None else on_disk_full,
-            # They cost a fifth of a run's time, so only where somebody wants to know.
+            # Checking invariants takes a fifth of the run time, so do it only on request.
             has_invariants=expects_invariants(scenario),
             is_driven=any(step.background for step in scenario.steps),
         )
@@ -151,7 +150,7 @@ def _run_modelled(scenario: Scenario, seed: int) -> Result:
 
     result = run_to_end(ModelRunner(scenario, seed, excuse_grace(scenario)).run())
     if result.nodes > LARGE:
-        gc.collect()  # It counts objects, not bytes, and would let the arrays of many runs pile up.
+        gc.collect()  # The collector counts objects, not bytes, so large arrays would pile up.
     return result
 
 
@@ -159,7 +158,7 @@ RealRun = Callable[[Scenario, Facts, int, Path | None], Result]
 
 
 def _runner_on(on: str, base: str | None) -> RealRun:
-    """What runs a scenario on real agents; imported here, since no run needs them all."""
+    """Return the run function of a real backend, importing only that backend."""
     if on == "hosts":
         from swimnomad.scenario.backends.hosts.backend import run_hosts
 
@@ -174,10 +173,10 @@ def _runner_on(on: str, base: str | None) -> RealRun:
 
 
 def check_machine(on: str) -> None:
-    """Make sure, without starting anything, that this machine can run scenarios on a backend.
+    """Check that this machine can run scenarios on a backend, without starting anything.
 
     Raises:
-        UsageError: If not; says what is missing.
+        UsageError: If a program or permission is missing.
     """
     if on == "hosts":
         from swimnomad.live.hosts import isolation
@@ -191,11 +190,11 @@ def check_machine(on: str) -> None:
 
 
 def expects_invariants(scenario: Scenario) -> bool:
-    """Whether a run has to look at them."""
+    """Return whether the scenario checks the protocol's invariants."""
     return any(one.word == "invariants" for one in scenario.expect)
 
 
 def excuse_grace(scenario: Scenario) -> float:
-    """How long after a disturbance a verdict from before it may still arrive."""
+    """Return the seconds after a fault in which it may still get a node marked failed."""
     bound = scenario.cluster.bound(sum(scenario.cluster.sizes.values()))
     return bound.suspicion_max + bound.spread

@@ -1,8 +1,7 @@
-"""Runs a scenario on a backend: the steps in their order, the expectations at their times.
+"""Executes the steps of a scenario in order, on any backend.
 
-The runner and the checks know nothing of which backend it is. Times of events come from the reports
-themselves; the runner only looks at them every `POLL` seconds, so a measured time is exact while
-the decision to go on may be that much late.
+Conditions are polled every `POLL` seconds, so the next step may start that much late. Measured
+times are exact nevertheless, because they come from the timestamps of the events.
 """
 
 from __future__ import annotations
@@ -47,14 +46,13 @@ POLL = 0.1
 
 
 class StepFailed(Exception):
-    """A step could not be done; the run goes no further."""
+    """A step failed, which ends the run."""
 
 
 class Runner:
-    """One run of one scenario, which says on the way what it is at.
+    """One run of one scenario.
 
-    With `is_endless` it is for a cluster that somebody plays with: what fails of the scenario is
-    noted, and time goes on.
+    With `is_endless`, as in the lab, a failed step is recorded and the run continues.
     """
 
     def __init__(
@@ -77,16 +75,16 @@ class Runner:
         self._agenda = Agenda()
         self._context = StepContext(scenario.cluster, backend, facts, self._agenda, rng)
         self._origin = scenario.settle
-        """When the story begins: times in the file count from then on."""
+        """The time from which the times in the scenario file count."""
         self._traffic = TrafficMeter(backend, facts)
         self._checker = Checker(
             scenario, backend, facts, self._agenda, self._node_count, self._converged_since
         )
         self._failures: list[CheckResult] = []
         self._in_force: Collection[str] = ()
-        """Steps whose faults last, as who watches the run knows."""
+        """The steps whose faults are active, as last reported to the observer."""
         self._calm_since = self._origin
-        """When the last thing was done to the cluster."""
+        """The time of the most recent step or fault change."""
         self._executed: list[ExecutedStep] = []
         self._recurring: dict[str, TimedStep] = {}
         """Recurring faults that no heal has stopped, by the place of their step."""
@@ -95,7 +93,7 @@ class Runner:
             facts.faults.add(Fault(NETWORK_LOSS, -math.inf, None))
 
     async def run(self) -> Result:
-        """Carry out the scenario; `wall_seconds` of the result is left at 0.
+        """Run the scenario and return its result, with `wall_seconds` left at 0.
 
         Raises:
             OperationError: If the cluster could not be started.
@@ -109,11 +107,13 @@ class Runner:
                 await self.wait_until(self._origin + scenario.duration)
                 while self._agenda.next_time < math.inf:
                     await self.wait_until(self._agenda.next_time)
-                    await self._do_agenda()  # for what was due already: then no time passes
+                    await (
+                        self._do_agenda()
+                    )  # An overdue entry does not make `wait_until` run the agenda.
                 if scenario.waits_for_effects:
                     await self._wait_for_effects()
             except StepFailed:
-                pass  # noted among the failures; what was expected is still judged
+                pass  # Already recorded as a failure. The checks are still decided.
             await self._finish()
             result = await self._result()
             return msgspec.structs.replace(result, summary=self._summarize(result, is_over=True))
@@ -121,7 +121,7 @@ class Runner:
             await backend.close()
 
     async def open(self) -> None:
-        """Start the cluster, and look at what is expected from the beginning.
+        """Start the cluster, and the checks that do not count from a step.
 
         Raises:
             OperationError: If the cluster could not be started.
@@ -144,10 +144,10 @@ class Runner:
         await self._checker.open()
 
     async def do(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
-        """Wait until the step is due, and do it; returns the nodes that it acted upon.
+        """Wait until a step is due, execute it, and return the nodes it acted on.
 
         Raises:
-            StepFailed: If it could not be done; that was noted.
+            StepFailed: If the step failed. The failure is already recorded.
         """
         await self.wait_for(step, label)
         if not step.background:
@@ -156,12 +156,12 @@ class Runner:
         return ()
 
     async def _carry_out_beside(self, step: TimedStep, label: str, place: str) -> None:
-        """Do a step that the next one does not wait for."""
-        with suppress(StepFailed):  # noted among the failures
+        """Execute a background step."""
+        with suppress(StepFailed):  # Already recorded as a failure.
             await self.carry_out(step, label, place)
 
     async def carry_out(self, step: TimedStep, label: str, place: str) -> tuple[str, ...]:
-        """Do a step that is due, and begin what is expected of it; see `do`."""
+        """Execute a step that is due, and start its checks; see `do`."""
         title = f"{label} ({step.word})"
         self._tell(title)
         self._observer(StepStarted(self._backend.now, step.word))
@@ -186,12 +186,10 @@ class Runner:
         return hit
 
     async def act(self, step: TimedStep, place: str) -> tuple[str, ...]:
-        """Do a step at once that is no part of the scenario, and tell of it.
-
-        Returns the nodes that it acted upon.
+        """Execute a step that is not part of the scenario, and return the nodes it acted on.
 
         Raises:
-            UsageError: If it makes no sense at present.
+            UsageError: If its nodes are not in a suitable state.
             OperationError: If it failed.
         """
         start = self._backend.now
@@ -255,13 +253,13 @@ class Runner:
         return hit
 
     async def _perform(self, step: TimedStep, place: str) -> tuple[str, ...]:
-        """Do one step; returns the nodes that it acted upon.
+        """Execute one step and return the nodes it acted on.
 
-        `place` is where the step stands in its file, as `2` or `2.1`: it names the faults of a step
-        without an id.
+        `place` is the step's position in its file, such as `2` or `2.1`. It identifies the faults
+        of a step that has no ID.
         """
         context, args = self._context, step.args
-        if not isinstance(args, ChurnStep):  # which asks anew in each of its turns
+        if not isinstance(args, ChurnStep):  # Churn resolves its targets in each round.
             args = await context.settled(args)
         context.acting = step.id
         context.lasting.step = step.id or f"step-{place}"
@@ -275,7 +273,7 @@ class Runner:
         return hit
 
     def _tell_step(self, step: TimedStep, place: str, start: float, hit: tuple[str, ...]) -> None:
-        """Tell who watches the run what was done, and what it has ended."""
+        """Report a step to the observer, along with any faults that it ended."""
         if self._observer is ignore:
             return
         length = step.args.length
@@ -287,7 +285,7 @@ class Runner:
         self._tell_faults()
 
     def _tell_faults(self) -> None:
-        """Tell the observer which faults are over, and which nodes are cut off now."""
+        """Report to the observer which faults have ended and which nodes are isolated."""
         lasting, now = self._context.lasting, self._backend.now
         in_force = lasting.steps_in_force()
         for step in self._in_force:
@@ -366,7 +364,7 @@ class Runner:
                 await self.wait_until(self._backend.now + seconds)
 
     async def wait_until(self, time: float) -> None:
-        """Let time pass, judging what is pending all the while."""
+        """Advance to `time`, running the agenda and evaluating checks along the way."""
         backend = self._backend
         while backend.now < time - EPSILON:
             due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
@@ -404,7 +402,7 @@ class Runner:
             await self.wait_until(min(self._backend.now + POLL, limit))
 
     async def _finish(self) -> None:
-        """Go on until everything with a time is decided, then judge the rest."""
+        """Wait until all timed checks are decided, then decide the remaining ones."""
         self._agenda.clear()
         if undecided := self._checker.undecided():
             self._tell(f"waiting until these are decided: {', '.join(dict.fromkeys(undecided))}")

@@ -98,7 +98,7 @@ def test_what_a_backend_cannot_do_is_said_before_anything_runs(
 ) -> None:
     path = scenario(tmp_path, ONLY_SIM)
     outcome = swimnomad("compare", path)
-    outcome.assert_usage_error("case.yaml:4", "not possible on live", "--where-possible")
+    outcome.assert_usage_error("case.yaml:4", "not supported on live", "--where-possible")
     outcome = swimnomad("compare", path, "--where-possible")
     assert outcome.status == 2
     assert "skipped" in outcome.err

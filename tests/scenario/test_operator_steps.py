@@ -148,10 +148,16 @@ def test_a_loss_spares_tcp_unless_told_otherwise(on):
         ("steps: [{pause: {target: node-1, every: 1m}}]", "every: needs `for`"),
         ("steps: [{pause: {target: node-1, for: 1s, times: 2}}]", "times: needs `every`"),
         ("steps: [{pause: {target: node-1, for: 8s, every: 8s}}]", "must be longer than `for`"),
-        ("steps: [{stall: {for: 1ms, every: 2ms}}]\nduration: 1h", "up to 100000"),
+        (
+            "steps: [{stall: {for: 1ms, every: 2ms}}]\nduration: 1h",
+            "expected at most 100000 steps including repetitions, got 1800000",
+        ),
         ("cluster: {nodes: 3, zones: {a: 3}}", "cluster.nodes"),
         ("cluster: {zones: {a: 3}, regions: {b: 3}}", "cannot be combined with regions"),
-        ("cluster: {zones: {a: 999999999}}", "999999999 nodes"),
+        (
+            "cluster: {zones: {a: 999999999}}",
+            "expected 1 to 10000 nodes, or up to 1000000 with `run --on model`, got 999999999",
+        ),
         ("cluster: {zones: {east: 2, west: 2}}\nsteps: [{kill: wets}]", "did you mean"),
     ],
 )

@@ -27,11 +27,11 @@ def test_steps_waits_and_checks_are_told_in_their_order() -> None:
     assert run_to_end(runner.run()).passed
     assert told == [
         "starting 3 nodes",
-        "step 1 (pause) waits for converged, 60 s at most",
+        "step 1 (pause) waits up to 60 s for converged",
         "step 1 (pause)",
-        "step 2 (resume) comes in 2 s",
+        "step 2 (resume) runs in 2 s",
         "step 2 (resume)",
-        "step 3 (kill) comes at 40 s",
+        "step 3 (kill) runs at 40 s",
         "step 3 (kill)",
         "waiting until these are decided: detected",
     ]

@@ -108,7 +108,7 @@ def test_the_nodes_that_are_wrong_are_named_and_what_they_say() -> None:
     assert re.match(f"2 different member lists; node-6 against {others}", found["agree"])
     assert found["agree"].endswith("node-6 lists node-2 as failed, node-1 as alive")
     assert found["peers"].startswith(
-        f"on {others}: node-6 is not alive; on node-6: {others} is not"
+        f"on {others}, missing live members: node-6; on node-6, missing live members: {others}"
     )
     assert re.fullmatch(r"local health scores were \d at node-6", found["health-score"])
     assert found["transitions"] == (

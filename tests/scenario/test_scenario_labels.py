@@ -68,29 +68,49 @@ def test_a_label_is_meant_for_nodes_by_name_and_glob() -> None:
 @pytest.mark.parametrize(
     ("text", "line", "complaint"),
     [
-        ("cluster:\n  labels: {red: c-*}\n", 2, "labels.red: found 'c-*'; allowed are names of"),
-        ("cluster:\n  labels: {red: random}\n", 2, "labels.red: found 'random'; allowed are names"),
-        ("cluster:\n  labels: {red: }\n", 2, "labels.red: found no node; allowed are names"),
-        ("cluster:\n  labels: {'': node-1}\n", 2, "found an empty label; allowed is a text of 1"),
-        ("cluster:\n  labels: red\n", 2, "cluster.labels: found 'red'; allowed is a mapping"),
+        (
+            "cluster:\n  labels: {red: c-*}\n",
+            2,
+            "labels.red: 'c-*' matches no node; expected node names or globs",
+        ),
+        (
+            "cluster:\n  labels: {red: random}\n",
+            2,
+            "labels.red: 'random' matches no node; expected node names or globs",
+        ),
+        ("cluster:\n  labels: {red: }\n", 2, "labels.red: expected node names or globs, got none"),
+        (
+            "cluster:\n  labels: {'': node-1}\n",
+            2,
+            "expected 1 to 255 bytes of UTF-8 text, got an empty label",
+        ),
+        ("cluster:\n  labels: red\n", 2, "cluster.labels: expected a mapping, got 'red'"),
         (
             "cluster:\n  labels:\n    red: node-*\n    blue: node-2\n",
             4,
-            "labels.blue: found node-2, which has the label 'red'; a node has one",
+            "labels.blue: node-2 already has the label 'red'; a node can have only one",
         ),
-        (f"cluster:\n  labels: {{{'x' * 256}: node-1}}\n", 2, "found 256 bytes; allowed is a text"),
-        ('cluster:\n  labels: {"\\uD800": node-1}\n', 2, "allowed is a text of 1 to 255 bytes"),
+        (
+            f"cluster:\n  labels: {{{'x' * 256}: node-1}}\n",
+            2,
+            "expected 1 to 255 bytes of UTF-8 text, got 256 bytes",
+        ),
+        (
+            'cluster:\n  labels: {"\\uD800": node-1}\n',
+            2,
+            "cluster.labels.\\ud800: expected 1 to 255 bytes of UTF-8 text, got '\\ud800'",
+        ),
         (
             f"steps:\n  - kill: node-1\n  - restart: {{target: node-1, label: {'ü' * 128}}}\n",
             3,
-            "steps[1].restart.label: found 256 bytes; allowed is a text of 1 to 255",
+            "steps[1].restart.label: expected 1 to 255 bytes of UTF-8 text, got 256 bytes",
         ),
         (
             "cluster:\n  overrides: {label: red}\n",
             2,
-            "overrides.label: is not set here; allowed is cluster.labels",
+            "overrides.label: cannot be set here; use cluster.labels",
         ),
-        ("cluster:\n  overrides: {compat: safe}\n", 2, "allowed is cluster.compat"),
+        ("cluster:\n  overrides: {compat: safe}\n", 2, "cannot be set here; use cluster.compat"),
     ],
 )
 def test_a_mistake_is_named_with_its_line(text: str, line: int, complaint: str) -> None:

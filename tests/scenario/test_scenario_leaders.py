@@ -38,36 +38,48 @@ def only_check(text: str) -> CheckResult:
         ("expect: [peers: ]\n", "peers needs servers that elect a leader; set cluster.raft: true"),
         ("steps: [kill: leader]\nexpect: [agree: ]\n", "kill.target: leader needs servers that"),
         ("steps: [write: ]\nexpect: [agree: ]\n", "write needs servers that elect a leader"),
-        ("cluster: {cleanup: true}\nexpect: [agree: ]\n", "cluster.cleanup: found without raft"),
-        ("cluster: {nodes: 65, raft: true}\nexpect: [agree: ]\n", "Raft takes up to 64"),
-        ("cluster: {nodes: [leader, b]}\nexpect: [agree: ]\n", "found 'leader'; allowed is a name"),
+        (
+            "cluster: {cleanup: true}\nexpect: [agree: ]\n",
+            "cluster.cleanup: requires raft: true, since only a leader cleans up",
+        ),
+        (
+            "cluster: {nodes: 65, raft: true}\nexpect: [agree: ]\n",
+            "supports up to 64 servers per region, got 65 in global",
+        ),
+        (
+            "cluster: {nodes: [leader, b]}\nexpect: [agree: ]\n",
+            "expected a name of letters, digits and hyphens, got 'leader'",
+        ),
         (
             FIVE + "steps: [kill: leader eu]\nexpect: [agree: ]\n",
-            "found 'leader eu'; allowed are leader, and leader of global",
+            "unknown region in 'leader eu'; expected one of global",
         ),
         (
             "steps:\n  - {restart: of crash, id: crash}\nexpect: [agree: ]\n",
-            "found 'of crash'; allowed are ids of earlier steps: none",
+            "unknown step in 'of crash'; expected one of (no earlier step has an ID)",
         ),
         (
             FIVE + "steps: [{kill: leader, id: x}]\nexpect: [status: {of: leader, as: failed}]\n",
-            "found 'leader'; allowed in a check are names of nodes, globs, and `of ID`",
+            "cannot use 'leader' here; a check takes node names, globs, zones, regions and `of",
         ),
-        (FIVE + "steps: [disk: leader]\nexpect: [agree: ]\n", "found no fault; allowed are crash"),
-        (FIVE + "steps: [write: 0]\nexpect: [agree: ]\n", "write.rate: found 0; allowed are 1 to"),
+        (
+            FIVE + "steps: [disk: leader]\nexpect: [agree: ]\n",
+            "expected at least one of crash, full and slow",
+        ),
+        (FIVE + "steps: [write: 0]\nexpect: [agree: ]\n", "write.rate: expected 1 to 1000, got 0"),
         (
             "cluster: {regions: {a: 1, b: 1}, raft: true}\nsteps: [write: ]\nexpect: [agree: ]\n",
-            "clients know the servers of one",
+            "not supported with several regions or labelled clusters",
         ),
         (FIVE + "expect: [linearizable: ]\n", "expect[0].linearizable: no step writes anything"),
         (
             FIVE + "steps: [write: ]\nexpect:\n  - {no-lost-writes: , always: true}\n",
-            "allowed is at, or nothing for the end",
+            "checks the whole history; use `at`, or nothing for the end of the run",
         ),
-        ("expect: [transitions: {of: node-1, as: alive}]\n", "found no change; allowed are two"),
+        ("expect: [transitions: {of: node-1, as: alive}]\n", "expected at least two statuses"),
         (
             "expect:\n  - {transitions: {of: node-1, as: [alive, left]}, always: true}\n",
-            "found for a whole story",
+            "not supported by transitions; use within or at",
         ),
     ],
 )
@@ -79,7 +91,7 @@ def test_what_needs_a_leader_or_says_nothing_is_refused(text: str, complaint: st
 
 def test_a_disk_that_shall_fail_needs_the_simulator() -> None:
     text = FIVE + "steps: [disk: {target: leader, full: true}]\nexpect: [agree: ]\n"
-    with pytest.raises(ConfigError, match="disk: not possible on live"):
+    with pytest.raises(ConfigError, match="disk: not supported on live"):
         load_text(text, "live")
 
 
@@ -127,7 +139,7 @@ expect: [{leader: {none: NONE}, of: crash}]
     assert none.measured == "all servers knew no leader"
     some = only_check(FIVE + text.replace("NONE", "false"))
     assert not some.passed
-    assert some.measured == "node-3, node-4 name no leader"
+    assert some.measured == "node-3, node-4 follow no leader"
 
 
 def test_each_region_has_a_leader_of_its_own_and_loses_it_alone() -> None:
@@ -167,7 +179,7 @@ def test_the_dead_stay_peers_unless_somebody_cleans_up(cleanup: str, passed: boo
         "expect: [{peers: , within: 60s, of: crash}]\n"
     )
     assert check.passed is passed
-    assert passed or "node-3 is a Raft peer" in check.measured
+    assert passed or "unexpected Raft peers: node-3" in check.measured
 
 
 def test_a_server_whose_disk_is_full_counts_as_killed() -> None:
@@ -209,7 +221,10 @@ def access(action: Action, value: str | None, begin: float, *, key: str = "regis
 
 @pytest.mark.parametrize(
     ("read", "passed", "found"),
-    [("new", True, "are linearizable"), ("old", False, "no order of these explains what was read")],
+    [
+        ("new", True, "are linearizable"),
+        ("old", False, "no order of these operations explains the read"),
+    ],
 )
 def test_a_read_of_what_is_gone_is_not_linearizable(read: str, passed: bool, found: str) -> None:
     facts = Facts(0.0)

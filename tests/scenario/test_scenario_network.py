@@ -116,23 +116,55 @@ expect:
         (
             "[{between: [eu, us], loss: 1%}, {from: us, to: eu, loss: 2%}]",
             3,
-            "another loss from us",
+            "loss from us to eu (udp) contradicts network.links[0]",
         ),
-        ("[{between: [eu, us], mtu: 1400}, {between: [us, eu], mtu: 1500}]", 3, "another mtu"),
+        (
+            "[{between: [eu, us], mtu: 1400}, {between: [us, eu], mtu: 1500}]",
+            3,
+            "mtu from us to eu (udp) contradicts network.links[0]",
+        ),
         ("[{from: 'eu-*', to: us-1, loss: 1%}, {from: eu-2, to: us-1, loss: 2%}]", 3, "from eu-2"),
-        ("[{between: [eu, mars], loss: 1%}]", 3, "found 'mars'; allowed are eu, us"),
-        ("[{between: [eu], loss: 1%}]", 3, "found 1; allowed are two"),
-        ("[{between: [eu, us], to: eu, loss: 1%}]", 3, "either between, or from and to"),
+        (
+            "[{between: [eu, mars], loss: 1%}]",
+            3,
+            "'mars' matches nothing; expected eu, us, eu-1, eu-2, us-1, another node or a glob",
+        ),
+        ("[{between: [eu], loss: 1%}]", 3, "expected two regions, nodes or globs, got 1"),
+        (
+            "[{between: [eu, us], to: eu, loss: 1%}]",
+            3,
+            "expected either `between`, or `from` and `to`",
+        ),
         ("[{from: eu, loss: 1%}]", 3, "to is missing"),
-        ("[{between: [eu, us]}]", 3, "says nothing of its links"),
-        ("[{between: [eu, us], mtu: 10}]", 3, "mtu: found 10; allowed are 0 (any) or 68"),
+        ("[{between: [eu, us]}]", 3, "the rule sets no link property"),
+        (
+            "[{between: [eu, us], mtu: 10}]",
+            3,
+            "mtu: expected 68 to 65575, or 0 for no limit, got 10",
+        ),
         ("[{between: [eu, us], loss: 90%, burst: 2}]", 3, "at most 0.6667"),
-        ("[{between: [eu, us], burst: 2}]", 3, "found 0 in bursts of 2"),
-        ("[{between: [eu, us], loss: 9%, burst: 0.5}]", 3, "allowed is 1 or more in a row"),
-        ("[{between: [eu, us], bandwidth: 10}]", 3, "found '10'; allowed is a number of bytes"),
+        (
+            "[{between: [eu, us], burst: 2}]",
+            3,
+            "must be above 0 and at most 0.6667 for bursts of 2, got 0",
+        ),
+        ("[{between: [eu, us], loss: 9%, burst: 0.5}]", 3, "must be at least 1 packet, got 0.5"),
+        (
+            "[{between: [eu, us], bandwidth: 10}]",
+            3,
+            "expected a size or a rate per second, such as 1500B, 64kB, 1MB or 10Mbit, got '10'",
+        ),
         ("[{between: [eu, us], bandwidth: {queue: 1kB}}]", 3, "rate is missing"),
-        ("[{between: [eu, us], latency: {trace: []}}]", 3, "found nothing; allowed is a list"),
-        ("[{between: [eu, us], corrupt: 1%, transport: tcp}]", 3, "are for datagrams"),
+        (
+            "[{between: [eu, us], latency: {trace: []}}]",
+            3,
+            "expected a list of durations or the name of a trace file, got nothing",
+        ),
+        (
+            "[{between: [eu, us], corrupt: 1%, transport: tcp}]",
+            3,
+            "duplicate, reorder and corrupt apply only to UDP",
+        ),
     ],
 )
 def test_rules_that_contradict_or_mean_nothing_are_refused(
@@ -185,7 +217,7 @@ expect:
     found = rules[0]["burst"]
     wanted = bursts(0.2, 4.0)
     assert Burst(found["enter"], found["leave"]) == wanted
-    with pytest.raises(ConfigError, match=r"loss\.share: found 0.95 in bursts of 4"):
+    with pytest.raises(ConfigError, match=r"loss\.share: .* for bursts of 4, got 0.95"):
         load_text(text.replace("20%", "95%"))
 
 
@@ -253,12 +285,15 @@ expect:
 @pytest.mark.parametrize(
     ("skew", "complaint"),
     [
-        ("{target: node-1}", "found no change"),
-        ("{target: node-1, rate: 0}", "rate: found 0; allowed are 0.01 to 100"),
-        ("{target: node-1, rate: 2, drift: 10%}", "found beside rate"),
-        ("{target: node-1, drift: 95%}", "drift: found 0.95"),
-        ("{target: node-1, drift: 5%, every: 0}", "every: found 0 s"),
-        ("{target: node-1, jump: 48h}", "up to a day"),
+        ("{target: node-1}", "expected at least one of rate, jump and drift"),
+        ("{target: node-1, rate: 0}", "rate: expected 0.01 to 100, got 0"),
+        ("{target: node-1, rate: 2, drift: 10%}", "cannot be combined with a fixed rate"),
+        ("{target: node-1, drift: 95%}", "drift: expected 0 to 0.9, got 0.95"),
+        ("{target: node-1, drift: 5%, every: 0}", "every: must be at least 0.001 s, got 0 s"),
+        (
+            "{target: node-1, jump: 48h}",
+            "expected at most one day in either direction, got 172800 s",
+        ),
     ],
 )
 def test_clocks_that_cannot_be_are_refused(skew: str, complaint: str) -> None:
@@ -280,5 +315,5 @@ def test_signed_durations_and_bytes_are_read_and_written() -> None:
         125_000_000.0,
     ]
     for text in ("5", "10Mb", "-1B", "MB"):
-        with pytest.raises(UsageError, match="allowed is a number of bytes"):
+        with pytest.raises(UsageError, match="expected a size or a rate"):
             parse_bytes(text)

@@ -157,19 +157,25 @@ expect: [{detected: , within: 40s, of: short}, {detected: , within: 40s, of: lon
     ("text", "found"),
     [
         ("expect: [{status: {of: of crsh, as: failed}, at: 5s}]", "did you mean 'crash'?"),
-        ("expect: [{transitions: {of: of x, as: [alive, failed]}}]", "allowed are ids of earlier"),
+        (
+            "expect: [{transitions: {of: of x, as: [alive, failed]}}]",
+            "unknown step in 'of x'; expected one of crash, cut, calm",
+        ),
         (
             "expect: [{dissemination: {of: 'node-*', as: left, max: 5s}}]",
-            "or `of ID`: the nodes of",
+            "expected one node name or `of STEP`, got 'node-*'",
         ),
         (
             "expect: [{detected: , within: 5s, of: calm}]",
-            "allowed is a kill, a pause or a partition",
+            "counts from steps[2] (heal), but needs a kill, a pause or a partition; for other",
         ),
-        ("expect: [{detected: node-3, within: 5s, of: crash}]", "the nodes of its step: node-1"),
+        (
+            "expect: [{detected: node-3, within: 5s, of: crash}]",
+            "expected nodes of its step (node-1), got node-3",
+        ),
         (
             "expect: [{detected: node-3, within: 5s, of: cut}]",
-            "the nodes of its step: node-1, node-2",
+            "expected nodes of its step (node-1, node-2), got node-3",
         ),
     ],
 )

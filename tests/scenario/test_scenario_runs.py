@@ -438,7 +438,7 @@ TOO_LARGE = "cluster: {nodes: 251}\nexpect:\n  - converged:\n"
 @pytest.mark.parametrize("backend", ["live", "hosts"])
 def test_a_cluster_too_large_for_one_machine_is_refused_at_load(backend: str) -> None:
     """Not after the simulator's hundred runs of a comparison."""
-    with pytest.raises(ConfigError, match=r"scenario:1: cluster: found 251 nodes; .* 1 to 250"):
+    with pytest.raises(ConfigError, match=r"scenario:1: cluster: expected 1 to 250 nodes, got 251"):
         load_text(TOO_LARGE, on=backend)
 
 

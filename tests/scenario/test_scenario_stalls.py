@@ -171,13 +171,22 @@ steps: [{stall: 5s}, {stall: {for: 5s, target: node-1}}]
     [
         ("{for: 5s}", "every is missing"),
         ("{every: 1m}", "for is missing"),
-        ("{every: 1m, for: 0}", "for: found 0 s; allowed is above 0 s"),
-        ("{every: 1ms, for: 5s}", "every: found 0.001 s; allowed is 0.1 s or more"),
-        ("{every: 1m, for: 5s, of: some}", "found 'some'; allowed are all, one"),
-        ("{every: 1m, for: 5s, packet: late}", "unknown key; allowed are"),
-        ("{every: 1m, for: 5s, between: node-1}", "between: found 1; allowed are two sites"),
-        ("{every: 1m, for: 5s, between: [node-1, eu]}", "between: found 'eu'; allowed are global"),
-        ("5s", "found '5s'; allowed is a mapping"),
+        ("{every: 1m, for: 0}", "for: must be greater than 0 s"),
+        ("{every: 1ms, for: 5s}", "every: must be at least 0.1 s, got 0.001 s"),
+        ("{every: 1m, for: 5s, of: some}", "invalid value 'some'; expected one of all, one"),
+        (
+            "{every: 1m, for: 5s, packet: late}",
+            "unknown key; expected one of every, for, of, between, packets; did you mean",
+        ),
+        (
+            "{every: 1m, for: 5s, between: node-1}",
+            "between: expected two sites, regions, nodes or globs, and no `of`; got 1",
+        ),
+        (
+            "{every: 1m, for: 5s, between: [node-1, eu]}",
+            "between: 'eu' matches nothing; expected global, node-1, node-2, node-3, another node",
+        ),
+        ("5s", "expected a mapping with the keys every, for, of, between, packets, got '5s'"),
     ],
 )
 def test_what_is_no_stall_is_refused(stall: str, complaint: str) -> None:

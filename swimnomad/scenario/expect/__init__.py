@@ -1,4 +1,7 @@
-"""Every check by its word; a new one is a class in one of these files. See `model.CheckKind`."""
+"""The checks of the scenario language, by name. Each is a subclass of `CheckKind`.
+
+Start with `views.py`. To add a check, add a class to one of these modules.
+"""
 
 from __future__ import annotations
 

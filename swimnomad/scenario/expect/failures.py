@@ -1,4 +1,4 @@
-"""Checks of how failures are reported: whether, how fast, and about nobody else."""
+"""Checks of failure detection: its completeness, its speed, and its mistakes."""
 
 from __future__ import annotations
 
@@ -25,17 +25,17 @@ from swimnomad.scenario.spec.targets import is_late, some_names
 from swimnomad.scenario.spec.units import show_seconds
 
 FAILED_NODES = {"pause": "the paused nodes", "partition": "the other side"}
-"""Step to what its nodes are called in a result."""
+"""How a result refers to the nodes of each kind of step."""
 ALREADY_FAILED = "all peers had already marked it failed"
 NO_OBSERVER = "no peer was running to notice it"
 NO_FALSE_POSITIVES = "no false positives"
 
 
 class DetectedCheck(CheckKind, tag="detected"):
-    """Every node that ran when its step began, and still runs, has reported the nodes as failed.
+    """Every peer that has been running since the step marks the step's nodes failed.
 
-    These are the killed, paused or cut-off nodes of the step, or those of them named by `of`. Needs
-    `within`; see below.
+    These are the killed, paused or partitioned nodes, or those among them that `of` selects.
+    Requires `within`.
     """
 
     SHORT: ClassVar[str] = "of"
@@ -45,23 +45,23 @@ class DetectedCheck(CheckKind, tag="detected"):
     def problems_expected(
         self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
     ) -> Problems:
-        """A time, and a step after which nodes should be reported."""
+        """Require a time limit, and a step that makes nodes unreachable."""
         if expectation.within is None:
-            yield Problem(key, "within is missing: detected is a matter of time")
+            yield Problem(key, "detected requires `within`")
         elif step is None:
             text = "there is no step to count from; it needs a kill, a pause or a partition"
             yield Problem(f"{key}.within", text)
         elif not step.args.IS_DETECTED:
             place = next(name for name, one in survey.steps.items() if one is step)
-            allowed = "a kill, a pause or a partition; for others there is `status`"
-            yield Problem(key, f"found {place} ({step.word}) to count from; allowed is {allowed}")
+            allowed = "a kill, a pause or a partition; for other steps use `status`"
+            yield Problem(key, f"counts from {place} ({step.word}), but needs {allowed}")
         elif self.of and not any(map(is_late, self.of)):
             hit = [*getattr(step.args, "target", ()), *getattr(step.args, "side", ())]
             hit += getattr(step.args, "against", ())
             may_match = any(is_late(one) or "*" in one for one in hit)
             if not may_match and not survey.matching(hit) & survey.matching(self.of):
-                allowed = f"allowed are the nodes of its step: {', '.join(hit)}"
-                yield Problem(f"{key}.detected.of", f"found {', '.join(self.of)}; {allowed}")
+                allowed = f"expected nodes of its step ({', '.join(hit)})"
+                yield Problem(f"{key}.detected.of", f"{allowed}, got {', '.join(self.of)}")
 
     def expected(self) -> str:
         """Return which nodes must be marked failed."""
@@ -73,13 +73,13 @@ class DetectedCheck(CheckKind, tag="detected"):
         super().begin(scene)
         self._of = TargetNodes(self.of, scene.facts)
         self._outages: dict[str, Outage] = {}
-        """The first of each node: in a repeat it may be killed again."""
+        """The first outage of each node; a repeat may kill it again."""
         self._before: set[tuple[str, str]] = set()
-        """Observers that had given a node up when its outage began, each with that node."""
+        """Pairs of observer and node that were already marked failed when the outage began."""
         scene.facts.outages.followers.append(self._follow)
 
     def _follow(self, outage: Outage) -> None:
-        """Keep what the step of this check has done; others may silence nodes meanwhile."""
+        """Keep an outage if this check's step caused it, rather than another step."""
         subject, views = outage.subject, self.scene.facts.views
         if outage.place == self.scene.place and subject not in self._outages:
             self._outages[subject] = outage
@@ -90,7 +90,7 @@ class DetectedCheck(CheckKind, tag="detected"):
         return [one for one in self._outages.values() if not self.of or one.subject in self._of]
 
     def _observers(self) -> list[tuple[Outage, str]]:
-        """Each outage with every node that may report it and still runs."""
+        """Return each outage with each of its observers that is still running."""
         lives = self.scene.facts.lives
         return [
             (outage, observer)
@@ -100,14 +100,13 @@ class DetectedCheck(CheckKind, tag="detected"):
         ]
 
     def _knows(self, outage: Outage, observer: str) -> bool:
-        """Whether it has reported the failure, or had given the node up before."""
+        """Return whether an observer has marked the node failed, during or before the outage."""
         return observer in outage.reported or (observer, outage.subject) in self._before
 
     def _times(self) -> list[tuple[Outage, float]]:
         return [(one, seconds) for one in self._meant() for seconds in one.reported.values()]
 
     async def judge(self) -> Judgement:
-        """Compare, now."""
         observers = self._observers()
         ends = [outage.time + seconds for outage, seconds in self._times()]
         since = max(ends, default=self.scene.start)
@@ -115,7 +114,7 @@ class DetectedCheck(CheckKind, tag="detected"):
         return Judgement(is_known and bool(ends or observers), since=since)
 
     def measured(self) -> str:
-        """First and last time, or whose report is missing."""
+        """Return the time of the last failure event, or the peers that have not had one."""
         times = [seconds for _, seconds in self._times()]
         observers = self._observers()
         missing = [(who, one.subject, "") for one, who in observers if not self._knows(one, who)]
@@ -149,7 +148,6 @@ class FlapsCheck(CheckKind, tag="flaps"):
         return f"at most {plural(self.max, 'flap')}" if self.max else "no flaps"
 
     def begin(self, scene: Scene) -> None:
-        """Count from now on."""
         super().begin(scene)
         self._before = scene.facts.flaps.count
 
@@ -183,7 +181,6 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
         return f"at most {plural(self.max, 'false positive')}" if self.max else NO_FALSE_POSITIVES
 
     def begin(self, scene: Scene) -> None:
-        """Count from now on."""
         super().begin(scene)
         self._before = len(scene.facts.false_positives)
 
@@ -194,7 +191,7 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
         return Judgement(len(facts.false_positives) - self._before <= self.max, looked=looked)
 
     def measured(self) -> str:
-        """The number and the first of them."""
+        """Return the number of false positives, and the first few."""
         found = self.scene.facts.false_positives[self._before :]
         shown = [f"{r.observer} about {r.subject} at {show_seconds(r.time)}" for r in found]
         if not found:
@@ -203,9 +200,9 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
 
 
 class DisseminationCheck(CheckKind, tag="dissemination"):
-    """From the first to the last report that `of` is `as` passes at most `max`.
+    """At most `max` passes between the first and the last peer listing `of` with the status `as`.
 
-    If `of` means several nodes, this holds for each.
+    If `of` selects several nodes, this applies to each of them.
     """
 
     KIND: ClassVar = "story"
@@ -217,7 +214,6 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
     def problems_expected(
         self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
     ) -> Problems:
-        """About one node, or those of a step."""
         yield from one_node(self.of, survey, f"{key}.dissemination")
 
     def expected(self) -> str:
@@ -226,18 +222,17 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         return f"all peers list {who} as {self.seen}, the last at most {limit} after the first"
 
     def begin(self, scene: Scene) -> None:
-        """Listen to reports."""
         super().begin(scene)
         self._of = TargetNodes((self.of,), scene.facts)
         self._times: dict[str, dict[str, float]] = {}
-        """Node to observer to when that reported it."""
+        """When each observer first gave each node the status, by node."""
         scene.facts.listeners.append(self._listen)
 
     def _subjects(self) -> list[str]:
         return [name for name in self.scene.facts.lives if name in self._of]
 
     def _missing(self) -> list[tuple[str, str, str]]:
-        """The reports that are still to come, for `grouped`."""
+        """Return the pairs whose status is still missing, in the form that `grouped` takes."""
         return [
             (observer, subject, self.seen)
             for subject in self._subjects()
@@ -250,7 +245,6 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         return max(times) - min(times)
 
     async def judge(self) -> Judgement:
-        """Compare, now."""
         subjects = self._subjects()
         if not subjects or self._missing() or any(one not in self._times for one in subjects):
             return Judgement(False)
@@ -258,7 +252,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         return Judgement(max(map(self._spread, subjects)) <= self.max, since=last)
 
     def measured(self) -> str:
-        """The time between; the last node, if it was too late; or those that have not reported."""
+        """Return the dissemination time, or the peers that have not learned the status."""
         subjects = self._subjects()
         if missing := self._missing():
             return grouped(missing, "{} did not list {} as {}")

@@ -1,4 +1,4 @@
-"""Checks of single nodes: what they send and receive, their errors, their health."""
+"""Checks of individual nodes: their traffic, events, queries, errors and health."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ _NOTHING = Usage(0, 0)
 
 
 class LoadCheck(CheckKind, tag="load", rename="kebab"):
-    """No node sends more on average: `messages-per-second`, `bytes-per-second`."""
+    """No node's average send rate exceeds `messages-per-second` or `bytes-per-second`."""
 
     IS_COSTLY: ClassVar[bool] = True
     NEEDS_TIME: ClassVar[bool] = True
@@ -32,25 +32,21 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
     def problems_expected(
         self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
     ) -> Problems:
-        """A limit."""
         if self.messages_per_second is None and self.bytes_per_second is None:
             allowed = "messages-per-second, bytes-per-second or both"
-            yield Problem(f"{key}.load", f"found no limit; allowed is {allowed}")
+            yield Problem(f"{key}.load", f"expected {allowed}")
 
     def expected(self) -> str:
-        """For people."""
         limits = {"messages": self.messages_per_second, "bytes": self.bytes_per_second}
         wanted = [f"{limit:g} {what}/s" for what, limit in limits.items() if limit is not None]
         return f"a node sends at most {' and '.join(wanted) or 'anything'}"
 
     def begin(self, scene: Scene) -> None:
-        """With nothing measured yet."""
         super().begin(scene)
         self._rates: dict[str, tuple[float, float]] = {}
-        """Node to messages and bytes a second."""
+        """Each node's messages and bytes per second."""
 
     async def judge(self) -> Judgement:
-        """Ask every node."""
         scene = self.scene
         usage = await scene.backend.usage()
         elapsed = scene.backend.now - scene.start
@@ -67,7 +63,7 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         return Judgement(not self._busy())
 
     def _busy(self) -> list[str]:
-        """The nodes that send too much."""
+        """Return the nodes that exceed a limit."""
         limits = (self.messages_per_second, self.bytes_per_second)
         return [
             name
@@ -79,7 +75,7 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
         ]
 
     def measured(self) -> str:
-        """The busiest node's rates, or those of the nodes that send too much."""
+        """Return the highest rates, or those of the nodes that exceed a limit."""
         if not self._rates:
             return "nothing measured"
         if busy := self._busy():
@@ -95,46 +91,45 @@ def _rates(messages: float, sent: float) -> str:
 
 
 def _since(now: int | None, before: int | None) -> int:
-    """What was added to a number; one that has fallen began anew, with its process."""
+    """Return the increase of a counter, which restarts at zero with its process."""
     now, before = now or 0, before or 0
     return now - before if now >= before else now
 
 
 class ArrivalCheck(CheckKind):
-    """Base of the checks that something called `name` has come from or to nodes since it began."""
+    """Base of the checks that the event or query `name` has reached some nodes."""
 
     KIND: ClassVar = "news"
     SHORT: ClassVar[str] = "name"
     WORD: ClassVar[str] = ""
-    """The step that sets it off."""
+    """The step that sends it."""
     VERB: ClassVar[tuple[str, str]] = ("reach", "reached")
     name: str
 
     def arrivals(self) -> tuple[Targets, Mapping[str, Mapping[str, Sequence[float]]]]:
-        """The nodes that are meant; name to node to the times at which it came from or to it."""
+        """Return the expected nodes, and the arrival times by name and node."""
         raise NotImplementedError
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """A name that a step before has used."""
+        """Require a name that an earlier step has sent."""
         steps = survey.steps.values()
         known = {getattr(one.args, "name", ""): None for one in steps if one.word == self.WORD}
         if self.name not in known:
-            what = "events that are sent" if self.WORD == "event" else "queries that are asked"
-            text = f"found {self.name!r}; allowed are {what}: {choices(self.name, known)}"
+            sent = choices(self.name, known)
+            text = f"no earlier step sends the {self.WORD} {self.name!r}; sent so far: {sent}"
             yield Problem(f"{key}.name", text)
 
     def waits_from(self, facts: Facts, now: float) -> float:
-        """From when it was sent: what arrived before anybody waited has arrived."""
+        """Return the time it was sent, so that arrivals before the wait began count too."""
         return facts.asked.get((self.WORD, self.name), now)
 
     def begin(self, scene: Scene) -> None:
-        """Look at the nodes that are meant."""
         super().begin(scene)
         targets, self._arrivals = self.arrivals()
         self._nodes = TargetNodes(targets, scene.facts)
 
     def _firsts(self) -> dict[str, float]:
-        """Every node that is meant, to when it was so far; infinity if not yet."""
+        """Return the first arrival time at each expected node; infinity if there is none yet."""
         arrived, start = self._arrivals.get(self.name, {}), self.scene.start
         return {
             name: min((time for time in arrived.get(name, ()) if time >= start), default=math.inf)
@@ -143,12 +138,11 @@ class ArrivalCheck(CheckKind):
         }
 
     async def judge(self) -> Judgement:
-        """Compare, now."""
         last = max(self._firsts().values(), default=math.inf)
         return Judgement(last < math.inf, since=last if last < math.inf else None)
 
     def measured(self) -> str:
-        """When the last node had it, or which nodes have not."""
+        """Return the time of the last arrival, or the nodes that are missing."""
         firsts, what = self._firsts(), f"{self.WORD} {self.name}"
         missing = [name for name, time in firsts.items() if time == math.inf]
         if missing or not firsts:
@@ -158,45 +152,40 @@ class ArrivalCheck(CheckKind):
 
 
 class EventDeliveredCheck(ArrivalCheck, tag="event-delivered"):
-    """The user event `name` has come to every running node of `to`."""
+    """The user event `name` has reached every running node of `to`."""
 
     WORD: ClassVar[str] = "event"
     to: Targets = ("*",)
 
     def arrivals(self) -> tuple[Targets, Mapping[str, Mapping[str, Sequence[float]]]]:
-        """Those that must have received it."""
         return self.to, self.scene.facts.deliveries
 
     def expected(self) -> str:
-        """For people."""
         return f"event {self.name} reaches {named(self.to, self.scene.facts)}"
 
 
 class QueryAnsweredCheck(ArrivalCheck, tag="query-answered", rename={"by": "by"}):
-    """Every running node of `by` has replied to the query `name`, if only to acknowledge it."""
+    """Every running node of `by` has answered or acknowledged the query `name`."""
 
     WORD: ClassVar[str] = "query"
     VERB: ClassVar[tuple[str, str]] = ("get replies from", "got replies from")
     by: Targets = ("*",)
 
     def arrivals(self) -> tuple[Targets, Mapping[str, Mapping[str, Sequence[float]]]]:
-        """Those that must have replied."""
         return self.by, self.scene.facts.replies
 
     def expected(self) -> str:
-        """For people."""
         return f"query {self.name} gets replies from {named(self.by, self.scene.facts)}"
 
 
 class NoErrorsCheck(CheckKind, tag="no-errors"):
-    """No node dropped a message or saw a name conflict. Agents do not tell what they dropped."""
+    """No node has dropped a message or seen a name conflict. Real agents do not report drops."""
 
     KIND: ClassVar = "count"
     LIVE: ClassVar[bool] = False
     EXPECTED: ClassVar[str] = "no errors"
 
     def begin(self, scene: Scene) -> None:
-        """Count from now on."""
         super().begin(scene)
         self._before = scene.facts.error_count
 
@@ -207,7 +196,7 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
         return Judgement(facts.error_count == self._before, looked=looked)
 
     def measured(self) -> str:
-        """The number and the first of them."""
+        """Return the number of errors, and the first few."""
         facts = self.scene.facts
         errors = facts.errors[self._before :]
         shown = [f"{node} at {show_seconds(time)}: {text}" for time, node, text in errors]
@@ -217,7 +206,7 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
 
 
 class HealthScoreCheck(CheckKind, tag="health-score"):
-    """No running node's local health is worse than `max`; 0 is healthy."""
+    """No running node has a local health score above `max`; 0 is healthy."""
 
     KIND: ClassVar = "state"
     SHORT: ClassVar[str] = "max"
@@ -229,28 +218,26 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
     def problems_expected(
         self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
     ) -> Problems:
-        """A limit that a node can exceed."""
+        """Require a limit that a node can actually exceed."""
         cluster = survey.cluster
         swim = gossip_settings(cluster.profile, cluster.scale, cluster.overrides)
         worst = swim.awareness_max_multiplier - 1
         if self.max >= worst:
-            text = f"no score is above {worst}, so allowed are 0 to {worst - 1}"
-            yield Problem(f"{key}.health-score.max", f"found {self.max}; {text}")
+            text = f"expected 0 to {worst - 1}, since no score exceeds {worst}; got {self.max}"
+            yield Problem(f"{key}.health-score.max", text)
 
     def begin(self, scene: Scene) -> None:
-        """With nothing measured yet."""
         super().begin(scene)
         self._scores: dict[str, int] = {}
 
     async def judge(self) -> Judgement:
-        """Ask every node."""
         backend = self.scene.backend
         self._scores = {name: await backend.health_score(name) for name in self.scene.facts.running}
         worst = max(self._scores.values(), default=0)
         return Judgement(worst <= self.max, looked=bool(self._scores))
 
     def measured(self) -> str:
-        """The worst score, or the nodes above the limit."""
+        """Return the worst score, or the nodes above the limit."""
         worst_first = sorted(self._scores.items(), key=lambda item: -item[1])
         over = [f"{score} at {name}" for name, score in worst_first if score > self.max]
         if over:
@@ -259,14 +246,14 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
 
 
 class InvariantsCheck(CheckKind, tag="invariants"):
-    """No invariant was broken: looked at after every step of every node."""
+    """No protocol invariant is violated. They are checked after every input of every node."""
 
     KIND: ClassVar = "count"
     LIVE: ClassVar[bool] = False
     EXPECTED: ClassVar[str] = "no invariant is violated"
 
     def begin(self, scene: Scene) -> None:
-        """From the beginning means from the first boot, which is before the cluster stands."""
+        """Start counting. A check from time 0 also covers the boot of the cluster."""
         super().begin(scene)
         self._before = len(scene.backend.violations()) if scene.start > 0 else 0
 
@@ -279,7 +266,7 @@ class InvariantsCheck(CheckKind, tag="invariants"):
         return Judgement(not self._found(), looked=looked)
 
     def measured(self) -> str:
-        """The first violation: the others mostly follow from it."""
+        """Return the first violation; later ones are usually its consequences."""
         found = self._found()
         more = f" and {len(found) - 1} more" if len(found) > 1 else ""
         return f"{found[0]}{more}" if found else "no invariant was violated"

@@ -1,4 +1,4 @@
-"""Checks of servers with Raft: who leads, who the peers are, and what clients wrote and read."""
+"""Checks of Raft servers: their leader, their peers, and the history of client operations."""
 
 from __future__ import annotations
 
@@ -36,14 +36,13 @@ from swimnomad.scenario.spec.prose import listed, plural
 LOOK_INTERVAL = 0.1
 _SILENT = "no leader (no answer)"
 _NOBODY = ""
-"""The leader where none of the servers is named: whatever they say is wrong."""
+"""The expected leader if no server names one of the group, so that every answer is wrong."""
 
 
 class LeaderCheck(CheckKind, tag="leader"):
-    """Running servers (`seen-by`) of each region name the same one of themselves as the leader.
+    """The running servers (`seen-by`) of each region agree on one of themselves as the leader.
 
-    With `none: true` each of them knows no leader. `seen-by` is often `not of` the step that cut
-    one off.
+    With `none: true`, none of them knows a leader. `seen-by` is often `not of` a partition step.
     """
 
     KIND: ClassVar = "state"
@@ -52,7 +51,7 @@ class LeaderCheck(CheckKind, tag="leader"):
     none: bool = False
 
     def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
-        """That of an election."""
+        """Return the time that an election may take."""
         return election_bound()
 
     def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
@@ -73,17 +72,15 @@ class LeaderCheck(CheckKind, tag="leader"):
         return named(self.by, self.scene.facts, "all servers")
 
     def begin(self, scene: Scene) -> None:
-        """With nobody asked yet."""
         super().begin(scene)
         self._by = TargetNodes(self.by, scene.facts)
         self._since: float | None = None
         self._has_failed = False
         self._leaders: list[str] = []
         self._wrong: list[tuple[str, str, str]] = []
-        """Who names somebody else, for `grouped`."""
+        """The servers that name another leader, in the form that `grouped` takes."""
 
     async def judge(self) -> Judgement:
-        """Ask them."""
         facts, backend = self.scene.facts, self.scene.backend
         asked = [name for name in facts.running if name in self._by]
         views = await backend.raft_views(asked)
@@ -97,12 +94,12 @@ class LeaderCheck(CheckKind, tag="leader"):
         return Judgement(self._since is not None, since=self._since, looked=bool(asked))
 
     def _look(self, servers: Sequence[str], views: Mapping[str, RaftInfo]) -> None:
-        """Judge the servers of one region."""
+        """Evaluate the servers of one region."""
         names = {name: views[name].leader if name in views else _SILENT for name in servers}
         if self.none:
             leader = None
         else:
-            # Where they differ, the fewest are wrong; and nobody can be led by one of the others.
+            # Take the majority's choice as the leader, provided that it is one of these servers.
             claims = Counter(one for one in names.values() if one in servers)
             leader = claims.most_common(1)[0][0] if claims else _NOBODY
         wrong = {name: one for name, one in names.items() if one != leader}
@@ -111,7 +108,7 @@ class LeaderCheck(CheckKind, tag="leader"):
             self._leaders.append(leader)
 
     def measured(self) -> str:
-        """Who leads and since when, or which servers name which leader."""
+        """Return the leader and when it was agreed on, or the servers that disagree."""
         if self._since is None:
             wrong = grouped(self._wrong, "{} follows {}{}", "{} follow {}{}")
             return wrong or "there was no server to ask"
@@ -125,10 +122,10 @@ class LeaderCheck(CheckKind, tag="leader"):
 
 
 class PeersCheck(CheckKind, tag="peers"):
-    """At every running server, Raft's peers are the running servers of its region.
+    """On every running server, the Raft peers are exactly the running servers of its region.
 
-    So are those that it sees alive. A paused server may be in either list or not. Without `cleanup`
-    one that died stays a peer until it is forced out, as in Nomad: it may come back.
+    The same applies to the members that it lists as alive. A paused server may be in either list.
+    As in Nomad, without `cleanup` a dead server remains a peer until it is forced out.
     """
 
     KIND: ClassVar = "state"
@@ -140,19 +137,17 @@ class PeersCheck(CheckKind, tag="peers"):
     EXPECTED: ClassVar[str] = "the Raft peers and the live members are exactly the running servers"
 
     def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
-        """That in which views agree, and what the leader takes to follow."""
+        """Return the convergence bound plus the time that the leader takes to react."""
         return peers_bound(cluster.bound(count))
 
     def begin(self, scene: Scene) -> None:
-        """With nobody asked yet."""
         super().begin(scene)
         self._since: float | None = None
         self._has_failed = False
         self._wrong: list[tuple[str, str, str]] = []
-        """Who has what is wrong, for `grouped`."""
+        """The wrong entries of each server, in the form that `grouped` takes."""
 
     async def judge(self) -> Judgement:
-        """Ask every server."""
         scene, facts = self.scene, self.scene.facts
         running = facts.running
         views = await scene.backend.raft_views(running)
@@ -172,7 +167,7 @@ class PeersCheck(CheckKind, tag="peers"):
     def _differences(
         self, name: str, view: RaftInfo | None, servers: AbstractSet[str], paused: AbstractSet[str]
     ) -> Iterator[str]:
-        """What one server has in one of its lists and should not, or the reverse."""
+        """Yield the servers that are missing from, or wrongly in, one server's two lists."""
         if view is None:
             yield "no answer"
             return
@@ -182,23 +177,23 @@ class PeersCheck(CheckKind, tag="peers"):
         alive = {
             one for one, how in seen.items() if how == "alive" and facts.regions.get(one) == region
         }
-        for what, names in (("a Raft peer", set(view.peers)), ("alive", alive | {name})):
+        for what, names in (("Raft peers", set(view.peers)), ("live members", alive | {name})):
             if missing := sorted(servers - names):
-                yield f"{some(missing)} is not {what}"
+                yield f"missing {what}: {some(missing)}"
             if extra := sorted(names - servers - paused):
-                yield f"{some(extra)} is {what}"
+                yield f"unexpected {what}: {some(extra)}"
 
     def measured(self) -> str:
         """Return the time it took, or the first differences."""
         if self._since is None:
-            wrong = grouped(self._wrong, "on {}: {}{}")
+            wrong = grouped(self._wrong, "on {}, {}{}")
             return wrong or "there was no server to ask"
         after = f" {since_text(self._since - self.scene.start)}" if self._has_failed else ""
         return f"the Raft peers matched the running servers{after}"
 
 
 class WritesCheck(CheckKind):
-    """Base of the checks of all that clients have written and read."""
+    """Base of the checks of the complete history of client operations."""
 
     IS_COSTLY: ClassVar[bool] = True
     NEEDS_RAFT: ClassVar[bool] = True
@@ -206,30 +201,27 @@ class WritesCheck(CheckKind):
     def problems_expected(
         self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
     ) -> Problems:
-        """Clients, and a moment to judge them."""
+        """Require a `write` step, and a single time at which to check its history."""
         if expectation.always or expectation.within is not None:
-            text = "allowed is at, or nothing for the end: it is about all that was done"
+            text = "checks the whole history; use `at`, or nothing for the end of the run"
             yield Problem(key, text)
         if not any(step.word == "write" for step in survey.steps.values()):
             yield Problem(f"{key}.{expectation.word}", "no step writes anything")
 
     def begin(self, scene: Scene) -> None:
-        """With nothing found yet."""
         super().begin(scene)
         self._found = ""
 
     def measured(self) -> str:
-        """What is wrong, or how much there was to look at."""
         return self._found
 
 
 class LinearizableCheck(WritesCheck, tag="linearizable"):
-    """What clients read and wrote of a token is linearizable: one order of events explains it."""
+    """The clients' reads and writes of each token are linearizable."""
 
     EXPECTED: ClassVar[str] = "all client operations are linearizable"
 
     async def judge(self) -> Judgement:
-        """Search for such an order."""
         accesses = self.scene.facts.history.registers
         judgement = judge_registers(accesses)
         done = [access.key for access in accesses if access.outcome is AccessOutcome.DONE]
@@ -244,12 +236,12 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
 
 
 class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
-    """Every token whose write was acknowledged is there, once, and no token that was refused."""
+    """Every acknowledged write is stored exactly once, and no failed write is stored."""
 
     EXPECTED: ClassVar[str] = "every acknowledged write is stored once, and no failed write is"
 
     async def judge(self) -> Judgement:
-        """Ask the leader for all tokens."""
+        """Compare the acknowledged writes with the leader's list of tokens."""
         writes = self.scene.facts.history.kept
         looked = any(access.outcome is AccessOutcome.DONE for access in writes)
         answer = await self._all_tokens()

@@ -1,4 +1,4 @@
-"""Checks of how nodes see each other: whether it is true, the same everywhere, and as expected."""
+"""Checks of member lists: whether they are correct, consistent, and as expected."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ from swimnomad.scenario.spec.units import show_seconds
 View = Literal["alive", "failed", "left", "none"]
 VIEWS = ("alive", "failed", "left", "none")
 Pair = tuple[str, str]
-"""Observer and member."""
+"""An observer and a member of its list."""
 
 
 class ConvergedCheck(CheckKind, tag="converged"):
@@ -41,12 +41,11 @@ class ConvergedCheck(CheckKind, tag="converged"):
     EXPECTED: ClassVar[str] = "membership converges"
 
     def begin(self, scene: Scene) -> None:
-        """With a watch of its own: the moments before its step must not count as broken."""
+        """Start a separate watch, so that wrong views from before the step do not count."""
         super().begin(scene)
         self._watch = scene.facts.watch(scene.facts.expected_view, scene.start, scene.facts.kind_of)
 
     async def judge(self) -> Judgement:
-        """Compare, now."""
         return _judge_watch(self._watch)
 
     def measured(self) -> str:
@@ -67,14 +66,13 @@ class AgreeCheck(CheckKind, tag="agree"):
     EXPECTED: ClassVar[str] = "all nodes have the same member list"
 
     def begin(self, scene: Scene) -> None:
-        """With nothing found yet."""
         super().begin(scene)
         self._found: dict[str, list[str]] = {}
         self._wrong_addresses: list[tuple[str, str, str]] = []
         self._since = scene.start
 
     async def judge(self) -> Judgement:
-        """Ask every node; each cluster must agree in itself."""
+        """Compare the checksums of all nodes, separately for each label."""
         found: dict[str, list[str]] = {}
         clusters: dict[str, dict[str, int]] = {}
         facts = self.scene.facts
@@ -121,7 +119,7 @@ class AgreeCheck(CheckKind, tag="agree"):
         )
 
     def _differences(self, odd: str, usual: str) -> Iterator[str]:
-        """What two nodes say of a third; nothing if they are in different clusters."""
+        """Yield the members that two nodes list differently, if both are in one cluster."""
         facts = self.scene.facts
         if facts.is_apart(odd, usual):
             return
@@ -133,9 +131,9 @@ class AgreeCheck(CheckKind, tag="agree"):
 
 
 class StatusCheck(CheckKind, tag="status"):
-    """Running observers (`seen-by`, all if absent) see each of `of` as one of `as`.
+    """All running observers (`seen-by`, default: all) list each node of `of` with a status in `as`.
 
-    `as`: `alive`, `failed`, `left`, `none`.
+    The statuses are `alive`, `failed`, `left` and `none` (not listed).
     """
 
     KIND: ClassVar = "state"
@@ -144,17 +142,17 @@ class StatusCheck(CheckKind, tag="status"):
     by: Targets = ("*",)
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Something that can be false."""
+        """Reject a check that could not fail."""
         if set(self.seen) >= set(VIEWS):
-            yield Problem(f"{key}.as", "found all there are, so it could not fail")
+            yield Problem(f"{key}.as", "lists every status, so the check could not fail")
         if not self.seen:
-            yield Problem(f"{key}.as", f"found none; allowed are {', '.join(VIEWS)}")
+            yield Problem(f"{key}.as", f"expected at least one of {', '.join(VIEWS)}")
         if any(map(is_late, (*self.of, *self.by))):
             return
         subjects = survey.matching(self.of)
         observers = survey.matching(self.by)
         if subjects == observers and len(subjects) == 1:
-            yield Problem(key, f"found only {subjects.pop()} looking at itself")
+            yield Problem(key, f"{subjects.pop()} would be the only observer of itself")
 
     def expected(self) -> str:
         """Return who must list whom as what."""
@@ -166,7 +164,6 @@ class StatusCheck(CheckKind, tag="status"):
         return "alive" in self.seen
 
     def begin(self, scene: Scene) -> None:
-        """Watch the pairs that are meant."""
         super().begin(scene)
         facts, allowed = scene.facts, frozenset[str](self.seen)
         of, by = TargetNodes(self.of, facts), TargetNodes(self.by, facts)
@@ -184,7 +181,6 @@ class StatusCheck(CheckKind, tag="status"):
         self._watch = facts.watch(wanted, scene.start, of.__contains__, follows_steps=follows_steps)
 
     async def judge(self) -> Judgement:
-        """Compare, now."""
         return _judge_watch(self._watch)
 
     def measured(self) -> str:
@@ -201,9 +197,9 @@ class StatusCheck(CheckKind, tag="status"):
 
 
 class TransitionsCheck(CheckKind, tag="transitions"):
-    """Running observers (`seen-by`) have seen `of` as each of `as`, in order, and as nothing else.
+    """All running observers (`seen-by`) have listed `of` with exactly the statuses `as`, in order.
 
-    The first is how they see it when the check begins.
+    The first status is the one at the start of the check.
     """
 
     KIND: ClassVar = "story"
@@ -215,12 +211,12 @@ class TransitionsCheck(CheckKind, tag="transitions"):
     def problems_expected(
         self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
     ) -> Problems:
-        """A change, of one node."""
+        """Require a single node and at least one change of status."""
         where = f"{key}.transitions"
         if len(self.seen) < 2:
-            yield Problem(f"{where}.as", "found no change; allowed are two or more")
+            yield Problem(f"{where}.as", "expected at least two statuses")
         if expectation.always:
-            yield Problem(f"{key}.always", "found for a whole story; allowed are within, at")
+            yield Problem(f"{key}.always", "not supported by transitions; use within or at")
         yield from one_node(self.of, survey, where)
 
     def expected(self) -> str:
@@ -228,7 +224,7 @@ class TransitionsCheck(CheckKind, tag="transitions"):
         return f"{_lists(self.by, (self.of,), self.scene.facts, 'list')} {_as(self.seen)}"
 
     def begin(self, scene: Scene) -> None:
-        """Note how everybody who may be meant is seen, and listen."""
+        """Record the current member lists, and listen for changes."""
         super().begin(scene)
         facts = scene.facts
         self._of, self._by = TargetNodes((self.of,), facts), TargetNodes(self.by, facts)
@@ -250,18 +246,17 @@ class TransitionsCheck(CheckKind, tag="transitions"):
         return [(one, other) for other in subjects for one in observers if one != other]
 
     async def judge(self) -> Judgement:
-        """Compare, now."""
         pairs, wanted = self._pairs(), list(self.seen)
         holds = bool(pairs) and all(self._story(*pair) == wanted for pair in pairs)
         return Judgement(holds, since=self._since, looked=bool(pairs))
 
     def measured(self) -> str:
-        """Who has seen what: those whose story is another, if there are any."""
+        """Return the sequences of statuses that differ from the expected one, if any do."""
         pairs, wanted = self._pairs(), list(self.seen)
         shown = [pair for pair in pairs if self._story(*pair) != wanted]
         if not shown:
             return f"{_lists(self.by, (self.of,), self.scene.facts, 'listed')} {_as(self.seen)}"
-        # With a single subject it need not be named.
+        # A single subject need not be named.
         gap = " " if len({subject for _, subject in pairs}) > 1 else ""
         stories = [
             (
@@ -281,10 +276,9 @@ class TransitionsCheck(CheckKind, tag="transitions"):
 
 
 def one_node(of: str, survey: Survey, where: str) -> Problems:
-    """What is wrong with the one node that a check is about."""
+    """Yield an error unless `of` is a single node name or `of STEP`."""
     if of not in survey.names and of_step(of) is None:
-        text = "allowed is the name of one node, or `of ID`: the nodes of a step"
-        yield Problem(f"{where}.of", f"found {of!r}; {text}")
+        yield Problem(f"{where}.of", f"expected one node name or `of STEP`, got {of!r}")
 
 
 def _judge_watch(watch: PairWatch) -> Judgement:

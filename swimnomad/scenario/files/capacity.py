@@ -1,9 +1,9 @@
-"""Whether this machine can simulate a cluster: an estimate beforehand, and a guard during the run.
+"""Protects the machine from simulations that need too much memory.
 
-Memory grows with the pairs of nodes. A pair costs little in a cluster that begins converged, whose
-nodes share their member table, and much more once a node holds a record of its own about the other:
-after a join, a crash or a suspicion. The estimate covers how the cluster begins. What faults add,
-and what other processes take meanwhile, is left to the guard.
+Memory grows with the number of node pairs. A pair is cheap in a cluster that starts converged,
+because its nodes share one member table. It costs much more once a node has its own record of the
+other, after a join, crash or suspicion. An estimate before the run covers the initial cluster; a
+guard during the run covers what faults and other processes add.
 
 The costs are measured with `python -m bench large`.
 """
@@ -23,16 +23,16 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.sim.world import World
 
 SMALL = 200
-"""Up to so many nodes need less memory than the program itself."""
+"""Clusters up to this size need less memory than the program itself."""
 RESERVE_BYTES = 200e6
 GUARD_NODE_SECONDS = 500
-"""Nodes times virtual seconds between two looks at the free memory."""
+"""Node-seconds of simulated time between two checks of the free memory."""
 _GROUP_LIMITS = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
-"""The limit of a container, with control groups of version 2 and 1."""
+"""The files with a container's memory limit, for cgroup v2 and v1."""
 
 
 class RunCost(NamedTuple):
-    """Memory, and CPU seconds for the first virtual minute."""
+    """Memory in bytes, and CPU seconds for the first simulated minute."""
 
     memory_bytes: float
     seconds: float
@@ -43,11 +43,11 @@ _JOINING_NODE = RunCost(55_000, 0.12)
 _PAIR = RunCost(8, 1e-6)
 _JOINING_PAIR = RunCost(650, 60e-6)
 _WATCHED_PAIR = RunCost(100, 60e-6)
-"""Invariants look at a node's whole table after each of its inputs."""
+"""Extra cost per pair of checking invariants, which scan a node's table after every input."""
 
 
 def estimate(scenario: Scenario) -> RunCost:
-    """What the simulator needs for the cluster that a scenario begins with."""
+    """Estimate the cost of simulating a scenario's initial cluster."""
     nodes = sum(scenario.cluster.sizes.values())
     is_converged = scenario.cluster.start == "converged"
     node, pair = (_NODE, _PAIR) if is_converged else (_JOINING_NODE, _JOINING_PAIR)
@@ -61,7 +61,7 @@ def estimate(scenario: Scenario) -> RunCost:
 
 
 def capacity_problems(scenario: Scenario) -> Problems:
-    """That the cluster is too large for the simulator on this machine, if it is."""
+    """Yield an error if the cluster is too large to simulate on this machine."""
     nodes = sum(scenario.cluster.sizes.values())
     if nodes <= SMALL:
         return
@@ -71,37 +71,37 @@ def capacity_problems(scenario: Scenario) -> Problems:
     hint = "" if scenario.cluster.start == "converged" else "`start: converged`, "
     yield Problem(
         "cluster",
-        f"found {nodes:,} nodes, which need about {cost.memory_bytes / 1e9:,.1f} GB of memory and "
-        f"{max(cost.seconds / 60, 1):,.0f} min of CPU time for a virtual minute; "
+        f"{nodes:,} nodes need about {cost.memory_bytes / 1e9:,.1f} GB of memory, and "
+        f"{max(cost.seconds / 60, 1):,.0f} min of CPU time per simulated minute; only "
         f"{free / 1e9:.1f} GB are free. Try {hint}fewer nodes or `run --on model`",
     )
 
 
 def guard_memory(world: World, nodes: int) -> None:
-    """From now on, end a run of so many nodes before memory runs out.
+    """Make the simulation stop before the machine runs out of memory.
 
     Raises:
-        OperationError: Here or while the world runs, if little is left.
+        OperationError: If little memory is left, now or later while the world runs.
     """
     if nodes <= SMALL:
         return
     world.schedule.at(world.now + GUARD_NODE_SECONDS / nodes, guard_memory, world, nodes)
     if free_bytes() < RESERVE_BYTES:
         text = (
-            f"the simulation was stopped after {world.now:.1f} s of virtual time, since memory is "
+            f"the simulation was stopped at {world.now:.1f} s of simulated time because memory is "
             "running out. Try fewer nodes, fewer `--jobs` or `--on model`"
         )
         raise OperationError(text, may_have_happened=False)
 
 
 def free_bytes() -> float:
-    """Memory that this process can still get: by the machine, its container and `ulimit -v`."""
+    """Return the memory available to this process, given its container and `ulimit -v`."""
     held = psutil.Process().memory_info()
     limits: list[float] = [psutil.virtual_memory().available]
     address_space, _ = resource.getrlimit(resource.RLIMIT_AS)
     if address_space != resource.RLIM_INFINITY:
         limits.append(address_space - held.vms)
     for path in _GROUP_LIMITS:
-        with suppress(OSError, ValueError):  # no such group, or `max`
+        with suppress(OSError, ValueError):  # The file is missing, or says `max`.
             limits.append(int(Path(path).read_text()) - held.rss)
     return min(limits)

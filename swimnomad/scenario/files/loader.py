@@ -1,8 +1,7 @@
-"""Reads scenario files, and refuses what cannot be run before anything runs.
+"""Loads scenario files, and rejects invalid ones before anything runs.
 
-Two steps: what the text says becomes typed values here; whether these make sense together, and on
-this backend, is asked of `validate.py`, which knows no text. Problems from there get their lines
-here.
+This module parses the YAML into typed values. `validate.py` then checks whether they make sense
+together and on the chosen backend; its errors get their line numbers here.
 """
 
 from __future__ import annotations
@@ -53,7 +52,7 @@ from swimnomad.scenario.steps import STEPS
 from swimnomad.scenario.steps.loops import LoopStep
 
 BACKENDS = tuple(name for name, backend in CAPABILITIES.items() if backend.runs_protocol)
-"""Where a scenario runs on the real protocol."""
+"""The backends that run the real protocol code."""
 ALL_BACKENDS = tuple(CAPABILITIES)
 RECURRENCES = 5
 """Default of `times` for a fault with `every`, in a file that has no `duration`."""
@@ -63,20 +62,20 @@ _ENTRY_KEY = re.compile(r"(steps|expect)\[(\d+)\]")
 
 
 def load_scenario(path: Path, on: str = "sim") -> Scenario:
-    """Read and check a scenario file for a backend.
+    """Load a scenario file and validate it for a backend.
 
     Raises:
-        ConfigError: Naming file, line and key, what was found and what is allowed.
+        ConfigError: If the file is invalid. The message has the file, line and key of each error.
     """
     check_backend(on)
     return load_tree(read_tree(path), path, on)
 
 
 def read_tree(path: Path) -> yaml.MappingNode:
-    """The YAML of a scenario file, for `load_tree`.
+    """Return the YAML nodes of a scenario file, for `load_tree`.
 
     Raises:
-        ConfigError: If the file cannot be read, is no YAML, or passes a limit.
+        ConfigError: If the file is unreadable, is not YAML, or exceeds a limit.
     """
     try:
         with path.open("rb") as file:
@@ -89,23 +88,23 @@ def read_tree(path: Path) -> yaml.MappingNode:
 
 
 def load_tree(root: yaml.MappingNode, path: Path, on: str | None = "sim") -> Scenario:
-    """Read and check a scenario whose YAML may differ from that of its file.
+    """Load a scenario from YAML nodes, which may have been edited since they were read.
 
-    Without a backend it is only read.
+    If `on` is None, the scenario is parsed but not validated.
 
     Raises:
-        ConfigError: As `load_scenario` does.
+        ConfigError: See `load_scenario`.
     """
     return _load(root, str(path), path.stem, on, path.parent)
 
 
 def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenario:
-    """Read and check a scenario from a text; `source` stands for the file in errors.
+    """Load a scenario from a string; `source` replaces the file name in errors.
 
-    Such a scenario can name no trace files: there is no place from which to look for them.
+    The scenario cannot refer to other files, since it has no directory to resolve them against.
 
     Raises:
-        ConfigError: As `load_scenario` does.
+        ConfigError: See `load_scenario`.
     """
     check_backend(on)
     root = compose(text.encode(errors="surrogatepass"), source)
@@ -113,16 +112,16 @@ def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenar
 
 
 def read_step(text: str, before: Scenario, on: str) -> TimedStep:
-    """Read and check a step that somebody does now, after those of a scenario.
+    """Parse and validate a single step that is executed now, after the steps of `before`.
 
     Raises:
-        ConfigError: Naming the argument, what was found and what is allowed.
+        ConfigError: If the step is invalid.
     """
     with _in_one_line():
         node = compose(text.encode(errors="surrogatepass"), _HERE)
         step = _Parser(Reader(_HERE)).step(node, "")
     if step.at is not None or step.after is not None:
-        raise ConfigError("found a time beside the step; it is done now")
+        raise ConfigError("this step runs immediately, so it cannot have `at` or `after`")
     story = msgspec.structs.replace(before, steps=(*before.steps, step))
     place = f"steps[{len(before.steps)}]."
     for problem in problems(story, on):
@@ -132,10 +131,10 @@ def read_step(text: str, before: Scenario, on: str) -> TimedStep:
 
 
 def read_overrides(text: str) -> dict[str, object]:
-    """Read settings that differ from a profile, as in `cluster.overrides`.
+    """Parse gossip settings in the form of `cluster.overrides`.
 
     Raises:
-        ConfigError: Naming the setting, what was found and what is allowed.
+        ConfigError: If a setting is invalid.
     """
     with _in_one_line():
         node = compose(text.encode(errors="surrogatepass"), _HERE)
@@ -148,7 +147,7 @@ _HERE = "here"
 
 @contextmanager
 def _in_one_line() -> Iterator[None]:
-    """Leave out of errors where in a file something stands: there is none."""
+    """Remove file names and line numbers from errors, for input that is not in a file."""
     try:
         yield
     except ConfigError as error:
@@ -157,10 +156,10 @@ def _in_one_line() -> Iterator[None]:
 
 
 def check_scenario(scenario: Scenario, on: str = "sim") -> None:
-    """Check a scenario that was made in memory, as a loaded one is.
+    """Validate a scenario that was built in memory.
 
     Raises:
-        ConfigError: Naming the key, what was found and what is allowed.
+        ConfigError: If the scenario is invalid.
     """
     check_backend(on)
     for problem in problems(scenario, on):
@@ -168,13 +167,13 @@ def check_scenario(scenario: Scenario, on: str = "sim") -> None:
 
 
 def check_backend(on: str) -> None:
-    """Check that scenarios can be run there.
+    """Check that a backend name is known.
 
     Raises:
-        ConfigError: If not; says where they can.
+        ConfigError: If it is not.
     """
     if on not in ALL_BACKENDS:
-        raise ConfigError(f"unknown backend {on!r}; allowed are {choices(on, ALL_BACKENDS)}")
+        raise ConfigError(f"unknown backend {on!r}; expected one of {choices(on, ALL_BACKENDS)}")
 
 
 def _load(
@@ -186,7 +185,7 @@ def _load(
     with parser.errors.collect():
         for places in ("regions", "zones"):
             if getattr(scenario.cluster, places) and "cluster.nodes" in reader.lines:
-                reader.fail_at("cluster.nodes", f"found beside {places}; allowed is one of them")
+                reader.fail_at("cluster.nodes", f"cannot be combined with {places}")
         if on:
             reader.report(parser.certain(problems(scenario, on)))
     parser.errors.raise_any()
@@ -243,7 +242,9 @@ class _Parser:
 
     def _section(self, found: Mapping[str, yaml.Node], key: str, node: yaml.Node) -> object:
         if key not in TOP_KEYS:
-            self._reader.fail(node, key, f"unknown key; allowed are {why_not_on_top(key, node)}")
+            self._reader.fail(
+                node, key, f"unknown key; expected one of {why_not_on_top(key, node)}"
+            )
         if key == "network":
             return self._network(found)
         if key == "steps":
@@ -269,12 +270,12 @@ class _Parser:
         return tuple(entries)
 
     def _network(self, found: Mapping[str, yaml.Node]) -> NetworkSpec:
-        """What stands there, or in the file that is named there."""
+        """Return the `network` section, given inline or as the name of a file."""
         node = found.get("network")
         if not isinstance(node, yaml.ScalarNode) or is_empty(node):
             network: NetworkSpec = self._read(found, "", "network", NetworkSpec, NetworkSpec())
             if network.loss == 0 and "network.loss" in self._reader.lines:
-                # Where nothing gets lost, how much in a row does not matter: `sweep` sets only one.
+                # Ignore `burst` without loss, so that `sweep` can vary the loss alone.
                 network = msgspec.structs.replace(network, burst=0.0)
             return network
 
@@ -292,14 +293,14 @@ class _Parser:
         return self._reader.read(found[key], kind, f"{above}.{key}" if above else key)
 
     def _entry(self, node: yaml.Node, key: str) -> dict[str, yaml.Node]:
-        """The keys of a step or a check; a bare word is one without arguments."""
+        """Return the keys of a step or check. A bare name becomes a key without a value."""
         if isinstance(node, yaml.ScalarNode) and not is_empty(node):
             nothing = yaml.ScalarNode("", "", node.start_mark, node.end_mark)
             return {node.value: nothing}
         return self._reader.pairs(node, key)
 
     def step(self, node: yaml.Node, key: str) -> TimedStep:
-        """One step; `key` is its dotted name."""
+        """Parse one step; `key` is its dotted name."""
         found = self._entry(node, key)
         return TimedStep(
             **_read_parts(
@@ -315,7 +316,7 @@ class _Parser:
         )
 
     def _after(self, node: yaml.Node, key: str) -> float | Condition:
-        """A duration, the name of a condition, or a mapping with one condition."""
+        """Parse a duration, a condition name, or a mapping with one condition."""
         is_word = isinstance(node, yaml.ScalarNode) and not is_empty(node)
         if is_word and node.value not in CHECKS:
             read = parse_or(parse_duration, f"or one of {choices(node.value, CONDITIONS)}")
@@ -323,7 +324,7 @@ class _Parser:
         found = self._entry(node, key)
         condition = Condition(self._word("condition", found, CHECKS, (), node, key))
         if condition.word not in CONDITIONS:
-            text = f"found {condition.word}; allowed are {', '.join(CONDITIONS)}"
+            text = f"expected one of {', '.join(CONDITIONS)}, got {condition.word}"
             self._reader.fail(node, key, text)
         return condition
 
@@ -336,7 +337,7 @@ class _Parser:
         node: yaml.Node,
         key: str,
     ) -> Word:
-        """The step or check that a mapping has among its keys."""
+        """Parse the one step or check among the keys of a mapping."""
         reader = self._reader
         words = [name for name in found if name not in others]
         if len(words) != 1:
@@ -358,7 +359,7 @@ class _Parser:
         return args
 
     def _steps(self, node: yaml.Node, key: str) -> tuple[TimedStep, ...]:
-        """A list of steps, or one without its brackets."""
+        """Parse a list of steps, or a single step."""
         nodes = enumerate(self._reader.items(node, key))
         return tuple(read_each(nodes, lambda one: self.step(one[1], f"{key}[{one[0]}]")))
 
@@ -375,7 +376,7 @@ class _Parser:
         )
 
     def _at(self, node: yaml.Node, key: str) -> float | None:
-        """A time, or `end`."""
+        """Parse a time; return None for `end`."""
         if isinstance(node, yaml.ScalarNode) and node.value == "end":
             return None
         return float(self._reader.quantity(node, key, parse_duration))

@@ -1,4 +1,4 @@
-"""What the model knows of the scenario language. Everything else is refused by name."""
+"""The part of the scenario language that the model supports. The rest is rejected by name."""
 
 from __future__ import annotations
 
@@ -36,17 +36,17 @@ SETTINGS = (
 CLUSTER_KEYS = ("nodes", "regions", "zones", "profile", "scale", "overrides", "start")
 NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls")
 LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
-NOT_POSSIBLE = "not possible on model"
+NOT_POSSIBLE = "not supported on model"
 
 
 def model_problems(scenario: Scenario) -> Problems:
-    """What a scenario has that the model does not know."""
+    """Yield an error for everything in a scenario that the model does not support."""
     cluster = scenario.cluster
     yield from _other_keys(cluster, "cluster", CLUSTER_KEYS)
     for name in cluster.overrides:
         yield from _word(name, "cluster.overrides", SETTINGS)
     try:
-        if cluster.scale > 0:  # refused for every backend otherwise
+        if cluster.scale > 0:  # Other values are rejected for every backend.
             config = gossip_settings(cluster.profile, cluster.scale, cluster.overrides)
             check_settings(config, sum(cluster.sizes.values()))
     except UsageError as error:
@@ -55,7 +55,7 @@ def model_problems(scenario: Scenario) -> Problems:
     yield from _steps(scenario.steps, "steps")
     for place, expectation in enumerate(scenario.expect):
         yield from _word(expectation.word, f"expect[{place}]", CHECK_WORDS)
-    # Joins are not modelled. A file that only waits for them to be over loses nothing by that.
+    # Joins are not modelled, which makes no difference to a file that first waits for them.
     first = scenario.steps[0].after if scenario.steps else None
     waits = isinstance(first, Condition) and first.word in ("converged", "agree")
     if cluster.start == "empty" and not waits:
@@ -64,7 +64,7 @@ def model_problems(scenario: Scenario) -> Problems:
 
 
 def model_network_problems(network: NetworkSpec, regions: Container[str]) -> Problems:
-    """The same for a network in which a cluster has these regions."""
+    """Yield the model's errors for a network whose cluster has these regions or zones."""
     yield from _other_keys(network, "network", NETWORK_KEYS)
     yield from _latency(network.latency, "network.latency")
     for place, link in enumerate(network.links):
@@ -74,7 +74,7 @@ def model_network_problems(network: NetworkSpec, regions: Container[str]) -> Pro
         for end in (*link.between, *link.source, *link.target):
             if end not in (network.sites or regions):
                 yield Problem(
-                    key, f"found {end!r}; on model, links are between sites, zones or regions"
+                    key, f"on model, links are between sites, zones or regions, got {end!r}"
                 )
 
 
@@ -100,7 +100,7 @@ def _steps(steps: Sequence[TimedStep], above: str) -> Problems:
 
 def _word(word: str, above: str, known: Sequence[str]) -> Problems:
     if word not in known:
-        yield Problem(f"{above}.{word}", f"{NOT_POSSIBLE}; allowed are {', '.join(known)}")
+        yield Problem(f"{above}.{word}", f"{NOT_POSSIBLE}, which supports {', '.join(known)}")
 
 
 def _other_keys(section: msgspec.Struct, above: str, known: Sequence[str]) -> Problems:

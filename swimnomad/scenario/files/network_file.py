@@ -1,6 +1,6 @@
-"""Descriptions of networks in files of their own: what stands under `network:` in a scenario.
+"""Network files, which hold the `network` section of a scenario on its own.
 
-A scenario names one (`network: office.yaml`), `tune` takes one, `measure` writes one.
+Scenarios refer to them (`network: office.yaml`), `tune` reads them, and `measure` writes them.
 """
 
 from __future__ import annotations
@@ -20,13 +20,13 @@ from swimnomad.scenario.spec.wiring import network_problems
 
 
 def read_network(path: Path) -> NetworkSpec:
-    """Read a description, and check what can be checked without a cluster.
+    """Load a network file, and validate it as far as possible without a cluster.
 
     Args:
-        path: The file, or the name of a shipped description if there is no such file.
+        path: The file or, if it does not exist, the name of a built-in network.
 
     Raises:
-        ConfigError: Naming file, line and key, what was found and what is allowed.
+        ConfigError: If the file is invalid.
     """
     path, root = network_tree(path)
     reader = Reader(str(path), path.parent)
@@ -36,7 +36,7 @@ def read_network(path: Path) -> NetworkSpec:
 
 
 def network_tree(path: Path) -> tuple[Path, yaml.MappingNode]:
-    """The file of a description, and the YAML in it; arguments and errors as of `read_network`."""
+    """Return the path and YAML nodes of a network file; see `read_network`."""
     if not path.exists() and (shipped := find_network(path.name)) is not None:
         path = shipped
     note_input(path)
@@ -46,23 +46,23 @@ def network_tree(path: Path) -> tuple[Path, yaml.MappingNode]:
     except OSError as error:
         guess = did_you_mean(path.stem, network_names())
         raise ConfigError(f"{path}: {error.strerror or error}{guess}") from None
-    return path, compose(data, str(path), "a description of a network")
+    return path, compose(data, str(path), "a network file")
 
 
 def read_named(name: str, folder: Path | None, reader: Reader) -> NetworkSpec:
-    """Read the description that a scenario names.
+    """Load the network file that a scenario refers to.
 
     Args:
-        name: As the scenario has it.
-        folder: Where the scenario is; None if it is in no file.
-        reader: That of the scenario; it counts the delays of traces.
+        name: The name as written in the scenario.
+        folder: The scenario's directory; None if the scenario is not in a file.
+        reader: The scenario's reader, which counts the delays of all traces.
 
     Raises:
-        UsageError: As `read_network`, or if the scenario can name none.
+        UsageError: If the file is invalid, or the scenario has no directory.
     """
     if folder is None:
-        text = f"found {name!r}; a scenario that is in no file itself can name none"
-        raise UsageError(f"{text}, allowed is a mapping")
+        text = f"cannot load {name!r}, because the scenario is not in a file"
+        raise UsageError(f"{text}; write the network as a mapping")
     network = read_network(folder / name)
     for latency in (network.latency, *(link.latency for link in network.links)):
         if latency is not None:

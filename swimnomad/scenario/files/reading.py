@@ -1,14 +1,14 @@
-"""Turns YAML into typed values; every error names file, line and key, what was found and allowed.
+"""Converts YAML nodes to typed values, with the file, line and key in every error.
 
-The type annotations of the model drive the reading:
+The type annotations of the scenario classes drive the conversion:
 
-- a struct is a mapping with the struct's fields; its class may name a `SHORT` field that a bare
-  scalar or list stands for, so that `kill: node-3` is `kill: {target: node-3}`;
-- a tuple is a list, or one bare element;
-- a latency may be one of the `LATENCIES`, `TRACES` or `quantiles` (`docs/reference/scenarios.md`);
-- `Duration` and `Share` are floats written as `units.py` says.
+- A struct is a mapping of its fields. If its class names a `SHORT` field, a scalar or list is
+  short for that field, so `kill: node-3` means `kill: {target: node-3}`.
+- A tuple is a list, or a single element.
+- A latency is one of `LATENCIES`, `TRACES` or `quantiles` (`docs/reference/scenarios.md`).
+- `Duration` and `Share` are floats, in the syntax of `units.py`.
 
-What YAML calls a boolean or a date means nothing here: text stays text until a type asks for more.
+YAML's own booleans and dates are ignored: a scalar stays text until a type asks for something else.
 """
 
 from __future__ import annotations
@@ -53,26 +53,26 @@ LATENCIES: dict[str, tuple[str, str]] = {
     "lognormal": ("duration", "number"),
     "pareto": ("duration", "number"),
 }
-"""Name of each distribution to what its parameters are."""
+"""The parameter types of each distribution."""
 TRACES = ("trace", "shuffled")
-"""Latencies that are lists, or files of them: in their order, or drawn."""
+"""The latencies given as a list of delays, replayed in order or sampled at random."""
 QUANTILES: Final = "quantiles"
-"""The latency that is a mapping of shares to delays."""
+"""The latency given as a mapping from quantiles to delays."""
 DISTRIBUTIONS = (*LATENCIES, *TRACES, QUANTILES)
 MERGE_TAG = "tag:yaml.org,2002:merge"
-"""Of the key `<<`, which some YAML has and the standard of today has not."""
+"""The tag of the merge key `<<`, which YAML 1.2 no longer has."""
 
 
 class Reader:
-    """Reads the nodes of one document.
+    """Converts the nodes of one document.
 
     Args:
-        source: Stands in every error.
-        folder: From where files that the document names are looked for; None: it can name none.
+        source: The document's name in error messages.
+        folder: The directory for relative file names; None if the document cannot refer to files.
 
     Attributes:
-        lines: Dotted name of each value that was read to its line, for what is found out later.
-        traces: The traces that were read, and how many delays they have.
+        lines: The line of each value by its dotted name, for errors that are found later.
+        traces: The delay traces read so far.
     """
 
     def __init__(self, source: str, folder: Path | None = None) -> None:
@@ -83,11 +83,11 @@ class Reader:
         self.traces = Traces(folder)
 
     def fail(self, node: _Node, key: str, text: str) -> NoReturn:
-        """Raise the error for a node of the document."""
+        """Raise an error at the line of a node."""
         raise self._error(node.start_mark.line + 1, key, text)
 
     def fail_at(self, key: str, text: str) -> NoReturn:
-        """Raise the error for a value by its name: the line is its own or that of what holds it."""
+        """Raise an error for a dotted name, at its line or at that of its nearest parent."""
         place = key = self._aliases.get(key, key)
         while place not in self.lines and place:
             place = place[: max(place.rfind("."), place.rfind("["), 0)]
@@ -108,25 +108,25 @@ class Reader:
         return InvalidFile([(line, f"{self._source}:{line}: {printable(key)}: {printable(text)}")])
 
     def pairs(self, node: _Node, key: str) -> dict[str, _Node]:
-        """A mapping's values by key; an empty value counts as a mapping without keys."""
+        """Return the values of a mapping by key. An empty value is an empty mapping."""
         self._note(node, key)
         if is_empty(node):
             return {}
         if not isinstance(node, yaml.MappingNode):
-            self.fail(node, key, f"found {show(node)}; allowed is a mapping of keys to values")
+            self.fail(node, key, f"expected a mapping, got {show(node)}")
         self._check_commas(node, key)
         pairs: dict[str, _Node] = {}
         for name, value in node.value:
             if not isinstance(name, yaml.ScalarNode):
-                where = key or "the outermost mapping"
-                self.fail(name, where, f"found {show(name)} as a key; allowed is text")
+                where = key or "the top level"
+                self.fail(name, where, f"a key must be text, got {show(name)}")
             full = f"{key}.{name.value}" if key else name.value
             if name.tag == MERGE_TAG:
                 self.fail(
-                    name, full, "keys are not merged here; allowed is an alias of a whole value"
+                    name, full, "merge keys are not supported; use an alias for the whole value"
                 )
             if name.value in pairs:
-                self.fail(name, full, "found twice; a key is allowed once")
+                self.fail(name, full, "duplicate key")
             pairs[name.value] = value
             self._note(name, full)
         return pairs
@@ -142,14 +142,14 @@ class Reader:
                     self.fail(value, full, str(invalid(text, "a number")))
 
     def items(self, node: _Node, key: str) -> list[_Node]:
-        """The elements of a list; one may stand without its brackets."""
+        """Return the elements of a list. A single element needs no brackets."""
         self._note(node, key)
         if isinstance(node, yaml.SequenceNode):
             return list(node.value)
         return [] if is_empty(node) else [node]
 
     def read(self, node: _Node, kind: Any, key: str) -> Any:  # noqa: ANN401 - any type of the model
-        """The value at a node as `kind`; `key` is its dotted name for errors."""
+        """Convert a node to the type `kind`; `key` is its dotted name for errors."""
         self._note(node, key)
         origin = typing.get_origin(kind)
         if origin is Annotated:
@@ -192,9 +192,9 @@ class Reader:
 
     def _setting(self, node: _Node, name: str, key: str) -> object:
         if name in SET_ELSEWHERE:
-            self.fail(node, key, f"is not set here; allowed is {SET_ELSEWHERE[name]}")
+            self.fail(node, key, f"cannot be set here; use {SET_ELSEWHERE[name]}")
         if name not in SETTING_KINDS:
-            self.fail(node, key, f"unknown setting; allowed are {choices(name, SETTING_KINDS)}")
+            self.fail(node, key, f"unknown setting; expected one of {choices(name, SETTING_KINDS)}")
         value: object = self.read(node, SETTING_KINDS[name], key)
         return value
 
@@ -205,7 +205,7 @@ class Reader:
         key: str,
         special: Mapping[str, Callable[[_Node, str], object]] | None = None,
     ) -> Any:  # noqa: ANN401 - a `kind`
-        """The mapping at a node, or what its short form stands for, as a struct.
+        """Convert a mapping, or its short form, to a struct.
 
         `special` has the readers of fields whose types this class does not know.
         """
@@ -216,9 +216,8 @@ class Reader:
         elif short:
             found = {standard_key(kind, short): node}
         else:
-            nothing = "nothing, so leave this empty"
-            allowed = f"a mapping of keys to values: {', '.join(fields)}" if fields else nothing
-            self.fail(node, key, f"found {show(node)}; allowed is {allowed}")
+            allowed = f"a mapping with the keys {', '.join(fields)}" if fields else "no value"
+            self.fail(node, key, f"expected {allowed}, got {show(node)}")
         errors = Errors()
         values: dict[str, Any] = {}
         given = [standard_key(kind, written) for written in found]
@@ -226,7 +225,9 @@ class Reader:
             full = f"{key}.{written}"
             with errors.collect():
                 if name not in fields:
-                    known = f"allowed are {choices(name, fields)}" if fields else "none is allowed"
+                    known = (
+                        f"expected one of {choices(name, fields)}" if fields else "expected none"
+                    )
                     self.fail(value, full, f"unknown key; {known}")
                 if name != written and name in found:
                     self.fail(value, full, f"{written} is an alias of {name}; remove one of them")
@@ -240,12 +241,12 @@ class Reader:
         for name, field in fields.items() if fields.keys() >= set(given) else ():
             if field.required and name not in given:
                 with errors.collect():
-                    self.fail(node, key, f"{name} is missing; allowed are {', '.join(fields)}")
+                    self.fail(node, key, f"{name} is missing; the keys are {', '.join(fields)}")
         errors.raise_any()
         return kind(**values)
 
     def _note(self, node: _Node, key: str) -> None:
-        # A node made up for a word without arguments has no place of its own.
+        # The empty node that is synthesized for a bare step name has no position.
         if node.start_mark is not None:
             self.lines.setdefault(key, node.start_mark.line + 1)
 
@@ -258,13 +259,14 @@ class Reader:
     def _choice(self, node: _Node, key: str, allowed: tuple[str, ...]) -> str:
         text = node.value if isinstance(node, yaml.ScalarNode) else None
         if text not in allowed:
-            self.fail(node, key, f"found {show(node)}; allowed are {choices(text or '', allowed)}")
+            known = choices(text or "", allowed)
+            self.fail(node, key, f"invalid value {show(node)}; expected one of {known}")
         return str(text)
 
     def quantity(self, node: _Node, key: str, parse: Callable[[str], Any]) -> Any:  # noqa: ANN401 - what `parse` returns
-        """What `parse` makes of the text at a node; its UsageError gets file, line and key."""
+        """Parse a scalar with `parse`, adding the file, line and key to its errors."""
         if not isinstance(node, yaml.ScalarNode):
-            self.fail(node, key, f"found {show(node)}; allowed is one value")
+            self.fail(node, key, f"expected a single value, got {show(node)}")
         try:
             return parse(node.value)
         except InvalidFile as error:  # from a file that this value names
@@ -275,7 +277,7 @@ class Reader:
             self.fail(node, key, str(error))
 
     def _latency(self, node: _Node, key: str) -> Latency:
-        """`5ms`, or one distribution with its parameters: `{uniform: [1ms, 3ms]}`."""
+        """Parse `5ms`, or a distribution with its parameters, such as `{uniform: [1ms, 3ms]}`."""
         if isinstance(node, yaml.ScalarNode) and not is_empty(node):
             read = parse_or(parse_duration, f"or one of {', '.join(DISTRIBUTIONS)}")
             latency = Latency("constant", self.quantity(node, key, read))
@@ -290,14 +292,14 @@ class Reader:
         if len(found) != 1 or next(iter(found)) not in LATENCIES:
             names = ", ".join(found) or "nothing"
             allowed = choices(names, DISTRIBUTIONS)
-            self.fail(node, key, f"found {names}; allowed is 5ms or one of {allowed}")
+            self.fail(node, key, f"invalid latency ({names}); expected 5ms or one of {allowed}")
         ((name, value),) = found.items()
         key = f"{key}.{name}"
         parameters = value.value if isinstance(value, yaml.SequenceNode) else [value]
         wanted = [one for one in LATENCIES[name] if one]
         if len(parameters) != len(wanted):
             what = " and a ".join(wanted)
-            self.fail(value, key, f"found {show(value)}; allowed is a {what} in a list")
+            self.fail(value, key, f"expected a list with a {what}, got {show(value)}")
         numbers = [
             self.quantity(item, key, _QUANTITIES[quantity])
             for item, quantity in zip(parameters, wanted, strict=True)
@@ -309,7 +311,7 @@ class Reader:
         return latency
 
     def _quantiles(self, node: _Node, key: str) -> Latency:
-        """`{50%: 1ms, 99%: 4ms}`."""
+        """Parse quantiles such as `{50%: 1ms, 99%: 4ms}`."""
         delays: dict[float, float] = {}
         for name, value in self.pairs(node, key).items():
             try:
@@ -317,24 +319,22 @@ class Reader:
             except UsageError as error:
                 self.fail(value, key, str(error))
             if share in delays:
-                self.fail(value, f"{key}.{name}", "found twice; a share is allowed once")
+                self.fail(value, f"{key}.{name}", "duplicate quantile")
             delays[share] = self.quantity(value, f"{key}.{name}", parse_duration)
         if not 2 <= len(delays) <= QUANTILES_MAX:
-            allowed = f"2 to {QUANTILES_MAX}, as {{50%: 1ms, 99%: 4ms}}"
-            self.fail(
-                node, key, f"found {len(delays)} shares with their delays; allowed are {allowed}"
-            )
+            allowed = f"2 to {QUANTILES_MAX} quantiles, such as {{50%: 1ms, 99%: 4ms}}"
+            self.fail(node, key, f"expected {allowed}, got {len(delays)}")
         shares = tuple(sorted(delays))
         latency = Latency(QUANTILES, values=tuple(map(delays.__getitem__, shares)), shares=shares)
         for (low, less), (high, more) in pairwise(zip(shares, latency.values, strict=True)):
             if more < less:
                 found = f"{more:g} s for {high:.6g} after {less:g} s for {low:.6g}"
-                self.fail(node, key, f"found {found}; allowed are delays that do not fall")
+                self.fail(node, key, f"delays must not decrease, got {found}")
         self._check_range(latency, node, key)
         return latency
 
     def _trace(self, node: _Node, key: str, kind: str) -> Latency:
-        """`[1ms, 4ms]`, or the name of a file of delays."""
+        """Parse a list such as `[1ms, 4ms]`, or the name of a trace file."""
         shuffled = kind == "shuffled"
         if isinstance(node, yaml.SequenceNode) and node.value:
             delays = tuple(
@@ -347,8 +347,8 @@ class Reader:
             latency = self.quantity(node, key, read)
         else:
             found = "nothing" if is_empty(node) or not node.value else show(node)
-            allowed = "a list of durations, or the name of a file of them"
-            self.fail(node, key, f"found {found}; allowed is {allowed}")
+            allowed = "a list of durations or the name of a trace file"
+            self.fail(node, key, f"expected {allowed}, got {found}")
         self._check_range(latency, node, key)
         try:
             self.traces.add(latency)
@@ -357,16 +357,16 @@ class Reader:
         return latency
 
     def _bandwidth(self, node: _Node, key: str) -> Bandwidth:
-        """`10Mbit`, or `{rate: 10Mbit, queue: 64kB}`."""
+        """Parse `10Mbit`, or `{rate: 10Mbit, queue: 64kB}`."""
         if isinstance(node, yaml.ScalarNode) and not is_empty(node):
             found: dict[str, _Node] = {"rate": node}
         else:
             found = self.pairs(node, key)
         for name, value in found.items():
             if name not in ("rate", "queue"):
-                self.fail(value, f"{key}.{name}", "unknown key; allowed are rate, queue")
+                self.fail(value, f"{key}.{name}", "unknown key; expected one of rate, queue")
         if "rate" not in found:
-            self.fail(node, key, "rate is missing; allowed are rate, queue")
+            self.fail(node, key, "rate is missing")
         bandwidth = Bandwidth(self.quantity(found["rate"], f"{key}.rate", parse_bytes))
         if "queue" in found:
             queue = self.quantity(found["queue"], f"{key}.queue", parse_bytes)
@@ -387,14 +387,14 @@ class Reader:
             if isinstance(value, Latency):
                 place = "" if value.kind == "constant" else place
                 unit = "" if (field, value.kind) in _BARE else " s"
-            self.fail(node, f"{key}{place}", f"found {found}{unit}; allowed is {allowed}{unit}")
+            self.fail(node, f"{key}{place}", f"expected {allowed}{unit}, got {found}{unit}")
 
 
 _OUT_OF_RANGE = re.compile(r"\.(\S+) must be (\S+ to \S+), got (\S+)")
 _PLACES = {"a": "[0]", "b": "[1]", "rate": ".rate", "queue_bytes": ".queue"}
-"""Field of a latency or bandwidth to where its value stands in a file."""
+"""The key suffix in scenario files for each field of a latency or bandwidth."""
 _BARE = (("b", "lognormal"), ("b", "pareto"))
-"""Parameters of latencies that are no durations."""
+"""The latency parameters that are plain numbers rather than durations."""
 
 
 @cache
@@ -403,21 +403,21 @@ def _types_of(kind: type[msgspec.Struct]) -> dict[str, Any]:
 
 
 def is_empty(node: _Node) -> bool:
-    """Whether nothing stands at a node: `heal:` or `{converged}`."""
+    """Return whether a node has no value, as in `heal:` or `{converged}`."""
     return (
         isinstance(node, yaml.ScalarNode) and node.style is None and node.value in ("", "~", "null")
     )
 
 
 def show(node: _Node) -> str:
-    """What was found, for an error: short and on one line."""
+    """Return a short, one-line description of a node for an error message."""
     if isinstance(node, yaml.ScalarNode):
         return repr(node.value[:80])
     return "a list" if isinstance(node, yaml.SequenceNode) else "a mapping"
 
 
 def parse_or(parse: Callable[[str], float], others: str) -> Callable[[str], float]:
-    """The same parser, whose error also names what else may stand there."""
+    """Wrap a parser so that its errors also mention the alternatives in `others`."""
 
     def read(text: str) -> float:
         try:
@@ -431,22 +431,22 @@ def parse_or(parse: Callable[[str], float], others: str) -> Callable[[str], floa
 
 
 def _parse_bool(text: str) -> bool:
-    # As YAML 1.2 has them, so that an editor's schema and this program agree.
+    # Accept only YAML 1.2's booleans, so that editors using the schema agree with us.
     if text in ("true", "True", "TRUE"):
         return True
     if text in ("false", "False", "FALSE"):
         return False
-    raise UsageError(f"found {text!r}; allowed are true, false")
+    raise UsageError(f"expected true or false, got {text!r}")
 
 
 def _parse_int(text: str, allowed: str = "a whole number of up to 9 digits") -> int:
-    # A narrower range is for `validate.py` to know: what is said here must be true of all fields.
+    # `validate.py` checks the range of each field; this limit applies to all of them.
     if not (text.isascii() and text.isdigit() and len(text) <= 9):
-        raise UsageError(f"found {text[:80]!r}; allowed is {allowed}")
+        raise UsageError(f"expected {allowed}, got {text[:80]!r}")
     return int(text)
 
 
-_parse_count = partial(_parse_int, allowed=f"a whole number, 1 to {NODES_MAX}, or a list of names")
+_parse_count = partial(_parse_int, allowed=f"a number from 1 to {NODES_MAX} or a list of names")
 
 
 def _parse_number(text: str) -> float:

@@ -1,8 +1,6 @@
-"""The reference of steps and checks, made from their classes: tables in docs, and the JSON Schema.
+"""Generates the reference tables of steps and checks, and the JSON Schema, from their classes.
 
-    python -m swimnomad.scenario.files.reference
-
-writes both anew.
+Run `python -m swimnomad.scenario.files.reference` to update both.
 """
 
 from __future__ import annotations
@@ -22,14 +20,14 @@ _TABLE = re.compile(r"(<!-- (steps|checks)(?: (\w+))? -->\n).*?(?=<!-- end -->)"
 
 
 def with_tables(text: str) -> str:
-    """A page with its tables as they are today: `<!-- steps links -->` … `<!-- end -->`."""
+    """Return a page with fresh tables between markers such as `<!-- steps links -->`."""
     return _TABLE.sub(lambda match: match[1] + _table(match[2], match[3]), text)
 
 
 def _table(what: str, file: str | None) -> str:
-    """The steps of one file, or all checks."""
+    """Return the Markdown table of the steps in one module, or of all checks."""
     known: Mapping[str, type[StepKind] | type[CheckKind]] = STEPS if what == "steps" else CHECKS
-    head = "| Step | What it does |" if what == "steps" else "| Check | What must hold |"
+    head = "| Step | What it does |" if what == "steps" else "| Check | Passes if |"
     rows = [f"{head} On real agents |", "|---|---|---|"]
     for word, kind in known.items():
         if file is None or kind.__module__.endswith(f".{file}"):

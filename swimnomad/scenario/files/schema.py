@@ -1,8 +1,7 @@
-"""The format of scenario files as a JSON Schema, for editors that complete and check while typing.
+"""The JSON Schema of scenario files, for completion and validation in editors.
 
-Made from the same annotations that drive the reading. What one value must be is said here; what
-values must be together is said by `validate.py` alone, when a file is loaded. `reference.py` writes
-the schema into docs.
+It is generated from the same annotations as the parser, and describes single values only. Rules
+that involve several values are in `validate.py`. `reference.py` writes the schema to `docs/`.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ DEFINITIONS: Mapping[str, Json] = {
         "oneOf": [{"type": "string", "pattern": _DURATION}, {"const": 0}],
     },
     "signed": {
-        "description": "a duration that may be below 0: -5s",
+        "description": "a duration that may be negative, such as -5s",
         "oneOf": [{"type": "string", "pattern": rf"^\s*-?{_DURATION[1:]}"}, {"const": 0}],
     },
     "share": {
@@ -56,11 +55,11 @@ DEFINITIONS: Mapping[str, Json] = {
     },
 }
 _NOTHING: Json = {"type": "null"}
-_FILE: Json = {"description": "a file, as seen from this one", "type": "string"}
+_FILE: Json = {"description": "a file name, relative to this file", "type": "string"}
 
 
 def scenario_schema() -> Json:
-    """The whole schema; the same at every call."""
+    """Return the complete schema."""
     definitions = {name: dict(value) for name, value in DEFINITIONS.items()}
     definitions["latency"] = _latency()
     definitions["bandwidth"] = _bandwidth()
@@ -70,7 +69,7 @@ def scenario_schema() -> Json:
     definitions["expectation"] = _words(CHECKS, _expectation_keys())
     return {
         "$schema": DIALECT,
-        "title": "A scenario of swimnomad",
+        "title": "swimnomad scenario",
         "description": "A cluster, faults to inject and checks; see docs/reference/scenarios.md.",
         **_mapping(
             {
@@ -127,9 +126,9 @@ def _expectation_keys() -> Json:
 
 
 def _words(known: Mapping[str, Any], others: Json) -> Json:
-    """An object with exactly one word of the vocabulary, and what may stand beside it.
+    """Return the schema of an entry with exactly one step or check, plus the keys in `others`.
 
-    A word without required arguments may stand alone.
+    A step or check without required arguments may also be written as a bare name.
     """
     properties = {word: _arguments(one) for word, one in known.items()}
     entry = {
@@ -140,17 +139,17 @@ def _words(known: Mapping[str, Any], others: Json) -> Json:
 
 
 def _one_or_more(name: str) -> Json:
-    """A list of entries, or one without its brackets."""
+    """Return the schema of a list of entries, or of a single entry."""
     return {"anyOf": [{"type": "array", "items": _ref(name), "minItems": 1}, _ref(name)]}
 
 
 def _required(word: Word) -> set[str]:
-    """The arguments that must be given."""
+    """Return the names of the required arguments."""
     return {field.encode_name for field in msgspec.structs.fields(word) if field.required}
 
 
 def _arguments(word: Word) -> Json:
-    """Arguments of a step or check: a mapping, its short form, or nothing if none is required."""
+    """Return the schema of a step's or check's arguments, including the short and empty forms."""
     form = _struct(word)
     for name, (least, most) in getattr(word, "RANGES", {}).items():
         form["properties"][name] |= {"minimum": least, "maximum": most}
@@ -222,7 +221,7 @@ def _latency() -> Json:
         listed = {"type": "array", "items": _ref("duration"), "minItems": 1}
         forms[name] = {"anyOf": [listed, _FILE]}
     shares = {"type": "object", "additionalProperties": _ref("duration"), "minProperties": 2}
-    forms[QUANTILES] = {"description": "share of all delays to the longest of these", **shares}
+    forms[QUANTILES] = {"description": "the delay at each quantile", **shares}
     distribution = {**_mapping(forms), "minProperties": 1, "maxProperties": 1}
     return {"anyOf": [_ref("duration"), distribution]}
 
@@ -248,12 +247,12 @@ def _ref(name: str) -> Json:
 
 
 def first_line(kind: type) -> str:
-    """The first line of a docstring."""
+    """Return the first line of a class's docstring."""
     return (inspect.getdoc(kind) or "").partition("\n")[0]
 
 
 _SCALARS: Mapping[Any, Json] = {
-    # A number or a word such as yes stands for itself where a text is wanted.
+    # Where text is expected, a number or a word such as `yes` is taken literally.
     str: {"type": ["string", "number", "boolean"]},
     int: {"type": "integer", "minimum": 0},
     float: {"type": "number", "minimum": 0},
@@ -262,5 +261,5 @@ _SCALARS: Mapping[Any, Json] = {
 
 
 def schema_text() -> str:
-    """The schema as the file in docs has it."""
+    """Return the schema formatted as in `docs/`."""
     return json.dumps(scenario_schema(), indent=2, ensure_ascii=False) + "\n"

@@ -1,7 +1,7 @@
-"""The scenarios that come with the program, found by name: `kill-one`, `hosts/hundred-hosts`.
+"""The built-in scenarios, by name: `kill-one`, `hosts/hundred-hosts`.
 
-A wheel has them in the package, beside the JSON Schema of scenario files. A checkout has them where
-people look for them, in `scenarios/`; `pyproject.toml` maps one to the other.
+A wheel has them inside the package, next to the JSON Schema. A checkout has them in `scenarios/`;
+`pyproject.toml` maps one location to the other.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from swimnomad.errors import UsageError
 
 ENDING = ".yaml"
 NETWORKS = "networks"
-"""The folder of the descriptions of networks."""
+"""The subdirectory with the built-in network files."""
 SCHEMA_NAME = "scenario.schema.json"
 TOPICS = (
     "crashes and restarts",
@@ -29,19 +29,19 @@ TOPICS = (
     "names and neighbouring clusters",
     "clusters to explore",
 )
-"""In the order in which they are listed."""
+"""The topics, in listing order."""
 _PACKAGE = Path(__file__).resolve().parents[2]
 _ABOUT = re.compile(r"^# Topic: (.+)\. Backends: (.+)\.$", re.MULTILINE)
 
 
 @dataclass(frozen=True)
 class ShippedScenario:
-    """What the comments of a shipped file say of it.
+    """The metadata in the header comments of a built-in scenario.
 
     Attributes:
-        name: Its path in the library without the ending.
-        topic: What it is about; one of `TOPICS`.
-        backends: What it is meant for: `all`, `sim` or `hosts`.
+        name: Its path below the scenario directory, without the extension.
+        topic: One of `TOPICS`.
+        backends: The backends it is meant for: `all`, `sim` or `hosts`.
         lesson: The question that it answers.
         path: The file.
     """
@@ -54,20 +54,20 @@ class ShippedScenario:
 
 
 def library_folder() -> Path:
-    """Where the shipped scenarios are, with the traces that they name."""
+    """Return the directory of the built-in scenarios and their traces."""
     packaged = _PACKAGE / "shipped"
     return packaged if packaged.is_dir() else _PACKAGE.parent / "scenarios"
 
 
 def schema_path() -> Path:
-    """The JSON Schema of scenario files."""
+    """Return the path of the JSON Schema for scenario files."""
     packaged = _PACKAGE / "shipped" / SCHEMA_NAME
     return packaged if packaged.is_file() else _PACKAGE.parent / "docs" / SCHEMA_NAME
 
 
 @cache
 def scenario_names() -> tuple[str, ...]:
-    """The name of every shipped scenario; no file is read."""
+    """Return the names of all built-in scenarios, without reading them."""
     folder = library_folder()
     found = (path.relative_to(folder) for path in folder.rglob(f"*{ENDING}"))
     names = (path.with_suffix("").as_posix() for path in found if path.parts[0] != NETWORKS)
@@ -76,12 +76,12 @@ def scenario_names() -> tuple[str, ...]:
 
 @cache
 def network_names() -> tuple[str, ...]:
-    """The name of every shipped description of a network; no file is read."""
+    """Return the names of all built-in networks, without reading them."""
     return tuple(sorted(path.stem for path in (library_folder() / NETWORKS).glob(f"*{ENDING}")))
 
 
 def find_network(name: str) -> Path | None:
-    """The file of a shipped description, with or without its ending; None if there is none."""
+    """Return the file of a built-in network, or None. The extension is optional."""
     bare = name.removesuffix(ENDING)
     return library_folder() / NETWORKS / f"{bare}{ENDING}" if bare in network_names() else None
 
@@ -91,24 +91,24 @@ def _order(name: str) -> tuple[int, str]:
 
 
 def find_scenario(name: str) -> Path | None:
-    """The file of a shipped scenario, named with or without its ending; None if there is none."""
+    """Return the file of a built-in scenario, or None. The extension is optional."""
     bare = name.removesuffix(ENDING)
     return library_folder() / f"{bare}{ENDING}" if bare in scenario_names() else None
 
 
 def suggest_scenario(word: str) -> str:
-    """`did_you_mean` for a name, or for the path of a file that was moved or never there."""
+    """Return a "did you mean" suffix for an unknown scenario name or path."""
     return did_you_mean(Path(word).name.removesuffix(ENDING), scenario_names())
 
 
 def shipped_scenarios() -> list[ShippedScenario]:
-    """Every shipped scenario, by topic.
+    """Return all built-in scenarios, sorted by topic.
 
     Raises:
-        UsageError: If the program was built without them.
+        UsageError: If the package was built without them.
     """
     if not scenario_names():
-        raise UsageError("this program was built without the scenarios that come with it")
+        raise UsageError("this package was built without the built-in scenarios")
     found = [_read_head(name) for name in scenario_names()]
     return sorted(found, key=lambda one: TOPICS.index(one.topic))
 
@@ -123,7 +123,7 @@ def _read_head(name: str) -> ShippedScenario:
 
 
 def traces_of(path: Path) -> dict[str, Path]:
-    """The files that a shipped scenario names, as it names them."""
+    """Return the trace files that a built-in scenario uses, by the names it gives them."""
     text = path.read_text(encoding="utf-8")
     traces = sorted((library_folder() / "traces").iterdir())
     named = {Path(os.path.relpath(trace, path.parent)).as_posix(): trace for trace in traces}

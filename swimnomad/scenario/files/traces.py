@@ -1,7 +1,7 @@
-"""Trace files that a scenario names as latencies: where they are, and how much they may hold.
+"""Loading of the delay traces that a scenario uses as latencies.
 
-A loaded scenario has the delays and no longer the file's name. It can therefore be sent to another
-process, to agents, or written down again (`writing.py`), and needs no other file there.
+A loaded scenario holds the delays rather than the file name. It can therefore be sent to another
+process or to agents, or be written out again, without the trace file.
 """
 
 from __future__ import annotations
@@ -16,25 +16,23 @@ from swimnomad.base.texts import read_text
 from swimnomad.errors import UsageError
 
 TRACE_BYTES_MAX = 16 * 1024 * 1024
-"""Length of a trace file, its comments included."""
+"""Maximum size of a trace file, including comments."""
 SHEET_ERRORS = ("#N/A", "#DIV/0!", "#VALUE!", "#REF!", "#NUM!", "#NAME?", "#NULL!")
-"""What spreadsheets write in place of a number: no comments, though they begin like one."""
+"""Spreadsheet error values, which start like a comment but must not be skipped as one."""
 DELAYS_MAX = 50_000
-"""Delays of all traces of one scenario, each trace as often as it is named.
+"""Maximum number of delays in a scenario; a trace counts each time it is used.
 
-Written as lists, 17 bytes for a delay of the longest, so many still fit into a scenario file; sent
-to an agent, into one request.
+At up to 17 bytes each, this many still fit into a scenario file, or into one request to an agent.
 """
 
 
 def read_trace(path: Path, *, shuffled: bool = False) -> Latency:
-    """The latency that a trace file holds: seconds, one number a line; `#` begins a comment.
+    """Read a trace file: one delay in seconds per line, with `#` starting a comment.
 
-    Delays are kept to the nanosecond.
+    Delays are rounded to nanoseconds.
 
     Raises:
-        UsageError: If it is no file of such lines, or too long; names the file, the line if it is
-            about one, what was found and what is allowed.
+        UsageError: If the file is malformed or too long.
     """
     values: list[float] = []
     for number, line in enumerate(read_text(path, TRACE_BYTES_MAX).split("\n"), 1):
@@ -48,12 +46,12 @@ def read_trace(path: Path, *, shuffled: bool = False) -> Latency:
         except ValueError:
             seconds = math.nan
         if not 0.0 <= seconds <= DELAY_MAX:
-            allowed = f"a number of seconds, 0 to {DELAY_MAX:g}"
-            raise UsageError(f"{path}:{number}: found {text[:40]!r}; allowed is {allowed}")
-        values.append(round(abs(seconds), 9))  # abs: there is a -0.0
+            allowed = f"a number of seconds from 0 to {DELAY_MAX:g}"
+            raise UsageError(f"{path}:{number}: expected {allowed}, got {text[:40]!r}")
+        values.append(round(abs(seconds), 9))  # `abs` turns -0.0 into 0.0.
     if not 0 < len(values) <= TRACE_LENGTH_MAX:
-        allowed = f"1 to {TRACE_LENGTH_MAX}, one a line"
-        raise UsageError(f"{path}: found {len(values)} delays; allowed are {allowed}")
+        allowed = f"1 to {TRACE_LENGTH_MAX} delays, one per line"
+        raise UsageError(f"{path}: expected {allowed}, got {len(values)}")
     return Latency("trace", values=tuple(values), shuffled=shuffled)
 
 
@@ -61,7 +59,7 @@ class Traces:
     """The traces of one scenario.
 
     Args:
-        folder: Where the scenario file is; None for a text that is in no file.
+        folder: The scenario's directory; None if the scenario is not in a file.
     """
 
     def __init__(self, folder: Path | None) -> None:
@@ -70,31 +68,31 @@ class Traces:
         self._count = 0
 
     def from_file(self, name: str, *, shuffled: bool) -> Latency:
-        """The trace in a file, as seen from the scenario file.
+        """Read a trace file, whose name is relative to the scenario file.
 
         Raises:
-            UsageError: Naming the file, what was found and what is allowed.
+            UsageError: If the file is missing or invalid.
         """
         if self._folder is None:
-            text = f"found {name!r}; a scenario that is in no file itself can name none"
-            raise UsageError(f"{text}, allowed is a list of durations")
+            text = f"cannot load {name!r}, because the scenario is not in a file"
+            raise UsageError(f"{text}; write the delays as a list")
         latency = self._read.get(name)
         if latency is None:
             try:
                 latency = self._read[name] = read_trace(self._folder / name)
             except UsageError as error:
-                raise UsageError(f"found {name!r}: {error}") from None
+                raise UsageError(f"cannot load {name!r}: {error}") from None
         return msgspec.structs.replace(latency, shuffled=shuffled)
 
     def add(self, latency: Latency) -> None:
-        """Count the delays of a trace, wherever it is from.
+        """Count a trace's delays toward the scenario's limit.
 
         Raises:
-            UsageError: If the scenario has too many now.
+            UsageError: If the limit is exceeded.
         """
         self._count += len(latency.values)
         if self._count > DELAYS_MAX:
             raise UsageError(
-                f"found {self._count} delays in the traces up to here; allowed are {DELAYS_MAX} "
-                "in one scenario, each trace counted as often as it is named"
+                f"the traces so far have {self._count} delays; the limit is {DELAYS_MAX} "
+                "per scenario, counting a trace each time it is used"
             )

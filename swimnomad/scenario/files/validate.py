@@ -1,13 +1,12 @@
-"""Whether a scenario makes sense: what would fail in the middle of a run, or could never fail.
+"""Validates a parsed scenario: rejects what would fail mid-run, and what could never fail.
 
-A passed run proves something only if its checks could have failed and its faults were real. So
-steps that would do nothing and expectations that could not fail are refused here, as far as the
-file alone shows it. What only the run shows (nobody was running, no time passed) fails the check
-there.
+A passing run proves something only if its checks could have failed and its faults were real. Steps
+without an effect and checks that cannot fail are therefore errors, as far as the file shows it. If
+only the run reveals it (no node was running, no time passed), the check fails there.
 
-Each step and check knows what is wrong with its own arguments; here is what they have in common.
-Every rule yields problems with values by their dotted names; the caller, which has the text, turns
-these into lines. The rules follow the file: what an earlier step named may be meant by a later one.
+Each step and check validates its own arguments; this module has the rules that they share. Rules
+yield errors by dotted name, and the loader adds line numbers. They are applied in file order, so a
+step can refer to nodes and IDs that an earlier step introduced.
 """
 
 from __future__ import annotations
@@ -56,15 +55,15 @@ from swimnomad.scenario.steps.loops import (
 from swimnomad.scenario.steps.nodes import StartStep
 
 STEPS_MAX = 100_000
-"""Steps that a run may do: a few repeats inside each other would never end."""
+"""Maximum number of executed steps; a few nested repeats would otherwise never end."""
 NAMES_SHOWN_MAX = 8
 ACTED_UPON = ("target", "peers", "side")
-"""Fields of steps that without any node take all effect from them."""
-IN_A_CHECK = "allowed in a check are names of nodes, globs, and `of ID`: the nodes of a step"
+"""The step arguments that must select at least one node."""
+IN_A_CHECK = "a check takes node names, globs, zones, regions and `of STEP`"
 
 
 def problems(scenario: Scenario, on: str) -> Problems:
-    """Everything that is wrong with a scenario on a backend, in the order of a file."""
+    """Yield all validation errors of a scenario on a backend, in file order."""
     if wrong_size := list(size_problems(scenario.cluster, on)):
         yield from _local(wrong_size)
         return  # The other rules list all nodes.
@@ -76,14 +75,14 @@ def problems(scenario: Scenario, on: str) -> Problems:
 
 
 class _Validator(Survey):
-    """One scenario under scrutiny."""
+    """The validation state of one scenario."""
 
     def __init__(self, scenario: Scenario, on: str) -> None:
         super().__init__(scenario, on)
         self._begins: dict[str, float] = {}
-        """Id to the time at which its step begins at the earliest."""
+        """The earliest possible start of each step that has an ID."""
         self._earliest = 0.0
-        """When all steps so far may be done: a condition may take no time."""
+        """The earliest time at which all steps so far can be done; conditions count as 0 s."""
 
     def all(self) -> Problems:
         scenario = self.scenario
@@ -96,7 +95,7 @@ class _Validator(Survey):
         for place, step in enumerate(scenario.steps):
             yield from self._step(step, f"steps[{place}]", is_repeated=False)
         if (count := self._count(scenario.steps)) > STEPS_MAX:
-            text = f"found {count} steps, repeats in full; allowed are up to {STEPS_MAX}"
+            text = f"expected at most {STEPS_MAX} steps including repetitions, got {count}"
             yield Problem("steps", text)
         for place, expectation in enumerate(scenario.expect):
             yield from self._expectation(expectation, f"expect[{place}]")
@@ -106,18 +105,18 @@ class _Validator(Survey):
     def _step(self, step: TimedStep, key: str, *, is_repeated: bool) -> Problems:
         if step.at is not None:
             if step.after is not None or is_repeated:
-                yield Problem(f"{key}.at", "allowed is `at` or `after`, in a repeat `after`")
+                yield Problem(f"{key}.at", "cannot be combined with `after`, or used inside a loop")
             if step.at < self._earliest:
-                before = f"a step at {self._earliest:g} s or later"
-                yield Problem(f"{key}.at", f"found {step.at:g} s after {before}; steps go in order")
+                before = f"the previous step, which runs at {self._earliest:g} s or later"
+                yield Problem(f"{key}.at", f"{step.at:g} s is before {before}; steps run in order")
         if isinstance(step.after, Condition):
             yield from self._condition(step.after.args, f"{key}.after")
             if not step.timeout > 0:
-                yield Problem(f"{key}.timeout", "found 0 s; allowed is above 0 s")
+                yield Problem(f"{key}.timeout", "must be greater than 0 s")
         elif step.timeout != STEP_TIMEOUT:
-            yield Problem(f"{key}.timeout", "allowed only with a condition to wait for (after)")
+            yield Problem(f"{key}.timeout", "requires a condition in `after`")
         if step.background and (is_repeated or not can_overlap(step)):
-            text = "found true; allowed for steps that take time, outside of repeats"
+            text = "is only for steps that take time, and not inside a loop"
             yield Problem(f"{key}.background", text)
         begin = self._earliest if is_repeated else _begin(step, self._earliest)
         yield from self._action(step.args, step.word, f"{key}.{step.word}")
@@ -126,12 +125,12 @@ class _Validator(Survey):
             self._earliest = begin + (0.0 if step.background else _length(step))
         if step.id:
             if step.id in self.ids:
-                yield Problem(f"{key}.id", f"found {step.id!r} twice")
+                yield Problem(f"{key}.id", f"duplicate step ID {step.id!r}")
             self.ids[step.id] = step
             self._begins[step.id] = begin
 
     def _action(self, args: StepKind, word: str, key: str) -> Problems:
-        """What is wrong with what a step does."""
+        """Yield the errors in a step's arguments."""
         yield from _local(self._arguments(args, word, key))
         yield from args.problems(self, key)
         if isinstance(args, RepeatStep):
@@ -143,33 +142,32 @@ class _Validator(Survey):
     def _arguments(self, args: StepKind, word: str, key: str) -> Problems:
         """Yield the problems of a step that do not depend on other steps."""
         if not (args.LIVE or capabilities(self.on).has_all_steps):
-            yield Problem(key, f"not possible on {self.on}")
+            yield Problem(key, f"not supported on {self.on}")
         if args.NEEDS_RAFT:
             yield from self._raft(word, key)
         for field, (least, most) in args.RANGES.items():
             found = getattr(args, field)
             if not least <= found <= most:
-                yield Problem(f"{key}.{field}", f"found {found}; allowed are {least} to {most}")
+                yield Problem(f"{key}.{field}", f"expected {least} to {most}, got {found}")
         if getattr(args, "share", None) == 0:
-            yield Problem(f"{key}.rate", "found 0%; allowed is above 0%, up to 100%")
+            yield Problem(f"{key}.rate", "must be greater than 0%")
         delay = getattr(args, "delay", None)
         if delay.is_zero if isinstance(delay, Latency) else delay == 0:
-            found = "0 s at all times" if isinstance(delay, Latency) else "0 s"
-            yield Problem(f"{key}.delay", f"found {found}; allowed is above 0 s")
+            yield Problem(f"{key}.delay", "must be greater than 0 s")
         if getattr(args, "lasting", None) == 0:
-            yield Problem(f"{key}.for", "found 0 s; allowed is above 0 s")
+            yield Problem(f"{key}.for", "must be greater than 0 s")
         if args.RECURS:
             yield from _recurrence(args, key)
 
     def _raft(self, word: str, key: str) -> Problems:
-        """Whether a step, a check or a target is possible with these servers."""
+        """Yield an error if the cluster has no Raft, which `word` needs."""
         if not self.cluster.raft:
             yield Problem(key, f"{word} needs servers that elect a leader; set cluster.raft: true")
 
     def _repeated(self, args: RepeatStep, key: str) -> Problems:
         length = _round_length(args)
         if 0 < args.every < length:
-            text = f"found {args.every:g} s for a round that takes {length:g} s"
+            text = f"{args.every:g} s is shorter than one round, which takes {length:g} s"
             yield Problem(f"{key}.every", text)
         yield from self._inner_steps(args.steps, key, is_once=args.times == 1)
 
@@ -210,18 +208,18 @@ class _Validator(Survey):
     def _condition(self, args: CheckKind, key: str) -> Problems:
         word = Condition(args).word
         if word not in CONDITIONS:
-            yield Problem(key, f"found {word}; allowed are {', '.join(CONDITIONS)}")
+            yield Problem(key, f"expected one of {', '.join(CONDITIONS)}, got {word}")
         # The leader is looked up when the waiting step begins.
         yield from self._check(args, word, f"{key}.{word}", can_lead=True)
 
     def _check(self, args: CheckKind, word: str, key: str, *, can_lead: bool = False) -> Problems:
-        """What is wrong with a check, expected or waited for."""
+        """Yield the errors in a check, used as an expectation or as a condition."""
         if not (args.LIVE or capabilities(self.on).has_all_steps):
-            yield Problem(key, f"not possible on {self.on}")
+            yield Problem(key, f"not supported on {self.on}")
         if args.NEEDS_RAFT:
             yield from self._raft(word, key)
         if self.cluster.kind.serf and not args.SERF_TELLS:
-            yield Problem(key, f"real Serf agents do not tell their {word}")
+            yield Problem(key, f"real Serf agents do not report their {word}")
         yield from self._targets(args, key)
         for field in ("of", "by", "to"):
             targets = getattr(args, field, None)
@@ -229,10 +227,10 @@ class _Validator(Survey):
                 continue
             where = f"{key}.{key_of(args, field)}"
             if not targets and not isinstance(args, DetectedCheck):
-                yield Problem(where, "found no node; allowed are names of nodes, globs")
+                yield Problem(where, "expected node names or globs, got none")
             for target in targets:
                 if is_random(target) or (leader_region(target) is not None and not can_lead):
-                    yield Problem(where, f"found {target!r}; {IN_A_CHECK}")
+                    yield Problem(where, f"cannot use {target!r} here; {IN_A_CHECK}")
         yield from args.problems(self, key)
 
     def _expectation(self, expectation: Expectation, key: str) -> Problems:
@@ -240,31 +238,31 @@ class _Validator(Survey):
         at, within = expectation.at, expectation.within
         yield from self._check(args, word, f"{key}.{word}")
         if sum((expectation.always, at is not None, within is not None)) > 1:
-            yield Problem(key, "allowed is one of at, within, always")
+            yield Problem(key, "use only one of at, within and always")
         if of and of not in self.ids:
-            ids = choices(of, self.ids, "none: no step has an id")
-            yield Problem(f"{key}.of", f"found {of!r}; allowed are ids of steps: {ids}")
+            ids = choices(of, self.ids, "(no step has an ID)")
+            yield Problem(f"{key}.of", f"unknown step ID {of!r}; expected one of {ids}")
             return
         if within == "bound" and not args.HAS_BOUND:
             bounded = ", ".join(one for one, kind in CHECKS.items() if kind.HAS_BOUND)
-            yield Problem(f"{key}.within", f"found 'bound'; allowed only for {bounded}")
+            yield Problem(f"{key}.within", f"`bound` is supported only by {bounded}")
         begin = self._begins[of] if of else 0.0
         if at is not None and at < begin:
-            text = f"found {at:g} s, before its step, which begins after {begin:g} s"
+            text = f"{at:g} s is before its step, which starts after {begin:g} s"
             yield Problem(f"{key}.at", text)
         if args.NEEDS_TWO and len(self.names) < 2:
-            yield Problem(f"{key}.{word}", "found one node in all; it needs another to look at")
+            yield Problem(f"{key}.{word}", "needs at least two nodes")
         if (args.NEEDS_TIME or args.KIND == "count") and not self._takes_time():
             text = "no time passes in this run, so there is nothing to count; give it a duration"
             yield Problem(f"{key}.{word}", text)
         if args.KIND == "count" and within is not None:
-            text = "holds at once or never; allowed is always, at, or neither for the end"
+            text = "a count can only grow; use always, at, or neither for the end of the run"
             yield Problem(f"{key}.within", text)
         last = self.scenario.steps[-1] if self.scenario.steps and within is not None else None
         yield from args.problems_expected(expectation, self.ids.get(of, last), self, key)
 
     def _takes_time(self) -> bool:
-        """Whether the run lasts at all, as far as the file shows."""
+        """Return whether the file shows that any time passes in the run."""
         scenario = self.scenario
         return (
             scenario.duration > 0
@@ -276,30 +274,30 @@ class _Validator(Survey):
     # --- targets ----------------------------------------------------------------------------------
 
     def _targets(self, args: StepKind | CheckKind, key: str) -> Problems:
-        """Every target means somebody: one of the cluster, or started by an earlier step."""
+        """Check that each target matches an initial node, or one that an earlier step starts."""
         for field in TARGET_FIELDS:
             value = getattr(args, field, None)
             if value is None:
                 continue
             where = f"{key}.{key_of(args, field)}"
             if not value and field in ACTED_UPON:
-                yield Problem(where, "found no node; a step needs one or more")
+                yield Problem(where, "expected at least one node, got none")
             for target in (value,) if isinstance(value, str) else value:
                 if leader_region(target) is not None or of_step(target) is not None:
                     yield from self._late_target(target, where)
                 elif (count := random_count(target)) is not None:
                     if not 1 <= count <= len(self.names):
-                        text = f"found {target!r}; allowed are 1 to {len(self.names)} nodes"
+                        text = f"expected 1 to {len(self.names)} random nodes, got {target!r}"
                         yield Problem(where, text)
                 elif target and not matching(target, self.names, self.places):
                     yield Problem(where, self._unknown_target(target, key), is_local=True)
 
     def _unknown_target(self, target: str, key: str) -> str:
-        """What is allowed in place of a target, and what was probably meant."""
+        """Return the error for an unknown target, with a suggestion if there is one."""
         names = list(self.names)
         more = ", …" if len(names) > NAMES_SHOWN_MAX else ""
         some = f"{', '.join(names[:NAMES_SHOWN_MAX])}{more}"
-        text = f"found {target!r}; allowed are names of nodes ({some}), globs, random"
+        text = f"unknown target {target!r}; expected a node ({some}), a glob, random"
         if target == EACH:
             return f"`{EACH}` can only be used inside `rolling`"
         if self.cluster.zones or self.cluster.regions:
@@ -309,22 +307,22 @@ class _Validator(Survey):
         if form := rewritten(target):
             return f"{text}; write `{form}`"
         if key.startswith("expect") and is_duration(target):
-            return f"{text}; a time stands beside the check: `within: {target}`"
+            return f"{text}; for a time limit, add `within: {target}` next to the check"
         return text + did_you_mean(target, [*names, *self.cluster.zones, "random", "leader"])
 
     def _late_target(self, target: str, key: str) -> Problems:
-        """A target known only during the run: the leader, or the nodes of an earlier step."""
+        """Yield errors in a target that is resolved during the run: `leader` or `of STEP`."""
         if step := of_step(target):
             if step.step not in self.ids:
-                ids = choices(step.step, self.ids, "none: no step before this one has an id")
-                yield Problem(key, f"found {target!r}; allowed are ids of earlier steps: {ids}")
+                ids = choices(step.step, self.ids, "(no earlier step has an ID)")
+                yield Problem(key, f"unknown step in {target!r}; expected one of {ids}")
             return
         yield from self._raft("leader", key)
         region = leader_region(target)
         regions = dict.fromkeys(self.names.values())
         if region and region not in regions:
             allowed = choices(region, regions)
-            yield Problem(key, f"found {target!r}; allowed are leader, and leader of {allowed}")
+            yield Problem(key, f"unknown region in {target!r}; expected one of {allowed}")
 
 
 def _local(found: Iterable[Problem]) -> Problems:
@@ -332,21 +330,21 @@ def _local(found: Iterable[Problem]) -> Problems:
 
 
 def _begin(step: TimedStep, earliest: float) -> float:
-    """When a step begins at the earliest, in seconds, if the one before it can be done then."""
+    """Return a step's earliest start, given the earliest end of the previous step."""
     if isinstance(step.after, float | int):
         return earliest + step.after
     return max(earliest, step.at or 0.0)
 
 
 def _length(step: TimedStep) -> float:
-    """Seconds that a step takes at least: only those of repeats are known beforehand."""
+    """Return a step's minimum duration in seconds, which is known only for repeats."""
     if not isinstance(step.args, RepeatStep):
         return 0.0
     return step.args.times * max(step.args.every, _round_length(step.args))
 
 
 def _round_length(args: RepeatStep) -> float:
-    """Seconds that one round of a repeat takes at least."""
+    """Return the minimum duration of one round of a repeat, in seconds."""
     return sum(_begin(step, 0.0) + _length(step) for step in args.steps)
 
 
@@ -366,7 +364,7 @@ def _recurrence(args: StepKind, key: str) -> Problems:
 
 
 def can_overlap(step: TimedStep) -> bool:
-    """Whether the next step would have to wait for this one."""
+    """Return whether a step takes time, and so can run in the background."""
     return step.args.TAKES_TIME or isinstance(step.args, LoopStep)
 
 

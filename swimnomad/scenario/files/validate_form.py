@@ -1,8 +1,8 @@
-"""Words and keys of a step or a check in the wrong place, and how to write what was meant.
+"""Errors for misplaced keys in steps and checks, with the corrected form.
 
-A step is a word with its arguments (`loss: {rate: 20%, target: node-3}`); beside the word stand
-keys that every step may have (`after`, `id`). The same goes for checks. An argument beside the
-word, or a key among the arguments, is refused with the right form, made of the file's own values.
+A step is a name with its arguments (`loss: {rate: 20%, target: node-3}`), next to keys that every
+step may have (`after`, `id`). Checks have the same shape. If an argument appears next to the name,
+or such a key among the arguments, the error shows the correct form with the file's own values.
 """
 
 from __future__ import annotations
@@ -22,14 +22,14 @@ from swimnomad.scenario.steps import STEPS
 
 TOP_KEYS = ("name", "description", "cluster", "network", "duration", "steps", "expect")
 STEP_KEYS = ("at", "after", "timeout", "id", "background")
-"""What may stand beside the word of a step."""
+"""The keys that may appear next to the name of a step."""
 EXPECT_KEYS = ("at", "within", "of", "always")
-"""What may stand beside the word of a check."""
+"""The keys that may appear next to the name of a check."""
 FORM_LENGTH_MAX = 120
-"""Characters of a form shown in an error."""
+"""Maximum length of a corrected form in an error message."""
 OTHER_WORDS: Mapping[str, str] = {
-    "wait": "`after: 10s` beside the next step, or `duration: 10s` at the top",
-    "sleep": "`after: 10s` beside the next step, or `duration: 10s` at the top",
+    "wait": "`after: 10s` on the next step, or `duration: 10s` at the top",
+    "sleep": "`after: 10s` on the next step, or `duration: 10s` at the top",
     "crash": "`kill`",
     "stop": "`kill`, `leave` or `pause`",
     "freeze": "`pause`",
@@ -48,14 +48,14 @@ OTHER_WORDS: Mapping[str, str] = {
     "left": "`status: {of: node-1, as: left}`",
     "no-false-positives": "`false-positives: 0`",
 }
-"""What others call a step or a check, to how it is written here."""
+"""Names that other tools use for a step or check, each with our spelling."""
 
 Nodes = Mapping[str, yaml.Node]
 Word = type[StepKind] | type[CheckKind]
 
 
 def why_not_on_top(key: str, node: yaml.Node) -> str:
-    """What is allowed in place of an outermost key, or where that one belongs."""
+    """Return the valid top-level keys, and the section that an unknown key belongs in."""
     for section, kind in (("cluster", ScenarioCluster), ("network", NetworkSpec)):
         if key in fields_of(kind):
             return _with_form(", ".join(TOP_KEYS), f"{section}: {{{key}: {flow(node)}}}")
@@ -63,15 +63,15 @@ def why_not_on_top(key: str, node: yaml.Node) -> str:
 
 
 def why_unknown(kind: str, word: str, known: Mapping[str, Word]) -> str:
-    """Why a word is no step, check or condition; empty if it is one."""
+    """Return the error for an unknown step, check or condition; empty if the name is known."""
     if word in known:
         return ""
     if word in STEPS:
-        return f"{word} is a step; steps stand under `steps`"
+        return f"{word} is a step; move it under `steps`"
     if word in CHECKS:
-        where = f", or in `after: {word}`" if word in CONDITIONS else ""
-        return f"{word} is a check; checks stand under `expect`{where}"
-    text = f"unknown {kind}; allowed are {choices(word, known)}"
+        where = f", or write `after: {word}`" if word in CONDITIONS else ""
+        return f"{word} is a check; move it under `expect`{where}"
+    text = f"unknown {kind}; expected one of {choices(word, known)}"
     if other := OTHER_WORDS.get(word.lower().replace("_", "-")):
         return f"{text}; write {other}"
     # `kill node-1` and `kill:node-1` are one word to YAML.
@@ -80,20 +80,21 @@ def why_unknown(kind: str, word: str, known: Mapping[str, Word]) -> str:
 
 
 def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequence[str]) -> str:
-    """Why a mapping with no word or several is no step or check."""
+    """Return the error for a mapping that has no step or check name, or several."""
     words = [name for name in found if name not in beside]
     meant = [word for word in words if word in known]
     if len(meant) != 1 or len(words) == 1:
-        rows = ", each behind a `-` of its own" if len(meant) > 1 else ""
+        rows = " (start each one with its own `-`)" if len(meant) > 1 else ""
         return (
-            f"found {', '.join(words) or 'none'}; allowed is one {kind}{rows}: {', '.join(known)}"
+            f"expected one {kind}{rows}, got {', '.join(words) or 'none'}; "
+            f"the {kind}s are {', '.join(known)}"
         )
     (word,) = meant
     strays = [name for name in words if name != word]
     fields = _fields(known[word])
     first = found[word]
     if all(is_empty(found[name]) for name in strays) and not is_empty(first):
-        # To YAML a comma without brackets ends the value: {kill: node-1, node-2}.
+        # In a flow mapping, a comma outside brackets ends the value: {kill: node-1, node-2}.
         return (
             f"several values need brackets; write `{word}: [{', '.join([flow(first), *strays])}]`"
         )
@@ -101,7 +102,7 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
         if standard_key(known[word], name) not in fields:
             if kind == "condition":
                 return _wait(name, found[name])
-            return f"found {name}; {_beside(word, name, beside)}"
+            return f"unexpected key {name}; {_beside(word, name, beside)}"
     belongs = "belongs" if len(strays) == 1 else "belong"
     given = _arguments(known[word], first)
     if not given and not is_empty(first) and "of" in fields:
@@ -112,64 +113,64 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
 
 
 def why_misplaced(kind: str, word: str, found: Nodes, known: Word, beside: Sequence[str]) -> str:
-    """Why the arguments of a word are in the wrong place; empty if they are not."""
+    """Return the error for misplaced arguments of a step or check; empty if there is none."""
     given, fields = _arguments(known, found[word]), _fields(known)
     if kind == "check" and not fields and isinstance(found[word], yaml.ScalarNode):
         time = found[word].value.removeprefix("within ")
         if time == "bound" or is_duration(time):
-            return f"a time stands beside {word}; write `{{{word}: , within: {time}}}`"
+            return f"the time limit goes next to {word}; write `{{{word}: , within: {time}}}`"
         return ""
     strays = {name: node for name, node in given.items() if name not in fields}
     rest = {name: node for name, node in given.items() if name in fields}
     if not strays:
         if "of" in found and fields.get("of") and "of" not in given:
-            text = f"of is missing in {word}: beside it, `of` names a step"
+            text = f"{word} needs its own `of`; the `of` next to it names a step"
             return _with_form(text, _form(word, {"of": found["of"]} | given))
         return ""
-    names, stand = ", ".join(strays), "stands" if len(strays) == 1 else "stand"
+    names, verb = ", ".join(strays), "goes" if len(strays) == 1 else "go"
     if kind == "condition":
         first = next(iter(strays))
         return _wait(first, strays[first]) if first in _WAITS else ""
     if "for" in strays and _lasts_until(word):
-        return f"found for; {_beside(word, 'for', beside)}"
+        return f"unexpected key for; {_beside(word, 'for', beside)}"
     if "delay" in fields and all(name in DISTRIBUTIONS for name in strays):
-        text = f"{names} {stand} in the delay"
+        text = f"{names} {verb} inside delay"
         return _with_form(text, f"{word}: {{{_pairs(rest)}delay: {{{_pairs(strays)[:-2]}}}}}")
     if word == "status" and [flow(node) for node in strays.values()] in _STATUSES:
-        return f"found {names}; write `status: {{of: {names}, as: {flow(given[names])}}}`"
+        return f"unexpected key {names}; write `status: {{of: {names}, as: {flow(given[names])}}}`"
     if all(name in beside for name in strays):
-        text = f"{names} {stand} beside {word}, not in it"
+        text = f"{names} {verb} next to {word}, not inside it"
         return _with_form(text, f"{{{_form(word, rest)}, {_pairs(strays)[:-2]}}}")
     return ""
 
 
 _STATUSES = (["alive"], ["failed"], ["left"], ["none"])
 _WAITS = ("timeout", "within", "at", "for")
-"""What people call the time that a condition is waited for."""
+"""The keys that users try for the timeout of a condition."""
 
 
 def _wait(name: str, node: yaml.Node) -> str:
-    """Where the time for a condition stands."""
+    """Return the error for an extra key next to a condition."""
     if name not in _WAITS:
-        return f"found {name}; allowed is one condition"
-    text = f"found {name}; how long a step waits for its condition stands beside `after`"
+        return f"unexpected key {name}; expected a single condition"
+    text = f"unexpected key {name}; the timeout of a condition goes next to `after`"
     return _with_form(text, f"timeout: {flow(node)}")
 
 
 def _beside(word: str, name: str, beside: Sequence[str]) -> str:
     if name == "for" and (end := _lasts_until(word)):
         return f"a {word} lasts until a {end}, which is a step of its own"
-    return f"allowed beside {word} are {choices(name, beside)}"
+    return f"the keys next to {word} can be {choices(name, beside)}"
 
 
 def _lasts_until(word: str) -> str:
-    """The step that ends the effect of one without a `for`; empty if there is none."""
+    """Return the step that ends the effect of a step without `for`; empty if there is none."""
     end = STEPS[word].ENDED_BY if word in STEPS else ""
     return end if end in STEPS else ""
 
 
 def flow(node: yaml.Node) -> str:
-    """A node in the flow style of YAML, on one line."""
+    """Format a node as one line of flow-style YAML."""
     match node:
         case yaml.ScalarNode(value=str(text)):
             is_plain = text.isprintable() and (not node.style or node.style in "|>")
@@ -191,12 +192,12 @@ def _form(word: str, arguments: Nodes) -> str:
 
 
 def _pairs(arguments: Nodes) -> str:
-    """Names and values, each with a comma behind it."""
+    """Format keys and values, each pair followed by a comma."""
     return "".join(f"{name}: {flow(one)}, " for name, one in arguments.items())
 
 
 def _arguments(word: Word, node: yaml.Node) -> dict[str, yaml.Node]:
-    """The arguments of a word by name; a short form is spelt out."""
+    """Return the arguments of a step or check by name, expanding the short form."""
     given = {word.SHORT: node} if word.SHORT and not is_empty(node) else {}
     if isinstance(node, yaml.MappingNode):
         given = {key.value: value for key, value in node.value if isinstance(key, yaml.ScalarNode)}
@@ -204,5 +205,5 @@ def _arguments(word: Word, node: yaml.Node) -> dict[str, yaml.Node]:
 
 
 def _fields(word: Word) -> dict[str, bool]:
-    """What files call the arguments of a word, and whether it needs them."""
+    """Return the argument names of a step or check, each with whether it is required."""
     return {name: field.required for name, field in fields_of(word).items()}

@@ -1,9 +1,9 @@
-"""Writes a scenario as the YAML that reads back as the same scenario: `load_text(to_yaml(s)) == s`.
+"""Writes a scenario as YAML, so that `load_text(to_yaml(s)) == s`.
 
-The text is meant for people: what is as usual is left out, one element stands without a list, and
-arguments take their short form where they have one. For what the forms are, see `reading.py`.
+The output is meant to be read: defaults are omitted, a single element has no brackets, and
+arguments use their short form where possible. `reading.py` describes the forms.
 
-What was read from a trace file is written as the list of its delays: the text needs no other file.
+Traces are written as lists of delays, so the output does not depend on other files.
 """
 
 from __future__ import annotations
@@ -37,18 +37,18 @@ LINE_WIDTH = 100
 
 
 def to_yaml(scenario: Scenario, comment: str = "") -> str:
-    """The scenario as a file's text.
+    """Return a scenario as YAML.
 
     Args:
-        scenario: What to write; texts in it must be printable.
-        comment: Lines for the head of the file, without their `#`.
+        scenario: The scenario; all its text must be printable.
+        comment: Header comment lines, without `#`.
     """
     document: dict[str, object] = {"name": scenario.name}
     if scenario.description:
         document["description"] = scenario.description
     cluster = scenario.cluster
     size = {} if cluster.regions or cluster.zones else {"nodes": _annotated(cluster.nodes, "nodes")}
-    # Said even where it is as usual: nobody should have to know the defaults of these.
+    # Always write the size and profile, so that readers need not know their defaults.
     document["cluster"] = {**size, "profile": cluster.profile, **_fields(cluster)}
     if network := _fields(scenario.network):
         document["network"] = network
@@ -62,11 +62,11 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
 
 
 def network_to_yaml(network: NetworkSpec, comment: str = "") -> str:
-    """A description of a network as a file's text, which `read_network` reads back as the same.
+    """Return a network as YAML that `read_network` loads to an equal value.
 
     Args:
-        network: What to write.
-        comment: Lines for the head of the file, without their `#`.
+        network: The network.
+        comment: Header comment lines, without `#`.
     """
     return _text(_fields(network), comment)
 
@@ -80,7 +80,7 @@ def _text(document: dict[str, object], comment: str) -> str:
 
 
 class _Dumper(yaml.SafeDumper):
-    """What fits on a line stands on one, lists of values on as few as they need; no aliases."""
+    """A YAML dumper that uses flow style where it fits, and never writes aliases."""
 
     _is_outside = True
 
@@ -93,7 +93,7 @@ class _Dumper(yaml.SafeDumper):
         return super().represent_mapping(tag, mapping, flow_style=in_line)
 
     def represent_sequence(self, tag: str, sequence: Any, flow_style: bool | None = None) -> Any:  # noqa: ANN401 - as the base has it
-        # A long list of plain values, as a trace is one, is wrapped: not each on a line of its own.
+        # Wrap a long list of scalars, such as a trace, instead of using one line for each.
         return super().represent_sequence(tag, sequence, flow_style=not _has_rows(sequence))
 
 
@@ -102,7 +102,7 @@ def _is_line(value: Any) -> bool:  # noqa: ANN401 - what a document is made of
 
 
 def _has_rows(value: Any) -> bool:  # noqa: ANN401 - what a document is made of
-    """Whether there is a list of mappings in it: the steps, what is expected."""
+    """Return whether a value contains a list of mappings, such as steps or checks."""
     if isinstance(value, dict):
         return any(_has_rows(item) for item in value.values())
     return isinstance(value, list) and any(isinstance(item, dict) for item in value)
@@ -147,7 +147,7 @@ def _expectation(expectation: Expectation) -> dict[str, object]:
 
 
 def _arguments(args: StepKind | CheckKind) -> object:
-    """The arguments of a step or check: in short form if that says everything."""
+    """Return the arguments of a step or check, in short form if that is sufficient."""
     if isinstance(args, RepeatStep):
         written: dict[str, object] = {"times": args.times}
         if args.every:
@@ -167,7 +167,7 @@ def _arguments(args: StepKind | CheckKind) -> object:
 
 
 def _fields(value: msgspec.Struct) -> dict[str, object]:
-    """The fields of a struct that are not as usual, by the names that files use."""
+    """Return the non-default fields of a struct, by their keys in scenario files."""
     kind = type(value)
     hints = typing.get_type_hints(kind, include_extras=True)
     written: dict[str, object] = {}
@@ -189,7 +189,7 @@ def _written(value: Any, kind: Any) -> object:  # noqa: ANN401 - any value of th
         return None
     if isinstance(value, tuple):
         items = [_written(item, options[0]) for item in value]
-        # An empty text alone would read as nothing at all.
+        # Without brackets, an empty string would be read as no value.
         return items[0] if len(items) == 1 and not isinstance(items[0], list) else items
     if isinstance(value, dict):
         return {name: _written(item, options[1]) for name, item in value.items()}

@@ -1,8 +1,8 @@
-"""Text to YAML nodes that know their lines, with limits on everything a text can ask for.
+"""Parses text into YAML nodes with line numbers, within limits on size and depth.
 
-A text of a few lines can stand for billions of values (aliases of aliases), for a structure without
-an end (an alias inside its own anchor) or for one too deep to walk through. Each node is therefore
-counted when it is composed, and an alias counts for as much as what it stands for.
+A few lines of YAML can expand to billions of values (aliases of aliases), to an infinite structure
+(an alias inside its own anchor), or to one too deep to traverse. Every node is therefore counted as
+it is composed, and an alias counts as much as its target.
 """
 
 from __future__ import annotations
@@ -16,14 +16,14 @@ from swimnomad.errors import ConfigError, UsageError
 
 TEXT_BYTES_MAX = 1024 * 1024
 VALUES_MAX = 100_000
-"""Nodes of one document, those that aliases stand for included."""
+"""Maximum number of nodes in a document, with aliases expanded."""
 DEPTH_MAX = 64
 _INDENT_OR_TAB = re.compile(r"^([ \t]++)(?![#\r\n\0])|\t", re.MULTILINE)
 """The indentation of a line that has content, or a tab outside it."""
 
 
 class _LimitReached(Exception):
-    """Line from 0, and what is wrong there."""
+    """An exceeded limit; the arguments are the zero-based line and the message."""
 
 
 class _LimitedLoader(yaml.SafeLoader):
@@ -35,7 +35,7 @@ class _LimitedLoader(yaml.SafeLoader):
         self._count = 0
         self._depth = 0
         self._sizes: dict[str, int] = {}
-        """Anchor to the number of nodes it stands for; 0 while it is being composed."""
+        """The expanded size of each anchor; 0 while it is being composed."""
 
     def peek(self, index: int = 0) -> str:
         """Return an upcoming character, with a space in place of a tab that separates tokens.
@@ -52,7 +52,7 @@ class _LimitedLoader(yaml.SafeLoader):
         if isinstance(event, yaml.AliasEvent):
             size = self._sizes.get(anchor, 1)
             if not size:
-                raise _LimitReached(line, f"the alias *{anchor} stands inside its own anchor")
+                raise _LimitReached(line, f"the alias *{anchor} appears inside its own anchor")
             self._add(size, line)
             return super().compose_node(parent, index)
         self._add(1, line)
@@ -71,7 +71,7 @@ class _LimitedLoader(yaml.SafeLoader):
     def _add(self, size: int, line: int) -> None:
         self._count += size
         if self._count > VALUES_MAX:
-            raise _LimitReached(line, f"more than {VALUES_MAX} values, aliases counted in full")
+            raise _LimitReached(line, f"more than {VALUES_MAX} values, with aliases expanded")
 
 
 def _tabs_to_spaces(text: str) -> str:
@@ -93,18 +93,18 @@ def _explain(problem: str, document: str, line: int) -> str:
 
 
 def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingNode:
-    """The outermost mapping of a document.
+    """Return the top-level mapping of a YAML document.
 
     Args:
-        data: The text as `decode_text` takes it.
-        source: Where it is from, for errors.
-        what: What it should be, for errors.
+        data: The document, in an encoding that `decode_text` accepts.
+        source: Its name in error messages.
+        what: The kind of document, for error messages.
 
     Raises:
-        ConfigError: If it is no YAML, no mapping, or passes a limit; names the line.
+        ConfigError: If it is not YAML, is not a mapping, or exceeds a limit.
     """
     if len(data) > TEXT_BYTES_MAX:
-        raise ConfigError(f"{source}: found {len(data)} bytes; allowed are {TEXT_BYTES_MAX}")
+        raise ConfigError(f"{source}: expected at most {TEXT_BYTES_MAX} bytes, got {len(data)}")
     try:
         document = decode_text(data, source)
         root = _LimitedLoader(document).get_single_node()
@@ -120,5 +120,5 @@ def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingN
     except yaml.YAMLError as error:
         raise ConfigError(f"{source}: not YAML: {error}") from None
     if not isinstance(root, yaml.MappingNode):
-        raise ConfigError(f"{source}:1: {what} is a mapping of keys to values")
+        raise ConfigError(f"{source}:1: {what} must be a mapping of keys to values")
     return root

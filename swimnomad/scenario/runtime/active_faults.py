@@ -1,12 +1,11 @@
-"""Faults that last: until a `heal`, or for a time.
+"""The active faults of a run, which last until a `heal` or for a set time.
 
-Faults of links add up: each step has its own, which a `heal` with its id takes away. They belong to
-the links and not to a process, so a node that starts again finds them there. A starved process, a
-wrong clock and a bad disk are one of a kind for a node: the last step about it counts, and what an
-earlier one had planned for it no longer matters.
+Link faults add up: each step has its own, which a `heal` with its ID removes. They belong to the
+links rather than to a process, so they survive a restart. A node has at most one starvation, clock
+skew and disk fault: a later step replaces the earlier one, along with its scheduled end.
 
-A step in a `repeat` is done several times. Without a length its fault of links replaces that of the
-round before; with one, each round's ends by itself.
+In a `repeat`, a link fault without `for` replaces that of the previous round. With `for`, each
+round's fault ends on its own schedule.
 """
 
 from __future__ import annotations
@@ -30,15 +29,15 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 
 NodeFault = Literal["starve", "disk", "skew"]
 NODE_FAULTS: tuple[NodeFault, ...] = ("starve", "disk", "skew")
-"""What can be wrong with a node, in the order in which a heal ends it."""
+"""The faults that a node can have, in the order in which a heal ends them."""
 
 
 TURN = 0.01
-"""Seconds between two looks whether the nodes can be told of something."""
+"""Seconds between checks of whether another installation of faults has finished."""
 
 
 class Cause(Value, frozen=True):
-    """The step that made a fault: its id, or a name made of its place, and which time it was."""
+    """One execution of a step: the step's ID or position, and a sequence number."""
 
     rule: str
     turn: int
@@ -46,7 +45,7 @@ class Cause(Value, frozen=True):
 
 @dataclass(eq=False, repr=False)
 class LastingFaults:
-    """The faults of one run that are in force."""
+    """The active faults of one run."""
 
     cluster: ScenarioCluster
     backend: Backend
@@ -54,29 +53,28 @@ class LastingFaults:
     agenda: Agenda
 
     def __post_init__(self) -> None:
-        """No fault is in force yet."""
         self.step = ""
-        """The step in hand: its id, or a name made of its place."""
+        """The ID of the current step, or a name derived from its position."""
         self.title = ""
-        """The same for people, in errors."""
+        """The current step as named in error messages."""
         self.word = ""
         """Its word in scenario files."""
         self._turns = 0
         self._logged: dict[Cause, Fault] = {}
         """The entry of each active fault in the fault log."""
         self._rules: dict[str, LinkRule] = {}
-        """Name of the fault to what it does."""
+        """The rule of each link fault, by name."""
         self._causes: dict[str, Cause] = {}
-        """Name of the fault to its step; the same names as `_rules`."""
+        """The step that injected each link fault, by the same names as `_rules`."""
         self._standing: dict[str, LinkRule] = {}
-        """Those of the network, which no step heals."""
+        """The rules from the `network` section, which no step heals."""
         self._node_faults: dict[tuple[NodeFault, str], Cause] = {}
-        """What is wrong with nodes, and the step that did it."""
+        """The step that injected each node fault."""
         self._installed: dict[tuple[str, str], LinkFault] = {}
         self._is_installing = False
 
     async def install_network(self, network: NetworkSpec) -> None:
-        """Put what the network does to packets at the nodes, once they run."""
+        """Install the rules of the `network` section on the running nodes."""
         names = self.cluster.node_places
         has_links = capabilities(self.backend.name).simulates_links
         self._standing = standing_rules(network, names, has_links=has_links)
@@ -85,7 +83,7 @@ class LastingFaults:
         await self.install()
 
     async def set_standing(self, name: str, rule: LinkRule | None) -> None:
-        """Let the network do something more until further notice; with None, no longer."""
+        """Add a rule that belongs to the network rather than to a step; None removes it."""
         if rule is not None:
             self._standing[name] = rule
         else:
@@ -93,13 +91,13 @@ class LastingFaults:
         await self.install()
 
     async def add(self, rule: LinkRule, lasting: float | None) -> None:
-        """Make links worse."""
+        """Add a link fault, which ends after `lasting` seconds unless that is None."""
         if rule.fault.blocked and not rule.is_stall:
             self.facts.excuse(rule.targets + rule.peers)
         cause = self._next_cause()
         name = cause.rule
         if lasting is not None and name in self._rules:
-            name = f"{name}~{cause.turn}"  # that of an earlier round ends in its own time
+            name = f"{name}~{cause.turn}"  # The previous round's fault ends on its own schedule.
         self._rules[name] = rule
         self._causes[name] = cause
         self._log(cause, rule.faulty, frozenset(rule.peers) if rule.is_cut else None)
@@ -109,7 +107,7 @@ class LastingFaults:
     def add_node_fault(
         self, fault: NodeFault, names: Sequence[str], lasting: float | None = None
     ) -> None:
-        """Note what the step in hand has done to nodes, to be mended."""
+        """Record a node fault of the current step, so that it can be ended later."""
         cause = self._next_cause()
         for name in names:
             self._node_faults.pop((fault, name), None)
@@ -118,7 +116,7 @@ class LastingFaults:
         self._end_later(lasting, cause)
 
     async def heal(self, steps: Sequence[str]) -> tuple[str, ...]:
-        """End the faults of some steps, or all; returns the nodes whose links are better."""
+        """End the faults of these steps, or of all steps; return the nodes whose links healed."""
         rules = [
             name
             for step in steps or tuple(dict.fromkeys(cause.rule for cause in self._causes.values()))
@@ -132,14 +130,14 @@ class LastingFaults:
         return healed
 
     async def install(self) -> None:
-        """Bring the faults at all running nodes in line with the rules in force.
+        """Update the link faults on all running nodes to match the active rules.
 
-        A paused node cannot take commands; `resume` comes here again.
+        A paused node cannot take commands, so `resume` calls this again.
 
         Raises:
-            OperationError: If a node could not be told; the others were.
+            OperationError: If a node could not be updated. The other nodes were.
         """
-        while self._is_installing:  # on real agents, where it takes time and a stall may begin
+        while self._is_installing:  # On real agents this takes time, and a stall may start.
             await self.backend.wait_until(self.backend.now + TURN)
         self._is_installing = True
         try:
@@ -175,13 +173,13 @@ class LastingFaults:
             raise failures[0]
 
     async def node_runs(self, node: str) -> None:
-        """A node runs, again or for the first time: its links are as bad as the rules say."""
+        """Install the active link faults on a node that has started or resumed."""
         if node in self.cut_off():
             self.facts.excuse((node,))
         await self.install()
 
     def forget(self, node: str) -> None:
-        """The node's process is dead, and its faults with it."""
+        """Forget the faults that were installed in a node's process, which has exited."""
         self._installed = {key: fault for key, fault in self._installed.items() if key[0] != node}
 
     def _log(
@@ -207,7 +205,7 @@ class LastingFaults:
             self.agenda.add(end, self.title, partial(self._end, cause))
 
     async def _end(self, cause: Cause) -> None:
-        """End what one step did at one time, if it is still there."""
+        """End the faults of one execution of a step, if they are still active."""
         if rules := [name for name, one in self._causes.items() if one == cause]:
             await self._clear_link_faults(rules)
         keys = [key for key, one in self._node_faults.items() if one == cause]
@@ -215,7 +213,7 @@ class LastingFaults:
         self._log_ends()
 
     async def _clear_link_faults(self, rules: Sequence[str]) -> tuple[str, ...]:
-        """Take rules away; returns the nodes that they were about."""
+        """Remove link rules, and return the nodes that they affected."""
         healed = [self._rules.pop(rule) for rule in rules]
         for rule in rules:
             del self._causes[rule]
@@ -231,7 +229,7 @@ class LastingFaults:
         return tuple(names)
 
     async def _clear_node_faults(self, keys: Sequence[tuple[NodeFault, str]]) -> None:
-        """Feed the starved, mend the disks and set the clocks right."""
+        """End starvation, disk faults and clock skew."""
         for fault, name in sorted(keys, key=lambda key: NODE_FAULTS.index(key[0])):
             del self._node_faults[fault, name]
             match fault:
@@ -244,14 +242,14 @@ class LastingFaults:
                     await self.backend.skew(name, rate=1.0, jump=0.0, drift=0.0, every=0.0)
 
     def steps_in_force(self) -> dict[str, None]:
-        """The steps whose faults have not ended, by id, or by a name made of their place."""
+        """Return the IDs, or generated names, of the steps that have active faults."""
         causes = (*self._causes.values(), *self._node_faults.values())
         return {cause.rule: None for cause in causes}
 
     def isolated(self) -> dict[str, None]:
-        """The nodes that cannot reach most of the others, as long as rules are in force.
+        """Return the nodes that cannot reach most of the others.
 
-        Of a partition that is the smaller side. Who still has UDP or TCP is not isolated.
+        For a partition, that is the smaller side. A node that still has UDP or TCP is not isolated.
         """
         most = (len(self.facts.lives) - 1) / 2
         found: dict[str, None] = {}
@@ -268,7 +266,7 @@ class LastingFaults:
         return [(rule.targets, rule.peers) for rule in self._rules.values() if rule.is_partition]
 
     def cut_off(self) -> dict[str, None]:
-        """The nodes that cannot reach others, or be reached, as long as rules are in force."""
+        """Return the nodes at either end of any blocked link."""
         return {
             name: None
             for rule in self._rules.values()

@@ -1,4 +1,4 @@
-"""What a run has yet to do while its steps go on: the ends of faults with a length, and churn."""
+"""Actions that are scheduled alongside the steps of a run, such as the end of a fault."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ Action = Callable[[], Awaitable[None]]
 
 
 class Entry(NamedTuple):
-    """Something to do, see `Agenda.add`."""
+    """A scheduled action; see `Agenda.add`."""
 
     step: str
     action: Action
@@ -19,7 +19,7 @@ class Entry(NamedTuple):
 
 
 class Agenda:
-    """Actions with their times (seconds since the cluster stood), and the step each belongs to."""
+    """A queue of actions, ordered by their time since the start of the run."""
 
     def __init__(self) -> None:
         self._heap: list[tuple[float, int, Entry]] = []
@@ -27,27 +27,26 @@ class Agenda:
 
     @property
     def next_time(self) -> float:
-        """When the next one is due; infinity if there is none."""
+        """The time of the next action; infinity if there is none."""
         return self._heap[0][0] if self._heap else math.inf
 
     def add(self, time: float, step: str, action: Action, *, disturbs: bool = True) -> None:
-        """Do something at a time. Ties keep their order.
+        """Schedule an action. Actions with equal times run in insertion order.
 
         Args:
-            time: When.
-            step: Stands for it in errors.
-            action: What is done.
-            disturbs: Whether nodes may need time afterwards until they agree again.
+            time: Seconds since the start of the run.
+            step: The name of its step, for error messages.
+            action: The function to await.
+            disturbs: Whether the cluster may need time to converge again afterwards.
         """
         self._sequence += 1
         heappush(self._heap, (time, self._sequence, Entry(step, action, disturbs)))
 
     def clear(self) -> None:
-        """Forget what was to be done."""
         self._heap.clear()
 
     def take(self, now: float) -> Entry | None:
-        """Take out the next one if it is due."""
+        """Remove and return the next entry if it is due."""
         if self.next_time > now:
             return None
         return heappop(self._heap)[2]

@@ -1,7 +1,7 @@
-"""Where a scenario runs, as the runner sees it: nodes by short name, actions, a clock.
+"""The interface between the runner and a cluster, whether simulated or real.
 
-The methods are async because real nodes make one wait. Those of the simulator never suspend, which
-lets `run_to_end` carry the same runner through virtual time without an event loop.
+The methods are async because real nodes take time. The simulator's methods never suspend, so
+`run_to_end` can drive the same runner in virtual time, without an event loop.
 """
 
 from __future__ import annotations
@@ -19,23 +19,23 @@ from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, ScenarioClus
 T = TypeVar("T")
 
 FIRST_KEY = bytes(range(32))
-"""What nodes of an encrypted cluster begin with."""
+"""The initial gossip key of an encrypted cluster."""
 
 OPERATION_TIMEOUT = 120.0
-"""Seconds of cluster time until a join or leave that reports nothing counts as unknown."""
+"""Seconds after which a join or leave without a result counts as indeterminate."""
 
 
 class Usage(Value, frozen=True):
-    """What has been sent: datagrams and connections (None: not known), and their bytes."""
+    """Traffic sent: UDP packets plus TCP connections (None if unknown), and their bytes."""
 
     messages: int | None
     bytes: int
 
 
 class RaftInfo(Value, frozen=True):
-    """What a server says of its region's Raft.
+    """One server's view of Raft in its region.
 
-    `leader` and `peers` are names of nodes; a peer that is no node's present address keeps that.
+    `leader` and `peers` are node names, or addresses if no node currently has that address.
     """
 
     leader: str | None
@@ -44,44 +44,44 @@ class RaftInfo(Value, frozen=True):
 
 
 class Backend(Protocol):
-    """A cluster that can be acted upon; it reports what its nodes see to the `Facts` it was given.
+    """A cluster that the runner controls. It reports what its nodes observe to a `Facts`.
 
-    Actions raise `OperationError` if they fail and `UsageError` if they make no sense at present.
+    Actions raise `OperationError` if they fail, and `UsageError` if a node is in the wrong state.
     """
 
     name: str
 
     @property
     def now(self) -> float:
-        """Seconds since the cluster stood; before that negative or 0."""
+        """Seconds since the cluster was ready; zero or negative before that."""
         ...
 
     async def open(self, cluster: ScenarioCluster, network: NetworkSpec) -> None:
-        """Start every node; when this returns the cluster stands: all run and are joining."""
+        """Start every node, and return when all are running and joining."""
         ...
 
     async def close(self) -> None:
-        """End every node."""
+        """Stop every node."""
         ...
 
     async def wait_until(self, time: float) -> None:
-        """Let time pass; what nodes report meanwhile is in the facts afterwards."""
+        """Advance to `time`. Afterwards the facts include everything that nodes observed."""
         ...
 
     def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Let something go on beside the caller, at most until the backend is closed."""
+        """Run an action concurrently with the caller, at most until the backend is closed."""
         ...
 
     def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Do something that takes no cluster time at a time, whatever else goes on then."""
+        """Schedule an instantaneous action, which runs even while a step is in progress."""
         ...
 
     async def start(self, name: str, region: str, join: Sequence[str], copy_of: str = "") -> None:
-        """Boot a new node, with a copy of another server's disk if one is named."""
+        """Boot a new node, with a copy of the disk of the server `copy_of` if that is given."""
         ...
 
     async def announce(self, name: str, count: int) -> None:
-        """Tell a node from outside of so many servers that do not exist."""
+        """Announce `count` nonexistent servers to a node, from outside the cluster."""
         ...
 
     async def restart(
@@ -93,31 +93,31 @@ class Backend(Protocol):
         join: Sequence[str],
         label: str | None = None,
     ) -> None:
-        """Boot a dead node again, with another label if one is given."""
+        """Restart a dead node, with a new label if one is given."""
         ...
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
-        """Let nodes join others, and wait for the outcome."""
+        """Join nodes to others, and wait for the result."""
         ...
 
     async def leave(self, names: Sequence[str]) -> None:
-        """Let nodes leave, and wait until they are gone."""
+        """Make nodes leave gracefully, and wait until they have stopped."""
         ...
 
     async def force_leave(self, by: str, name: str, *, prune: bool) -> None:
-        """Let a node declare another left, or erase it."""
+        """Ask the node `by` to force a member to leave, and optionally to prune it."""
         ...
 
     async def kill(self, name: str) -> None:
-        """End a node's process at once."""
+        """Kill a node's process."""
         ...
 
     async def pause(self, name: str) -> None:
-        """Stop a node's process by a signal."""
+        """Suspend a node's process, as SIGSTOP does."""
         ...
 
     async def resume(self, name: str) -> None:
-        """Let it go on."""
+        """Resume a paused process."""
         ...
 
     async def set_tags(self, name: str, changes: Mapping[str, str], remove: Sequence[str]) -> None:
@@ -129,47 +129,47 @@ class Backend(Protocol):
         ...
 
     async def query(self, name: str, query: str, payload: bytes, relay: int) -> None:
-        """Ask all nodes a query, and wait until its time is up."""
+        """Send a query to all nodes, and wait for its timeout."""
         ...
 
     async def change_keys(self, name: str, action: KeyAction, key: bytes) -> None:
-        """Ask all nodes to change their keys; fails unless all have done so."""
+        """Change the keyring of all nodes; fail unless every node confirms it."""
         ...
 
     async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
-        """Give a node's disk these faults, and no others: as the step `disk`."""
+        """Replace the faults of a node's disk; the arguments are those of the step `disk`."""
         ...
 
     async def starve(self, name: str, delay: Latency) -> None:
-        """Let a running node read late; each thing after a delay drawn anew."""
+        """Delay each input of a running node by a random sample of `delay`."""
         ...
 
     async def limit_cpu(self, name: str, share: float) -> None:
-        """Give a running node's process this share of one processor, and no more."""
+        """Limit a running node's process to this fraction of one CPU."""
         ...
 
     async def feed(self, name: str) -> None:
-        """End both, if there is anything to end."""
+        """End a node's starvation and CPU limit, if it has any."""
         ...
 
     async def skew(
         self, name: str, *, rate: float | None, jump: float, drift: float, every: float
     ) -> None:
-        """Let a node's clock run wrong: as the step `skew`."""
+        """Skew a node's clock; the arguments are those of the step `skew`."""
         ...
 
     async def start_twin(self, name: str, join: Sequence[str]) -> None:
-        """Boot another node of the same name at another address."""
+        """Boot a second node with the same name at another address."""
         ...
 
     async def kill_twin(self, name: str) -> None:
-        """End it at once."""
+        """Kill the second node that `start_twin` booted."""
         ...
 
     async def flood(
         self, name: str, rate: int, size: int, duration: float, rng: random.Random
     ) -> None:
-        """Begin to send junk datagrams: so many a second, of so many bytes, for so long."""
+        """Start sending `rate` junk packets of `size` bytes per second, for `duration` seconds."""
         ...
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
@@ -177,35 +177,35 @@ class Backend(Protocol):
         ...
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        """Remove a fault; unknown ones do not matter."""
+        """Remove a link fault, ignoring unknown names."""
         ...
 
     def host_of(self, name: str) -> str:
-        """A node's IP address."""
+        """Return a node's IP address."""
         ...
 
     async def checksum(self, name: str) -> str:
-        """Digest of a running node's member list: names and statuses."""
+        """Return a digest of the names and statuses in a running node's member list."""
         ...
 
     async def health_score(self, name: str) -> int:
-        """A running node's local health; 0 is healthy."""
+        """Return a running node's local health score; 0 is healthy."""
         ...
 
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
-        """What some running servers say of Raft; those that do not answer at once are missing."""
+        """Return the Raft state of running servers, omitting those that do not answer at once."""
         ...
 
     def ask(self, name: str, request: TokenRequest, then: Then) -> None:
-        """Let a client ask any node, running or not, for something; it waits `ANSWER_TIME`."""
+        """Send a client request to a node, running or not, with a timeout of `ANSWER_TIME`."""
         ...
 
     async def usage(self) -> dict[str, Usage]:
-        """What each node has sent so far; those that do not run may be missing."""
+        """Return the traffic of each node so far. Stopped nodes may be missing."""
         ...
 
     async def total_usage(self) -> Usage | None:
-        """What all nodes have sent, the dead included; None if that is not known here."""
+        """Return the traffic of all nodes, including dead ones; None if it is unknown."""
         return None
 
     async def collect_warnings(self) -> None:
@@ -213,20 +213,20 @@ class Backend(Protocol):
         return
 
     def busy_seconds(self) -> float | None:
-        """For how long the machine kept nodes waiting; None where time itself would wait."""
+        """Return how long the machine's CPUs were saturated; None in virtual time."""
         return None
 
     def violations(self) -> Sequence[str]:
-        """Invariants broken so far, a line each, in order; empty if none are checked."""
+        """Return one line for each invariant violation so far; empty if none are checked."""
         return ()
 
     def journal_sha256(self) -> str | None:
-        """Hash of the run's journal; None where there is none."""
+        """Return the hash of the run's journal, or None if it has none."""
         return None
 
 
 def run_to_end(coroutine: Coroutine[Any, Any, T]) -> T:
-    """Run a coroutine that never suspends, as those on the simulator do, and return its result."""
+    """Run a coroutine that never suspends, such as the simulator's, and return its result."""
     try:
         coroutine.send(None)
     except StopIteration as stop:

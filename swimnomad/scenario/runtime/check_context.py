@@ -1,4 +1,4 @@
-"""What a check is given, and what it answers."""
+"""The input and output of a check, and helpers for wording its result."""
 
 from __future__ import annotations
 
@@ -16,11 +16,11 @@ EXAMPLES_SHOWN_MAX = 3
 
 
 class Judgement(Value, frozen=True):
-    """What a check says at one moment.
+    """The result of evaluating a check once.
 
-    `since`: from when on it has held, if that is known better than now. `broken`: when it first
-    did not hold since the check began, for `always`. `looked`: whether there was anything to look
-    at; a check that never had anything fails, whatever it says.
+    `since`: when it started to pass, if that is known exactly. `broken`: when it first failed since
+    it started, for `always`. `looked`: whether there was anything to check; a check that never had
+    anything fails regardless of `holds`.
     """
 
     holds: bool
@@ -30,23 +30,23 @@ class Judgement(Value, frozen=True):
 
 
 class Scene(Value, frozen=True):
-    """What a check can look at, as it stands when the check begins."""
+    """The context in which a check starts."""
 
     facts: Facts
     backend: Backend
     cluster: ScenarioCluster
     start: float
-    """When the check begins: the time of its step, or 0."""
+    """The start time of the check: that of its step, or 0."""
     usage: Mapping[str, Usage] | None = None
-    """What nodes had sent when the check began."""
+    """The traffic of each node at the start of the check."""
     word: str = ""
-    """What the step does that the check counts from; empty if it counts from none."""
+    """The name of the step that the check counts from; empty if there is none."""
     place: str = ""
-    """Where that step stands."""
+    """The position of that step in the scenario file."""
 
 
 def some(items: Sequence[str], between: str = ", ") -> str:
-    """The first few of a list and the number of the others, for people."""
+    """Join the first few items, followed by the number of the remaining ones."""
     more = len(items) - EXAMPLES_SHOWN_MAX
     if more <= 1:
         return between.join(items)
@@ -54,12 +54,12 @@ def some(items: Sequence[str], between: str = ", ") -> str:
 
 
 def grouped(claims: Iterable[tuple[str, str, str]], form: str, plural: str = "") -> str:
-    """What nodes say of each other, in as few phrases as possible, for people.
+    """Describe the views that nodes have of each other, in as few phrases as possible.
 
     Args:
-        claims: The node that says it, the one it is about, and what it says, which may be empty.
-        form: How they are put together: `{} sees {}{}`.
-        plural: The same for several who say it: `{} see {}{}`; as `form` if empty.
+        claims: Triples of observer, subject and a detail, which may be empty.
+        form: The template of a phrase, such as `{} lists {}{}`.
+        plural: The template for several observers, such as `{} list {}{}`; defaults to `form`.
     """
     observers: dict[tuple[str, str], list[str]] = {}
     for observer, subject, what in claims:
@@ -75,7 +75,7 @@ def grouped(claims: Iterable[tuple[str, str, str]], form: str, plural: str = "")
 
 
 class TargetNodes:
-    """The nodes that targets mean at present; before its step is done, `of crash` means nobody."""
+    """The nodes that targets currently select. `of STEP` is empty until that step has run."""
 
     def __init__(self, targets: Sequence[str], facts: Facts) -> None:
         self.targets = tuple(targets)
@@ -86,15 +86,14 @@ class TargetNodes:
 
     @property
     def follows_steps(self) -> bool:
-        """Whether it is about nodes that steps act upon."""
+        """Whether the selection depends on the nodes of a step."""
         return bool(self._steps)
 
     def may_be(self, name: str) -> bool:
-        """Whether a node is meant, or may turn out to be: steps name their nodes when done."""
+        """Return whether a node is selected, or could be once a step has run."""
         return self.follows_steps or name in self
 
     def __contains__(self, name: str) -> bool:
-        """Whether a node is meant; quick, for it is asked of every pair of nodes."""
         return name in self._names or any(self._is_hit(name, step) for step in self._steps)
 
     def _is_hit(self, name: str, step: OfStep) -> bool:

@@ -1,12 +1,11 @@
-"""Clients that write and read tokens while a scenario goes on, and what they have seen.
+"""Clients that write and read ACL tokens during a scenario, and record their history.
 
-Each asks one server at a time, any of the cluster, whatever state that may be in, and gives up
-after some seconds. There are two kinds of tokens:
+Each client sends one request at a time, to a random server in any state, and times out after a few
+seconds. There are two kinds of token:
 
-- a few that are given new names again and again, and read: registers, whose history must be
-  linearizable;
-- many that are written once and never touched: each must be there in the end if its write was
-  acknowledged, and none twice.
+- A few registers are renamed and read repeatedly. Their history must be linearizable.
+- Many others are written once. Each must exist at the end if its write was acknowledged, and none
+  may exist twice.
 """
 
 from __future__ import annotations
@@ -22,22 +21,22 @@ from swimnomad.scenario.runtime.observer import OperationEnded
 from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 
 REGISTERS = 4
-"""Tokens that are written again and again."""
+"""Number of tokens that are written repeatedly."""
 SHARES = {"read": 0.4, "rename": 0.3, "create": 0.3}
-"""How often a client does what, once there are registers."""
+"""The probability of each operation, once the registers exist."""
 KEPT = "kept"
-"""Begins the names of tokens that are written once."""
+"""Name prefix of the tokens that are written once."""
 
 
 class Clients:
-    """The clients of one step.
+    """The clients of one `write` step.
 
     Args:
-        count: How many there are.
-        place: Where the step stands, which makes their names.
-        backend: The cluster that they ask.
-        facts: What servers there are, and where everything is noted.
-        rng: Draws which client does what, and which server it asks.
+        count: The number of clients.
+        place: The step's position in the file, which is used in client names.
+        backend: The cluster.
+        facts: Provides the servers, and records the history.
+        rng: Picks the client, operation and server of each request.
     """
 
     def __init__(
@@ -54,12 +53,12 @@ class Clients:
         self._rng = rng
         self._idle = [f"client-{place}.{number}" for number in range(1, count + 1)]
         self._registers: dict[str, str] = {}
-        """Key to the accessor of each register."""
+        """The accessor ID of each register, by key."""
         self._making = 0
-        """Registers under way."""
+        """Number of registers whose creation is in flight."""
 
     async def turn(self) -> None:
-        """Let a client that waits for nothing ask for something; if all wait, nothing is asked."""
+        """Send one request from an idle client; do nothing if all clients are busy."""
         if not self._idle:
             return
         rng = self._rng
@@ -75,7 +74,7 @@ class Clients:
             self._use(client, server, rng.choice(list(self._registers)), is_read=action == "read")
 
     def _create(self, client: str, server: str, kind: str) -> None:
-        """Make a token, which is a register or stays as it is."""
+        """Create a register, or a token that is written only once."""
         history, is_kept = self._history, kind == KEPT
         name = history.next_name(kind)
         now = self._backend.now
@@ -94,7 +93,7 @@ class Clients:
         self._backend.ask(server, TokenRequest("create", name=name), then)
 
     def _use(self, client: str, server: str, key: str, *, is_read: bool) -> None:
-        """Read a register, or give it another name."""
+        """Read or rename a register."""
         history, accessor = self._history, self._registers[key]
         value = None if is_read else history.next_name("value")
         action = Action.READ if is_read else Action.WRITE

@@ -1,10 +1,10 @@
-"""Close calls: living members that were suspected, and refuted before they were declared failed.
+"""Close calls: suspicions of live members that were refuted before they expired.
 
-A run without a false positive may have come close to one. How close is known where a suspicion
-ends: the time that the observer would still have waited. Each observer's suspicion counts.
+A run without a false positive may still have come close to one. The margin is the time that was
+left on the observer's suspicion timer. Each observer's suspicion counts separately.
 
-Only the accused refutes, so a refuted suspicion was one of a living member, with one exception: a
-node that died and was restarted while it was still a suspect. Nobody had suspected it wrongly.
+Only the suspected member can refute, so it was alive, with one exception: a node that died and was
+restarted while still suspected. That suspicion was correct, and is not counted.
 """
 
 from __future__ import annotations
@@ -13,10 +13,10 @@ from swimnomad.base.names import Value
 
 
 class CloseCall(Value, frozen=True):
-    """An observer's suspicion that was refuted.
+    """One observer's suspicion that was refuted.
 
-    `time_s`: when, in seconds of cluster time; `left_s`: how much later the observer would have
-    declared the member failed; `confirmations`: other accusers that the observer had heard of.
+    `time_s`: when it was refuted; `left_s`: the seconds left until the observer would have marked
+    the member failed; `confirmations`: the number of other accusers known to the observer.
     """
 
     time_s: float
@@ -31,20 +31,20 @@ class CloseCalls:
 
     def __init__(self) -> None:
         self.is_followed = False
-        """Whether the nodes tell how their suspicions end: not all backends know."""
+        """Whether the backend reports how suspicions end."""
         self.count = 0
         self.closest: CloseCall | None = None
         self.reserve: float | None = None
-        """The least time left if twice as many and one more had confirmed the confirmed ones.
+        """The smallest margin if each confirmed suspicion had 2n + 1 confirmations instead of n.
 
-        The more confirm a suspicion, the sooner it ends. So the time that was left of a confirmed
-        one says less of how close the members were to a false positive.
+        Confirmations shorten a suspicion, so the actual margin of a confirmed one understates the
+        risk of a false positive.
         """
         self._dead_before: dict[str, float] = {}
-        """Restarted nodes, and until when a suspicion may date from their death."""
+        """For each restarted node, the time until which a suspicion may be due to its crash."""
 
     def restarted(self, member: str, until: float) -> None:
-        """A dead node runs again; suspicions that end before `until` may be of its death."""
+        """Note a restart. Suspicions that end before `until` may be due to the crash."""
         self._dead_before[member] = until
 
     def refuted(self, call: CloseCall, reserve: float) -> bool:

@@ -1,16 +1,15 @@
-"""What is true in a run and what each node was seen to believe, with times.
+"""The true state of a run, and what each node believes about it.
 
-Two streams come together here, both stamped in seconds since the cluster stood: what the runner did
-to the nodes (their lives) and what each running node reported about the others (views). Checks read
-the facts; nothing here knows where they come from.
+Two timestamped streams meet here: what the runner did to the processes (lives), and what each
+running node reported about the others (views). Checks read these facts, whatever the backend.
 
-False positives. A report that a member failed is false if the member's process ran, unless it was
-paused, cut off or restarted lately: such a member is excused until the disturbance is over, the
-longest suspicion that may have begun before has run out, and all views agree with the truth again.
-Loss, latency and other network trouble excuse nothing.
+A failure event is a false positive if the member's process was running, unless the member was
+recently paused, partitioned or restarted. Such a member is exempt until the fault has ended, the
+longest suspicion from before then has expired, and membership has converged again. Loss, latency
+and other network trouble exempt no member.
 
-Labels. Nodes with different labels are different clusters: of a node that has gone over to another
-cluster, the members of its old one should in time see nothing but its death.
+Nodes with different labels are in different clusters. When a node moves to another cluster, the
+members of its old one should eventually list it as failed.
 """
 
 from __future__ import annotations
@@ -51,7 +50,7 @@ from swimnomad.scenario.runtime.tokens import History
 from swimnomad.scenario.spec.targets import OfStep
 
 Seen = Literal["alive", "failed", "left", "none"]
-"""How an observer sees a member; `none`: not in its list."""
+"""A member's status in an observer's list; `none` if it is not listed."""
 DEAD: Container[str] = frozenset(("failed", "left", "none"))
 ALIVE: Container[str] = frozenset(("alive",))
 FAULT_OF_LIFE: Mapping[Life, str] = {"paused": "pause", "killed": "kill", "left": "leave"}
@@ -60,7 +59,7 @@ Begun = TypeVar("Begun")
 
 
 class Report(Value, frozen=True):
-    """An observer's view of a subject changed."""
+    """A change in the status that an observer gives a subject."""
 
     time: float
     observer: str
@@ -69,35 +68,34 @@ class Report(Value, frozen=True):
 
 
 class Facts:
-    """Lives, views, kills, false positives, user events and errors of one run.
+    """The process states, member lists, failure events, user events and errors of one run.
 
     Args:
-        excuse_grace: Seconds after a disturbance in which a suspicion begun before may still
-            run out.
+        excuse_grace: Seconds after a fault in which a suspicion that it caused may still expire.
     """
 
     def __init__(self, excuse_grace: float) -> None:
         self.lives: dict[str, Life] = {}
         self.labels: dict[str, str] = {}
-        """Labels of nodes that have one; nodes with different labels are in different clusters."""
+        """The label of each node that has one. Different labels mean different clusters."""
         self.regions: dict[str, str] = {}
         """Region of every node."""
         self.places: dict[str, str] = {}
         """Zone of every node, or its region if it is in no zone."""
         self.hits: dict[str, tuple[str, ...]] = {}
-        """Id of a step to the nodes it acted upon, when it was done last."""
+        """The nodes that each step with an ID acted on most recently."""
         self.ended: set[str] = set()
-        """Nodes whose process has ended at least once, even if they run again."""
+        """Nodes whose process has exited at least once, even if they are running again."""
         self.views: dict[str, MutableMapping[str, Seen]] = {}
         self.outages = Outages()
-        """Kills, pauses and partitions, and who noticed."""
+        """The ongoing kills, pauses and partitions, and which peers have detected them."""
         self.detections: list[float] = []
-        """Seconds from a kill to each observer's report, of all kills."""
+        """Seconds from a kill to each observer's failure event, for all kills."""
         self.kills_detected = 0
         """Number of kills that at least one peer reported."""
         self.false_positives: list[Report] = []
         self.excused_reports = 0
-        """Reports that a living member failed which are no false positives: it was disturbed."""
+        """Number of failure events about live members that a fault exempts."""
         self.close_calls = CloseCalls()
         self.faults = FaultLog(excuse_grace)
         self.life_faults: dict[str, Fault] = {}
@@ -108,21 +106,21 @@ class Facts:
         self.wrong_addresses: dict[str, set[str]] = {}
         """Nodes whose name has had several addresses, each with the peers that have a wrong one."""
         self.observer: RunObserver = ignore
-        """The observer of the run. Notified here of lives, errors and ends of suspicions.
-        Backends, which know more about that, report to it what nodes see of each other."""
+        """The observer of the run. This class reports lives, errors and ended suspicions to it;
+        backends report member statuses, of which they know more detail."""
         self.on_progress: OnProgress = ignore
         self.asked: dict[tuple[str, str], float] = {}
-        """Step (`event`, `query`) and its name to when it was begun last."""
+        """When each event or query was last sent, by step and name."""
         self.deliveries: dict[str, dict[str, list[float]]] = {}
-        """User event to node to the times at which it arrived."""
+        """The arrival times of each user event, by node."""
         self.replies: dict[str, dict[str, list[float]]] = {}
-        """Query to node to the times at which a reply of it arrived."""
+        """The arrival times of the replies to each query, by replying node."""
         self.errors: list[tuple[float, str, str]] = []
         self.error_count = 0
         self.watches: list[PairWatch] = []
         self.listeners: list[Callable[[Report], None]] = []
         self.history = History()
-        """What clients have written and read."""
+        """The clients' reads and writes."""
         self._flap_tracker = FlapTracker(self.flaps, self.faults, self.peer_views)
         self._grace = excuse_grace
         self._excused: dict[str, float] = {}
@@ -130,22 +128,22 @@ class Facts:
 
     @property
     def running(self) -> list[str]:
-        """Names of the nodes that run and are not paused, in order of appearance."""
+        """The nodes that are running and not paused, in order of first boot."""
         return [name for name, life in self.lives.items() if life == "running"]
 
     def set_label(self, name: str, label: str) -> None:
-        """Note the label that a node will boot with; no view of it is judged while it is down."""
+        """Set the label that a stopped node will boot with."""
         assert self.lives.get(name) not in ("running", "paused")
         if label or self.labels:
             self.labels[name] = label
 
     def is_apart(self, one: str, other: str) -> bool:
-        """Whether two nodes are in different clusters: they have different labels."""
+        """Return whether two nodes have different labels, and so are in different clusters."""
         labels = self.labels
         return bool(labels) and labels.get(one, "") != labels.get(other, "")
 
     def running_with(self, name: str) -> list[str]:
-        """Names of the nodes that run and are in the cluster of a node, itself included."""
+        """Return the running nodes in the same cluster as a node, including the node itself."""
         return [one for one in self.running if not self.is_apart(one, name)]
 
     def peer_views(self, name: str) -> list[Seen]:
@@ -154,14 +152,14 @@ class Facts:
         return [self.views[peer].get(name, "none") for peer in peers]
 
     def hit_by(self, step: OfStep) -> list[str]:
-        """The nodes that a step acted upon, or all others; nobody before it was done."""
+        """Return the nodes that `of STEP` or `not of STEP` selects; none before the step."""
         hit = self.hits.get(step.step)
         if hit is None:
             return []
         return [name for name in self.lives if (name in hit) != step.others]
 
     def set_hits(self, now: float, step: str, names: tuple[str, ...]) -> None:
-        """Note the nodes that a step acts upon."""
+        """Record the nodes that a step acts on."""
         if self.hits.get(step) == names:
             return
         self.hits[step] = names
@@ -174,7 +172,7 @@ class Facts:
         return "/".join(filter(None, (self.regions.get(name), self.labels.get(name))))
 
     def groups(self, names: Iterable[str]) -> list[list[str]]:
-        """The nodes that are servers of one region, and of one cluster, with each other."""
+        """Group nodes by region and label, that is, into Raft clusters."""
         found: dict[tuple[str, str], list[str]] = {}
         for name in names:
             key = self.regions.get(name, ""), self.labels.get(name, "")
@@ -182,12 +180,12 @@ class Facts:
         return list(found.values())
 
     def set_lives(self, now: float, lives: Mapping[str, Life], place: str = "") -> None:
-        """Note what has become of some nodes, at the moment it is done to them.
+        """Record a change in the state of some processes.
 
         Args:
-            now: That moment.
-            lives: What they are from now on.
-            place: Where the step stands that does it, if it is one.
+            now: The time of the change.
+            lives: The new state of each node.
+            place: The position of the responsible step in the file, if there is one.
         """
         counted = [watch.count_pairs_of(lives) for watch in self.watches]
         for name, life in lives.items():
@@ -251,7 +249,7 @@ class Facts:
         return is_wrong and self.lives.get(subject) == "running"
 
     def all_see_all(self, now: float) -> None:
-        """The running nodes begin with views that are true."""
+        """Initialize the running nodes with converged member lists."""
         clusters: dict[str, dict[str, Seen]] = {}
         for observer in self.running:
             label = self.labels.get(observer, "")
@@ -263,7 +261,7 @@ class Facts:
             watch.recount(now)
 
     def cut_off(self, now: float, side: Iterable[str], others: Iterable[str], place: str) -> None:
-        """A partition begins: neither side hears the other."""
+        """Record the start of a partition between two sides."""
         running = self.running
         sides = [[name for name in running if name in names] for names in (set(side), set(others))]
         for subjects, observers in (sides, reversed(sides)):
@@ -272,18 +270,18 @@ class Facts:
                 self.outages.begin(Outage(name, "partition", place, now, near, {}))
 
     def excuse(self, names: Iterable[str]) -> None:
-        """These nodes are cut off or stopped: reports of their failure are not false."""
+        """Exempt partitioned or stopped nodes from false positives."""
         for name in names:
             self._excused[name] = math.inf
 
     def end_excuse(self, now: float, names: Iterable[str]) -> None:
-        """Their disturbance is over."""
+        """Let the exemption of these nodes expire after the grace period."""
         for name in names:
             if name in self._excused:
                 self._excused[name] = now + self._grace
 
     def saw(self, now: float, observer: str, subject: str, seen: Seen) -> None:
-        """An observer reports what it now sees a member as."""
+        """Record the status that an observer now gives a member."""
         if observer == subject:
             return
         views = self.views.setdefault(observer, {})
@@ -311,15 +309,15 @@ class Facts:
         self.observer(SuspicionResolved(now, observer, ended, is_close_call))
 
     def saw_user_event(self, now: float, observer: str, name: str) -> None:
-        """A user event arrived at a node."""
+        """Record that a user event reached a node."""
         self.deliveries.setdefault(name, {}).setdefault(observer, []).append(now)
 
     def saw_reply(self, now: float, node: str, query: str) -> None:
-        """A node's reply arrived at the node that had sent the query."""
+        """Record that a node's reply reached the sender of a query."""
         self.replies.setdefault(query, {}).setdefault(node, []).append(now)
 
     def saw_error(self, now: float, observer: str, text: str) -> None:
-        """A node complained about something; the first are kept, all are counted."""
+        """Count an error that a node reported, and keep the text of the first ones."""
         self.error_count += 1
         self.observer(ErrorOccurred(now, observer, text))
         if len(self.errors) < ERRORS_KEPT_MAX:
@@ -333,7 +331,7 @@ class Facts:
         *,
         follows_steps: bool = False,
     ) -> PairWatch:
-        """Begin to count views that are not as allowed; see `PairWatch`."""
+        """Start counting the views that `allowed` does not permit; see `PairWatch`."""
         watch = PairWatch(
             self.lives, self.views, allowed, now, kind_of, follows_steps=follows_steps
         )
@@ -342,9 +340,9 @@ class Facts:
 
     @contextmanager
     def briefly(self, begin: Callable[[], Begun]) -> Iterator[Begun]:
-        """What `begin` returns; its watches and listeners are gone after the block.
+        """Yield the result of `begin`, and remove its watches and listeners afterwards.
 
-        Those that others begin meanwhile stay: a run goes on while a step waits.
+        Those that others add in the meantime remain, since the run continues while a step waits.
         """
         watches, listeners = len(self.watches), len(self.listeners)
         begun = begin()
@@ -382,13 +380,13 @@ class Facts:
         return name in self._excused
 
     def kind_of(self, subject: str) -> Hashable:
-        """All that `expected_view` asks about a subject."""
+        """Return the properties of a subject that `expected_view` depends on."""
         if subject in self.wrong_addresses:
             return subject
         return self.lives.get(subject), self.labels.get(subject, "")
 
     def expected_view(self, observer: str, subject: str) -> Container[str] | None:
-        """The views that would be correct now; a paused member may be seen as anything."""
+        """Return the correct statuses for a pair; None if any will do, as for a paused member."""
         lives = self.lives
         if lives.get(observer) != "running" or observer == subject:
             return None

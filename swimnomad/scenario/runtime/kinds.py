@@ -1,8 +1,6 @@
-"""What a scenario says happens, and what must hold.
+"""The classes of a scenario, and the base classes of its steps and checks.
 
-Targets are texts: the name of a node, a glob such as `node-*`, `random` (a running node, drawn from
-the run's seed), `random 3` for several, `leader` (of every region), `leader eu`, `of crash` (the
-nodes that the step of this id acted upon), `not of crash`.
+Steps and checks select nodes with targets, which `spec/targets.py` describes.
 """
 
 from __future__ import annotations
@@ -27,7 +25,7 @@ from swimnomad.scenario.spec.units import show_seconds, show_short
 
 ROUNDING = 1e-9
 STEP_TIMEOUT = 300.0
-"""Seconds that a step waits for its condition by default."""
+"""Default time that a step waits for its condition, in seconds."""
 
 
 def _key(field: str) -> str:
@@ -35,25 +33,25 @@ def _key(field: str) -> str:
 
 
 class StepKind(Value, frozen=True, rename=_key):
-    """What a step does: its arguments, what is checked of them at load, and what happens then.
+    """Base of all steps: their arguments, their validation and their execution.
 
-    Each step is a subclass in `steps/`, with its word as `tag`. Its docstring is its entry in
+    Each step is a subclass in `steps/`, with its name as `tag`. Its docstring is its entry in
     docs/reference/scenarios.md and names every argument; the first line is also in the JSON Schema.
     """
 
     SHORT: ClassVar[str] = ""
     """The argument that can be given without its name, as in `kill: node-3`."""
     LIVE: ClassVar[str] = "yes"
-    """How real agents do it, for the reference; empty if only the simulator can."""
+    """How real agents implement it, for the reference; empty if only the simulator does."""
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {}
-    """Arguments that are whole numbers, with the least and the most."""
+    """The minimum and maximum of each integer argument."""
     ENDED_BY: ClassVar[str] = ""
-    """What ends its effect: a heal, another step, or nothing because it ends by itself."""
+    """The step that ends its effect; empty if the effect ends by itself."""
     NEEDS_RAFT: ClassVar[bool] = False
     IS_DETECTED: ClassVar[bool] = False
-    """Whether others should report the nodes as failed afterwards."""
+    """Whether peers should mark its nodes failed afterwards."""
     TAKES_TIME: ClassVar[bool] = False
-    """Whether it is done only when a node reports so."""
+    """Whether it has to wait for a node to report completion."""
     DISTURBS: ClassVar[bool] = True
     """Whether it can change member lists or leadership."""
     RECURS: ClassVar[bool] = False
@@ -63,7 +61,7 @@ class StepKind(Value, frozen=True, rename=_key):
 
     @property
     def length(self) -> float:
-        """Seconds after which its effect ends by itself; 0 if it does not."""
+        """Seconds until its effect ends by itself; 0 if it does not."""
         return getattr(self, "lasting", None) or 0.0
 
     @property
@@ -83,82 +81,81 @@ class StepKind(Value, frozen=True, rename=_key):
         return self.length
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """What is wrong with the arguments, beyond their types, ranges and targets.
+        """Yield validation errors other than those in types, ranges and targets.
 
         Args:
             survey: The scenario up to this step.
-            key: The dotted name of the step's word, for the problems.
+            key: The dotted name of the step, for the errors.
         """
         yield from ()
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """Do it; return the nodes that it acted upon.
+        """Execute the step, and return the nodes that it acted on.
 
         Args:
             run: The running cluster.
-            place: Where the step stands in its file, as `2` or `2.1`.
+            place: The step's position in its file, such as `2` or `2.1`.
 
         Raises:
-            UsageError: If its nodes are not in a state for it.
-            OperationError: If the backend failed to do it.
+            UsageError: If its nodes are not in a suitable state.
+            OperationError: If the backend failed.
         """
         raise NotImplementedError
 
     def text(self, who: str) -> str:
-        """`TEXT` for these nodes; steps whose words depend on their arguments override this."""
+        """Describe the step as applied to `who`. By default this formats `TEXT`."""
         return self.TEXT.format(who=who, step=self)
 
 
 class NodeStep(StepKind, frozen=True):
-    """Base of the steps that do the same to each of some nodes, one after the other."""
+    """Base of the steps that act on each selected node in turn."""
 
     SHORT: ClassVar[str] = "target"
     LIVES: ClassVar[tuple[Life, ...]] = ()
-    """What the nodes must be; anything if empty."""
+    """The states that its nodes must be in; empty for any state."""
     target: Targets
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """See `StepKind.do`."""
         names = run.choose(self.target, *self.LIVES)
         for name in names:
             await self.act(run, name, place)
         return names
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """Do it to one node; arguments and errors as of `do`."""
+        """Execute the step on one node; see `do` for arguments and errors."""
         raise NotImplementedError
 
 
 class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"}):
-    """What must be true: its arguments, what is checked of them at load, and how it is judged.
+    """Base of all checks: their arguments, their validation and their evaluation.
 
-    Each check is a subclass in `expect/`, with its word as `tag`. Its docstring is its entry in
-    docs/reference/scenarios.md, as for a `StepKind`. The scenario's instance never changes; a copy
-    goes to work for each run, and keeps what it sees beside its arguments.
+    Each check is a subclass in `expect/`, with its name as `tag`. Its docstring is its entry in
+    docs/reference/scenarios.md. The scenario's instance never changes: each run uses a copy, which
+    holds its state alongside the arguments.
     """
 
     SHORT: ClassVar[str] = ""
     """The argument that can be given without its name, as in `event-delivered: deploy`."""
     LIVE: ClassVar[bool] = True
-    """Whether it is possible on real agents."""
+    """Whether real agents support it."""
     KIND: ClassVar[Literal["state", "news", "story", "count", ""]] = ""
-    """Of how things are, what has arrived, what happened in which order, or a count that never
-    falls. A step can wait for the first two; the first three need time until they hold."""
+    """What it checks: the current state, an arrival (`news`), a sequence (`story`), or a count
+    that only grows. Steps can wait for the first two; the first three need time to pass."""
     IS_COSTLY: ClassVar[bool] = False
-    """Whether it asks every node, so that it must not be judged too often."""
+    """Whether it queries every node, and so must not be evaluated too often."""
     NEEDS_TWO: ClassVar[bool] = False
-    """Whether it looks at what one node says of another."""
+    """Whether it needs one node's view of another."""
     NEEDS_TIME: ClassVar[bool] = False
-    """Whether it counts what happens while time passes; those of kind `count` do in any case."""
+    """Whether it needs time to pass. This is implied for the kind `count`."""
     NEEDS_RAFT: ClassVar[bool] = False
     HAS_BOUND: ClassVar[bool] = False
-    """Whether `within: bound` is possible."""
+    """Whether it supports `within: bound`."""
     RECOVERS: ClassVar[bool] = False
-    """Whether it holds as long as nobody has noticed a fault, and again some time after it."""
+    """Whether it passes until a fault is noticed, and again some time after the fault."""
     SERF_TELLS: ClassVar[bool] = True
-    """Whether real Serf agents tell what it needs."""
+    """Whether real Serf agents report the data that it needs."""
     EXPECTED: ClassVar[str] = ""
-    """What it wants, for people. Arguments are `{check.name}`."""
+    """A description of the expected outcome. Arguments are `{check.name}`."""
 
     @property
     def expects_health(self) -> bool:
@@ -166,21 +163,21 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         return True
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """What is wrong with the arguments, beyond their types and targets.
+        """Yield validation errors other than those in types and targets.
 
         Args:
-            survey: The scenario up to here; as an expectation, all of it.
-            key: The dotted name of the check's word, for the problems.
+            survey: The scenario so far; for an expectation, the whole scenario.
+            key: The dotted name of the check, for the errors.
         """
         yield from ()
 
     def problems_expected(
         self, expectation: Expectation, step: TimedStep | None, survey: Survey, key: str
     ) -> Problems:
-        """What else is wrong if it is expected, and not waited for.
+        """Yield the additional errors of a check that is used as an expectation.
 
         Args:
-            expectation: When it must hold.
+            expectation: The check with its timing.
             step: The step that it counts from, if any.
             survey: The whole scenario.
             key: The dotted name of the expectation.
@@ -188,7 +185,7 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         yield from ()
 
     def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
-        """Seconds, computed for so many nodes, in which it must hold again."""
+        """Return the seconds within which the check must pass again, with `count` nodes."""
         return cluster.bound(count).total
 
     def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
@@ -196,29 +193,29 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
         return cluster.bound(count).detection
 
     def waits_from(self, facts: Facts, now: float) -> float:
-        """From when on things count for a step that begins to wait now."""
+        """Return the time from which events count for a step that starts waiting now."""
         return now
 
     def begun(self, scene: Scene) -> Self:
-        """A copy of it at work."""
+        """Return a running copy of the check."""
         check = copy(self)
         check.begin(scene)
         return check
 
     def begin(self, scene: Scene) -> None:
-        """Begin to look, and to listen."""
+        """Initialize the check's state, and start listening."""
         self.scene = scene
 
     def expected(self) -> str:
-        """`EXPECTED` with its arguments; checks with longer sentences override this."""
+        """Describe the expected outcome. By default this formats `EXPECTED`."""
         return self.EXPECTED.format(check=self)
 
     async def judge(self) -> Judgement:
-        """Compare, now."""
+        """Evaluate the check now."""
         raise NotImplementedError
 
     def measured(self) -> str:
-        """What was found, for people, as of the last judgement. Apart, because it costs more."""
+        """Describe the last evaluation. This is separate from `judge` because it costs more."""
         raise NotImplementedError
 
 
@@ -226,12 +223,12 @@ Kind = TypeVar("Kind", bound=msgspec.Struct)
 
 
 def word_of(kind: type[msgspec.Struct]) -> str:
-    """What files call a step or a check; empty for their base classes."""
+    """Return the name of a step or check in scenario files; empty for base classes."""
     return str(kind.__struct_config__.tag or "")
 
 
 def by_word(base: type[Kind], *modules: ModuleType) -> dict[str, type[Kind]]:
-    """The steps or checks that some modules define, in their order."""
+    """Return the steps or checks that these modules define, by name and in order."""
     found = [one for module in modules for one in vars(module).values() if isinstance(one, type)]
     return {word_of(one): one for one in found if issubclass(one, base) and word_of(one)}
 
@@ -243,16 +240,16 @@ class Condition(Value, frozen=True):
 
     @property
     def word(self) -> str:
-        """What files call it."""
+        """The name of the check in scenario files."""
         return word_of(type(self.args))
 
 
 class TimedStep(Value, frozen=True):
-    """One thing that happens, in the order of the file.
+    """A step with its timing.
 
-    `at` is a time since the cluster stood, `after` a time since the previous step was done, or a
-    condition that must hold for the step to begin; within `timeout` seconds, or the run fails. A
-    step in the `background` takes time, and goes on beside those after it.
+    `at` is a time since the start of the run. `after` is a time since the previous step ended, or a
+    condition that must be met within `timeout` seconds, or else the run fails. A `background` step
+    runs concurrently with the steps after it.
     """
 
     args: StepKind
@@ -264,7 +261,7 @@ class TimedStep(Value, frozen=True):
 
     @property
     def word(self) -> str:
-        """What files call it."""
+        """The name of the step in scenario files."""
         return word_of(type(self.args))
 
     def text(self, nodes: Sequence[str]) -> str:
@@ -273,24 +270,24 @@ class TimedStep(Value, frozen=True):
         return f"{text} for {show_short(length)}" if length else text
 
     def waiting(self, title: str) -> str:
-        """What it waits for before it is done, for people; empty if it comes at once."""
+        """Describe what the step waits for; return an empty string if it runs immediately."""
         match self.after:
             case Condition(word=word):
-                return f"{title} waits for {word}, {show_seconds(self.timeout)} at most"
+                return f"{title} waits up to {show_seconds(self.timeout)} for {word}"
             case float(seconds) if seconds:
-                return f"{title} comes in {show_seconds(seconds)}"
+                return f"{title} runs in {show_seconds(seconds)}"
             case None if self.at is not None:
-                return f"{title} comes at {show_seconds(self.at)}"
+                return f"{title} runs at {show_seconds(self.at)}"
             case _:
                 return ""
 
 
 class Expectation(Value, frozen=True):
-    """One thing that must be true.
+    """A check with its timing.
 
-    At a time (`at`), at the end (none of the others), at some moment `within` seconds after step
-    `of` (the last one, or the beginning if there are none), or `always` from that step on (without
-    `of`, from the beginning). `within` may be the computed convergence bound.
+    It must pass `at` a time, at some moment `within` a time after the step `of` (default: the last
+    step), `always` from that step on (default: from the start), or otherwise at the end of the run.
+    `within` may be the computed convergence bound.
     """
 
     args: CheckKind
@@ -301,20 +298,20 @@ class Expectation(Value, frozen=True):
 
     @property
     def word(self) -> str:
-        """What files call it."""
+        """The name of the check in scenario files."""
         return word_of(type(self.args))
 
 
 class Scenario(Setup, frozen=True):
-    """A whole file."""
+    """A complete scenario file."""
 
     steps: tuple[TimedStep, ...]
     expect: tuple[Expectation, ...]
     duration: float = 0.0
-    """The run lasts at least this long after the cluster stood."""
+    """Minimum length of the run, in seconds."""
     settle: float = 0.0
-    """The cluster stands still so long before anything else, and from then on its traffic is
-    measured; 0: neither. No part of files: who compares backends sets it."""
+    """Seconds that the cluster idles first, after which its traffic is measured; 0 for neither.
+    Scenario files cannot set this; `compare` does."""
 
     @property
     def waits_for_effects(self) -> bool:
@@ -327,7 +324,7 @@ class Scenario(Setup, frozen=True):
 
 
 class Survey:
-    """A scenario while it is checked: what stands before the value in hand."""
+    """The state of a scenario's validation: what the file has defined so far."""
 
     def __init__(self, scenario: Scenario, on: str) -> None:
         self.scenario = scenario
@@ -335,13 +332,13 @@ class Survey:
         self.on = on
         """The backend."""
         self.names = dict(scenario.cluster.node_regions)
-        """The nodes there are by now, each with its region."""
+        """The nodes so far, each with its region."""
         self.places = scenario.cluster.node_places
         """The same nodes, each with its zone if it has one, or else its region."""
         self.steps: dict[str, TimedStep] = {}
-        """Dotted name to each step so far, those of repeats included."""
+        """The steps so far by dotted name, including those inside loops."""
         self.ids: dict[str, TimedStep] = {}
-        """Id to its step."""
+        """The steps so far by ID."""
 
     def matching(self, targets: Sequence[str]) -> set[str]:
         """Return the nodes so far that names, globs, zones and regions mean."""

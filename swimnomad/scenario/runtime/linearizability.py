@@ -1,25 +1,23 @@
-"""Whether what clients saw is linearizable: as if one access had happened after the other.
+"""Checks whether the clients' history is linearizable.
 
-A history is linearizable if each access can be given one moment between its call and its answer so
-that, in the order of these moments, every read finds what was written last. Each key is a register
-of its own, and a history is linearizable if that of each key is.
+A history is linearizable if each operation can be assigned a linearization point between its
+invocation and its response so that, in the order of these points, every read returns the latest
+write. Each key is a separate register, and a history is linearizable if that of each key is.
 
-The search goes through calls and answers in the order of time, and keeps every state that the key
-may be in. Nothing is decided before an answer demands it, and what closes no way for others is not
-tried in two ways:
+The search processes invocations and responses in time order, and keeps every state that the key
+may be in. It decides nothing until a response forces it to, and prunes equivalent choices:
 
-- A read has its moment as soon as its value is there.
-- A write has its moment when a read under way waits for its value, or when it returns.
-- A write that nobody has seen may have been just before any other write since its call; it then
-  returns and leaves no trace.
-- A write of unknown fate never returns: if nobody sees it, it need not have happened.
-- Of several writes of the value that a read waits for, the one that returns first has its moment.
+- A read is linearized as soon as the key holds its value.
+- A write is linearized when a pending read needs its value, or when it returns.
+- A write that was never read may have come just before any later write, and then leaves no trace.
+- An indeterminate write never returns: unless it is read, it need not have happened.
+- Of several writes of the value that a read needs, the one that returns first is linearized.
 
-Once no state is left, the answer that just came is the one that cannot be (always of a read), and
-what was called until then is the shortest beginning that fails.
+When no state remains, the latest response (always a read) is the violation, and the operations
+invoked until then are the shortest failing prefix.
 
-The number of states can still grow exponentially, with the reads that wait for different writes at
-once. The work therefore has a limit, and a verdict of its own for when that is reached.
+The number of states can still grow exponentially with concurrent reads of different writes. The
+search therefore has a limit, beyond which its result is `UNDECIDED`.
 
 Source: Herlihy and Wing, TOPLAS 1990; Wing and Gong, JPDC 1993; Lowe, Testing for Linearizability,
 2017 (just-in-time linearization).
@@ -40,110 +38,109 @@ from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 
 STATES_MAX = 200_000
-"""States that are looked at for one key before it is left undecided; some seconds."""
+"""Maximum number of states explored for one key, which takes a few seconds."""
 
 
 class Action(Enum):
-    """What a client asked for."""
+    """The kind of a client operation."""
 
     READ = "read"
     WRITE = "write"
 
 
 class AccessOutcome(Enum):
-    """What a client knows of an access when it ends."""
+    """The outcome of an operation, as far as its client knows."""
 
     DONE = "done"
     NOT_DONE = "not done"
-    """It certainly had no effect and never will."""
+    """The operation failed, and will never take effect."""
     UNKNOWN = "unknown"
-    """No answer, or one that does not tell: it may have had its effect, or have it later."""
+    """The outcome is indeterminate: the operation may have taken effect, or may do so later."""
 
 
 class Verdict(Enum):
-    """What a search has found."""
+    """The result of a linearizability check."""
 
     LINEARIZABLE = "linearizable"
     NOT_LINEARIZABLE = "not linearizable"
     UNDECIDED = "undecided"
-    """The work had reached its limit."""
+    """The search reached its limit."""
 
 
 class KeyAccess(Value, frozen=True):
     """One read or write of one key by one client.
 
-    All times of a history are of one clock, in seconds.
+    All times in a history are seconds on the same clock.
     """
 
     client: str
     key: str
     action: Action
     value: Hashable
-    """What was written, or what was read; None: nothing is there, so to write it is to delete."""
+    """The value written or read. None means absent, so writing it deletes the key."""
     invoked: float
     returned: float | None
-    """When the client knew the outcome; None: never."""
+    """When the client learned the outcome; None if it never did."""
     outcome: AccessOutcome = AccessOutcome.DONE
 
     def __post_init__(self) -> None:
-        """Refuse what cannot have happened.
+        """Reject impossible timestamps.
 
         Raises:
-            UsageError: It is done but never returned, or returned before it was invoked.
+            UsageError: If it succeeded without returning, or returned before it was invoked.
         """
         if self.returned is None:
             if self.outcome is AccessOutcome.DONE:
-                raise UsageError(f"{self}: what is done has returned")
+                raise UsageError(f"{self}: a successful operation needs a return time")
         elif self.returned < self.invoked:
             raise UsageError(f"{self}: it returned before it was invoked")
 
     def __str__(self) -> str:
-        """One line: when, who, what."""
         end = "never" if self.returned is None else f"{self.returned:.3f}"
         text = f"{self.invoked:.3f} … {end}  {self.client}: {self.action.value} {self.value!r}"
         return text if self.outcome is AccessOutcome.DONE else f"{text}, {self.outcome.value}"
 
 
 class Counterexample(Value, frozen=True):
-    """Why one key is no register."""
+    """Evidence that the history of one key is not linearizable."""
 
     misfit: KeyAccess
-    """The read that can be given no moment."""
+    """The read that has no valid linearization point."""
     prefix: tuple[KeyAccess, ...]
-    """The shortest beginning of the key's history that fails: what was invoked before the misfit
-    returned. A write that returned later is of unknown fate here, and such a read is left out."""
+    """The shortest failing prefix: the operations invoked before that read returned. Writes that
+    returned later are indeterminate here, and reads that returned later are omitted."""
     core: tuple[KeyAccess, ...]
-    """Those of the prefix that fail on their own; each of them is needed for that."""
+    """A minimal subset of the prefix that fails on its own."""
 
     def __str__(self) -> str:
-        """The core, a line for each access."""
-        lines = [f"key {self.misfit.key!r}: no order of these explains what was read"]
+        """Format the minimal subset, one operation per line."""
+        lines = [f"key {self.misfit.key!r}: no order of these operations explains the read"]
         lines += [
-            f"  {access}{'  ← fits nowhere' if access is self.misfit else ''}"
+            f"  {access}{'  ← not linearizable' if access is self.misfit else ''}"
             for access in self.core
         ]
         return "\n".join(lines)
 
 
 class HistoryResult(Value, frozen=True):
-    """What is known of a whole history."""
+    """The result of checking all keys of a history."""
 
     verdict: Verdict
     counterexamples: tuple[Counterexample, ...] = ()
     """One for each key that is not linearizable, in order of the keys."""
     undecided: tuple[str, ...] = ()
-    """Keys whose search was given up."""
+    """The keys for which the search reached its limit."""
 
 
 def judge_registers(
     history: Iterable[KeyAccess], *, initial: Hashable = None, states_max: int = STATES_MAX
 ) -> HistoryResult:
-    """Search each key of a history for an order that explains it.
+    """Check the history of each key for linearizability.
 
     Args:
-        history: In any order. Clients may have several accesses under way at once.
-        initial: What every key held at first; None: nothing.
-        states_max: How many states to look at for one key.
+        history: The operations, in any order. A client may have several in flight at once.
+        initial: The initial value of every key; None means absent.
+        states_max: Maximum number of states to explore for one key.
     """
     keys: dict[str, list[KeyAccess]] = {}
     for access in history:
@@ -165,49 +162,49 @@ def judge_registers(
 
 
 class _TooMuchWork(Exception):
-    """The limit of states is reached."""
+    """The search has reached its limit on states."""
 
 
 _UNREAD = object()
-"""Stands for every value that nobody read."""
+"""A placeholder for any value that is never read."""
 
 
 class _State(NamedTuple):
-    """What the key may hold, and what of the accesses under way is settled: a bit for each."""
+    """A possible value of the key, with bit sets of the pending operations."""
 
     value: Hashable
     had: int
-    """Those that have had their moment."""
+    """The operations that are already linearized."""
     unseen: int
-    """Writes without one that may have been just before another write."""
+    """Writes that are not linearized, but may have come just before another write."""
 
 
 class _Search:
-    """All states that one key may be in, from one call or answer to the next."""
+    """The set of possible states of one key, updated at each invocation and response."""
 
     def __init__(self, initial: Hashable, states_max: int) -> None:
         self._states = {_State(initial, 0, 0)}
         self._left = states_max
         self._wanted: set[Hashable] = set()
-        """Values that somebody reads; which of the others the key holds makes no difference."""
+        """The values that are ever read; all others are interchangeable."""
         self._writes: dict[int, KeyAccess] = {}
-        """Writes under way by their bit."""
+        """The pending writes, by their bit."""
         self._owed = 0
-        """Bits of those among them that return."""
+        """The bits of the pending writes that eventually return."""
         self._reads: Counter[Hashable] = Counter()
-        """Bits of the reads under way, by the value that they found."""
+        """The bits of the pending reads, by the value that they returned."""
 
     def misfit(self, accesses: Sequence[KeyAccess]) -> KeyAccess | None:
-        """The first access, in order of their returns, that fits nowhere; None if all do."""
+        """Return the first operation, by return time, that cannot be linearized, or None."""
         self._wanted = {access.value for access in accesses if access.action is Action.READ}
         bits: dict[int, int] = {}
         for _, is_return, number in _moments(accesses):
             access = accesses[number]
             if access.outcome is AccessOutcome.UNKNOWN and access.value not in self._wanted:
-                continue  # for all that anybody saw, it never happened
+                continue  # No client observed it, so assume that it never happened.
             if not is_return:
                 used = sum(bits.values())
-                bits[number] = ~used & (used + 1)  # the lowest that is free
+                bits[number] = ~used & (used + 1)  # The lowest free bit.
                 self._invoke(access, bits[number])
                 continue
             self._return(access, bits.pop(number))
@@ -216,7 +213,7 @@ class _Search:
         return None
 
     def _invoke(self, access: KeyAccess, bit: int) -> None:
-        """An access is under way from now on."""
+        """Mark an operation as pending."""
         if access.action is Action.WRITE:
             self._writes[bit] = access
             self._owed |= bit if access.outcome is AccessOutcome.DONE else 0
@@ -228,7 +225,7 @@ class _Search:
         }
 
     def _return(self, access: KeyAccess, bit: int) -> None:
-        """An access must have had its moment by now; keep the states in which that can be."""
+        """Keep only the states in which an operation is linearized by the time it returns."""
         found: set[_State] = set()
         seen = set(self._states)
         ahead = list(seen)
@@ -257,7 +254,7 @@ class _Search:
         self._states = {_State(value, had & ~bit, unseen & ~bit) for value, had, unseen in found}
 
     def _awaited(self) -> dict[Hashable, list[int]]:
-        """Writes whose value some read under way has found, in order of their returns."""
+        """Return the writes whose value a pending read returned, ordered by return time."""
         found: dict[Hashable, list[int]] = {}
         for bit, write in sorted(self._writes.items(), key=lambda item: _end(item[1])):
             if self._reads[write.value]:
@@ -265,20 +262,20 @@ class _Search:
         return found
 
     def _write(self, state: _State, bit: int) -> _State:
-        """A write has its moment, and then the reads that wait for its value."""
+        """Linearize a write, followed by the reads that need its value."""
         value = self._writes[bit].value
         had = state.had | bit | self._reads[value]
         return _State(value if value in self._wanted else _UNREAD, had, self._owed & ~had)
 
 
 def _moments(accesses: Sequence[KeyAccess]) -> list[tuple[float, bool, int]]:
-    """When something is invoked or returns, in order; at the same time, calls come first."""
+    """Return all invocations and responses in time order; at a tie, invocations come first."""
     moments = []
     for number, access in enumerate(accesses):
         if access.outcome is AccessOutcome.DONE:
             moments.append((_end(access), True, number))
         elif access.outcome is AccessOutcome.NOT_DONE or access.action is Action.READ:
-            continue  # without effect, or without an answer: it says nothing
+            continue  # A failed operation or an unanswered read carries no information.
         moments.append((access.invoked, False, number))
     return sorted(moments)
 
@@ -286,7 +283,7 @@ def _moments(accesses: Sequence[KeyAccess]) -> list[tuple[float, bool, int]]:
 def _explain(
     accesses: Sequence[KeyAccess], misfit: KeyAccess, initial: Hashable, states_max: int
 ) -> Counterexample:
-    """Cut a history that fails down to what is needed for that."""
+    """Reduce a failing history to a counterexample."""
     known_at = _end(misfit)
     prefix = [
         _as_known_at(known_at, access)
@@ -300,7 +297,7 @@ def _explain(
 def _core(
     prefix: Sequence[KeyAccess], misfit: KeyAccess, initial: Hashable, states_max: int
 ) -> Sequence[KeyAccess]:
-    """Leave out halves, quarters, …, single ones, as long as the rest still fails."""
+    """Minimize a failing history by removing halves, quarters and finally single operations."""
     core, size = prefix, len(prefix)
     while True:
         size, count = max(size // 2, 1), len(core)
@@ -314,23 +311,23 @@ def _core(
 
 
 def _end(access: KeyAccess) -> float:
-    """When an access must have had its moment."""
+    """Return the latest possible linearization point of an operation."""
     if access.outcome is not AccessOutcome.DONE or access.returned is None:
         return math.inf
     return access.returned
 
 
 def _as_known_at(now: float, access: KeyAccess) -> KeyAccess:
-    """A write that returned later may not have had its moment yet."""
+    """Return an operation as known at `now`, when a later response makes it indeterminate."""
     if access.outcome is AccessOutcome.DONE and _end(access) > now:
         return msgspec.structs.replace(access, returned=None, outcome=AccessOutcome.UNKNOWN)
     return access
 
 
 def _without(accesses: Sequence[KeyAccess], numbers: range, misfit: KeyAccess) -> list[KeyAccess]:
-    """Leave out some, but not the misfit, nor a write whose value is still read.
+    """Remove some operations, but keep the violating read and any write that is still read.
 
-    What is left then cannot fail for want of what was left out.
+    The rest then cannot fail merely because of what was removed.
     """
     kept = [access for number, access in enumerate(accesses) if number not in numbers]
     read = {access.value for access in (*kept, misfit) if access.action is Action.READ}
@@ -344,20 +341,20 @@ def _without(accesses: Sequence[KeyAccess], numbers: range, misfit: KeyAccess) -
 
 
 class Census(Value, frozen=True):
-    """The fate of things that were each added once, under a name of their own."""
+    """The anomalies among values that were each written once."""
 
     lost: tuple[Hashable, ...]
-    """Those of which it was said that they are there, and are not."""
+    """Values whose write was acknowledged, but that are missing."""
     doubled: tuple[Hashable, ...]
-    """Those that are there more than once."""
+    """Values that are stored more than once."""
     ghosts: tuple[Hashable, ...]
-    """Those that are there, though it was said that they cannot be, or nobody added them."""
+    """Values that are stored although their write failed, or never happened."""
 
 
 def take_census(history: Iterable[KeyAccess], found: Iterable[Hashable]) -> Census:
-    """Compare the values that were written, each once, with those that are there in the end.
+    """Compare the values that were each written once with those that are stored at the end.
 
-    Reads say nothing here. What is of unknown fate may be there once, or not.
+    Reads are ignored. An indeterminate write may be stored once or not at all.
     """
     fates = {access.value: access.outcome for access in history if access.action is Action.WRITE}
     counts = Counter(found)

@@ -1,8 +1,8 @@
-"""From a step that makes links worse to the faults of each node, so that every backend does alike.
+"""Turns a link step into faults on individual nodes, in the same way for every backend.
 
-A step concerns the links between its targets and their peers. The fault stands at the targets, on
-what they receive and what they send; but a link between two targets must not be made worse twice,
-so sending is left alone where the receiver is a target, too.
+A step affects the links between its targets and their peers. The fault is installed on the targets,
+for both incoming and outgoing traffic. A link between two targets must not be affected twice, so
+outgoing traffic is left alone if the receiver is a target too.
 """
 
 from __future__ import annotations
@@ -30,24 +30,24 @@ from swimnomad.scenario.spec.wiring import (
 
 
 class LinkRule(Value, frozen=True):
-    """What is wrong with some links: what must be at which node until it is healed."""
+    """A fault on the links between some targets and their peers."""
 
     fault: LinkFault
-    """What happens to packets, wherever they come from."""
+    """The fault to apply to packets."""
     targets: tuple[str, ...]
     peers: tuple[str, ...]
-    """Never empty; with the others of a partition, or all nodes."""
+    """The other side of a partition, or the nodes at the other end of the links. Never empty."""
     direction: Direction = "both"
-    """As the targets see it."""
+    """The direction of the affected traffic, from the point of view of the targets."""
     is_partition: bool = False
-    """Whether it cuts the two groups apart."""
+    """Whether it partitions the targets from the peers."""
     for_all: bool = False
-    """Whether everybody is a target, those included that are started later."""
+    """Whether all nodes are targets, including those started later."""
     with_all: bool = False
-    """Whether everybody is a peer."""
+    """Whether all nodes are peers."""
     is_stall: bool = False
-    """Whether it is a failing of the network that nodes must live with: if one is reported failed,
-    that is a false positive."""
+    """Whether it is a stall, which nodes must survive: a failure event during it is a false
+    positive."""
     tcp_fault: LinkFault | None = None
     """What happens to TCP in addition, if `fault` is about UDP only."""
 
@@ -67,7 +67,7 @@ class LinkRule(Value, frozen=True):
     def faults(
         self, host_of: Callable[[str], str], everybody: Sequence[str]
     ) -> dict[tuple[str, str], LinkFault]:
-        """Node and suffix of the fault's name to fault; nodes and addresses as they are now."""
+        """Return the faults to install, by node and name suffix, for the current addresses."""
         if self.is_partition:
             found = partition_faults(
                 {name: host_of(name) for name in self.targets},
@@ -77,9 +77,9 @@ class LinkRule(Value, frozen=True):
             return {(name, "cut"): fault for name, fault in found.items()}
         targets = everybody if self.for_all else self.targets
         if self.is_stall and self.with_all:
-            # Nothing passes, whether one end says so or both.
+            # It is enough for one end of a link to block it.
             return {(name, "stall"): self.fault for name in targets}
-        # No hosts means all of them: a thousand nodes must not list each other a thousand times.
+        # An empty host list means all hosts, which avoids a million entries for a thousand nodes.
         peers = None if self.with_all else self.peers
         outside = list(everybody) if peers is None else list(peers)
         if self.direction != "out":
@@ -89,7 +89,7 @@ class LinkRule(Value, frozen=True):
 
         def add(name: str, direction: Direction, others: Sequence[str] | None) -> None:
             hosts = tuple(host_of(peer) for peer in others or () if peer != name)
-            if hosts or others is None:  # no hosts would mean all hosts
+            if hosts or others is None:  # An empty list would mean all hosts.
                 faults[name, direction] = replace(self.fault, hosts=hosts, direction=direction)
                 if self.tcp_fault is not None:
                     tcp_fault = replace(self.tcp_fault, hosts=hosts, direction=direction)
@@ -135,7 +135,7 @@ def stall_rule(
     peers: Sequence[str] | None = None,
     for_all: bool = False,
 ) -> LinkRule:
-    """Nothing gets through between some nodes and their peers, or all others."""
+    """Return a rule that stops all traffic between targets and their peers (default: all)."""
     fault = LinkFault(blocked=True) if packets == "lost" else LinkFault(held=True)
     return LinkRule(
         fault,
@@ -156,12 +156,12 @@ def stall_text(packets: Stalled, who: str, others: str = "") -> str:
 def standing_rules(
     network: NetworkSpec, names: Mapping[str, str], *, has_links: bool
 ) -> dict[str, LinkRule]:
-    """What a network does to packets from the beginning to the end.
+    """Return the rules of the `network` section, which apply for the whole run.
 
     Args:
-        network: What the file says.
-        names: Node to region, of the nodes there are.
-        has_links: Whether the backend has links that do their part: these rules do the rest.
+        network: The section.
+        names: The zone or region of each node.
+        has_links: Whether the backend simulates links itself, so that only the rest needs rules.
     """
     everybody = tuple(names)
     rules: dict[str, LinkRule] = {}
@@ -180,9 +180,9 @@ def standing_rules(
 
 
 def link_rules(network: NetworkSpec, names: Mapping[str, str]) -> Iterator[LinkRule]:
-    """What simulated links do, as faults at those who receive: for agents on a real network.
+    """Yield the link properties as faults on the receivers, for agents on a real network.
 
-    Arguments as of `standing_rules`. What the file does not say is left to the real network.
+    See `standing_rules` for the arguments. Unspecified properties are left to the real network.
     """
     everybody = tuple(names)
     usual = _link_faults(given_of(network), given_of(network))
@@ -215,7 +215,7 @@ def _nearest(
     target: str,
     transport: Literal["udp", "tcp"],
 ) -> Way | None:
-    """The narrowest rule for a way, as the simulated network looks it up."""
+    """Return the narrowest rule for a link, in the simulated network's lookup order."""
     for one in (source, places[source]):
         for other in (target, places[target]):
             if (way := Way(one, other, transport)) in ways:
@@ -224,7 +224,7 @@ def _nearest(
 
 
 def _link_faults(udp: Mapping[str, object], tcp: Mapping[str, object]) -> tuple[LinkFault, ...]:
-    """What links with these fields do to datagrams and to streams."""
+    """Return the faults that imitate links with these UDP and TCP properties."""
     first, second = _link_fault(udp), _link_fault(tcp)
     faults = [replace(first, transport="udp"), replace(second, transport="tcp")]
     if first == second:
@@ -244,7 +244,7 @@ def _link_fault(fields: Mapping[str, object]) -> LinkFault:
 
 
 def _faults(fields: LinkFields) -> Iterator[LinkFault]:
-    """At those who receive: a datagram passes one of them, and that once."""
+    """Yield the duplication, reordering and corruption faults, to be applied by the receiver."""
     if fields.duplicate:
         yield LinkFault(transport="udp", duplicate=fields.duplicate)
     if fields.reorder:

@@ -1,9 +1,8 @@
-"""Nodes that others cannot hear any more, and which of those have noticed.
+"""Tracks nodes that have become unreachable, and which of their peers have detected that.
 
-A node is killed or paused, and nobody hears it; or a partition begins, and the other side does not.
-What an operator wants to know is the same: how long until everybody has noticed? So each outage has
-its observers, which ran at that moment and could hear the node before, and the times of their
-reports that it failed.
+After a kill, a pause or a partition, an operator wants to know how long it takes until all peers
+have noticed. Each outage therefore has its observers, the nodes that were running and could reach
+the node before, and the time of each observer's failure event.
 """
 
 from __future__ import annotations
@@ -17,44 +16,44 @@ Cause = Literal["kill", "pause", "partition"]
 
 
 class Outage(Value, frozen=True):
-    """A node cannot be heard by these others; `reported`: seconds until each said failed."""
+    """A node's unreachability. `reported` has the seconds until each observer marked it failed."""
 
     subject: str
     cause: Cause
     place: str
-    """Where the step stands that did it; empty if it was none."""
+    """The position of the responsible step in the file; empty if there is none."""
     time: float
     observers: tuple[str, ...]
     reported: dict[str, float]
 
 
 class Outages:
-    """The outages of one run that are not over."""
+    """The ongoing outages of one run."""
 
     def __init__(self) -> None:
         self.followers: list[Callable[[Outage], None]] = []
-        """Shown each outage when it begins."""
+        """Callbacks that receive each new outage."""
         self._open: dict[str, list[Outage]] = {}
 
     def of(self, subject: str) -> Sequence[Outage]:
-        """Those of one node, in the order in which they began."""
+        """Return the outages of one node, oldest first."""
         return self._open.get(subject, ())
 
     def begin(self, outage: Outage) -> None:
-        """A node can no longer be heard."""
+        """Record that a node has become unreachable."""
         self._open.setdefault(outage.subject, []).append(outage)
         for follow in self.followers:
             follow(outage)
 
     def end(self, subject: str, *causes: Cause) -> None:
-        """Outages of a node are over: later reports are not about them."""
+        """End a node's outages with these causes, so that later events do not count for them."""
         if subject in self._open:
             left = [one for one in self._open.pop(subject) if one.cause not in causes]
             if left:
                 self._open[subject] = left
 
     def report(self, time: float, observer: str, subject: str) -> Sequence[Outage]:
-        """A node says that another failed; returns the outages that this is its first report of."""
+        """Record a failure event; return the outages that the observer had not yet detected."""
         news: list[Outage] = []
         for outage in self.of(subject):
             if observer in outage.observers and observer not in outage.reported:

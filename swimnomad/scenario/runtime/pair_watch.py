@@ -1,9 +1,9 @@
-"""Counts the views of a run that are wrong, as nodes report them and as lives change.
+"""Incrementally counts the wrong entries in the member lists of a run.
 
-A report costs one comparison, and a node whose life changes one for each pair it is part of.
-Counting everything must not cost one for each pair either: 10,000 nodes make a hundred million. So
-subjects that a rule treats alike, and that an observer still sees as it did at the start, are
-judged as a group. Only the views that have changed since are looked at one by one.
+A status change costs one comparison, and a change of a process's state costs one for each pair
+that the node is in. A full recount must not visit every pair, since 10,000 nodes make a hundred
+million. Subjects that a rule treats alike, and that an observer still lists as it did at the start,
+are therefore evaluated as a group. Only changed entries are visited one by one.
 """
 
 from __future__ import annotations
@@ -13,25 +13,25 @@ from collections.abc import Callable, Collection, Container, Hashable, Iterable,
 from swimnomad.base.overlay import Overlay
 
 Allowed = Callable[[str, str], Container[str] | None]
-"""What an observer may see a subject as; None if it does not matter."""
+"""Returns the allowed statuses for an observer and a subject; None if any status will do."""
 KindOf = Callable[[str], Hashable]
-"""Equal for subjects that a rule treats alike, unless they are the observer itself."""
+"""Returns equal values for subjects that a rule treats alike, except for the observer itself."""
 
 _Groups = dict[tuple[Hashable, str], dict[str, None]]
-"""Subjects by their kind and by how they were seen at the start."""
+"""Subjects grouped by their kind and their initial status."""
 _NO_VIEWS: Mapping[str, str] = {}
 
 
 class PairWatch:
-    """Counts the views that a rule does not allow.
+    """Counts the member list entries that a rule does not allow.
 
     Args:
-        nodes: Names of all nodes so far; it may grow.
-        views: Observer to subject to how it is seen; it may change.
+        nodes: The names of all nodes so far; the collection may grow.
+        views: The status of each subject, by observer; the mapping may change.
         allowed: The rule.
-        now: When the watch begins.
-        kind_of: Which subjects the rule treats alike; None if it must be asked about each.
-        follows_steps: Whether it is about nodes that steps act upon, and changes when one does.
+        now: The start time of the watch.
+        kind_of: Groups the subjects that the rule treats alike; None to evaluate each separately.
+        follows_steps: Whether the rule depends on the nodes of a step.
     """
 
     def __init__(
@@ -50,21 +50,21 @@ class PairWatch:
         self._kind_of = kind_of
         self.follows_steps = follows_steps
         self.pairs = 0
-        """Pairs that matter at present; with none there is nothing to look at."""
+        """Number of pairs that the rule currently applies to."""
         self.wrong = 0
         self.holds_since: float | None = now
-        """Since when no view is wrong; None while one is."""
+        """The time since which no entry has been wrong; None while one is."""
         self.first_wrong: float | None = None
         self.recount(now)
 
     def recount(self, now: float) -> None:
-        """Count all pairs anew."""
+        """Count all pairs from scratch."""
         self.pairs = self.wrong = 0
         self.add_pairs(now, self._count(self._nodes, self._nodes))
 
     def count_pairs_of(self, names: Collection[str]) -> tuple[int, int]:
-        """How many pairs with one of these nodes matter, and how many of those are wrong."""
-        # A check may speak of a node that is not there yet: it makes no pair before it is.
+        """Return the number of relevant pairs that involve these nodes, and how many are wrong."""
+        # A check may name a node that does not exist yet, and that is in no pair until it does.
         present = {name: None for name in names if name in self._nodes}
         others = [name for name in self._nodes if name not in present]
         pairs, wrong = self._count(present, self._nodes)
@@ -74,18 +74,18 @@ class PairWatch:
     def add_pairs(
         self, now: float, after: tuple[int, int], before: tuple[int, int] = (0, 0)
     ) -> None:
-        """Some pairs counted `before` and count `after`."""
+        """Update the totals for pairs whose counts have changed from `before` to `after`."""
         self.pairs += after[0] - before[0]
         self._set(now, self.wrong + after[1] - before[1])
 
     def observe(self, now: float, observer: str, subject: str, before: str, seen: str) -> None:
-        """A view changed."""
+        """Update the count after a status change."""
         allowed = self._allowed(observer, subject)
         if allowed is not None:
             self._set(now, self.wrong + (seen not in allowed) - (before not in allowed))
 
     def differences(self, observers: Iterable[str]) -> Iterator[tuple[str, str, str]]:
-        """Observer, subject and view of every pair that is wrong, in the order of the nodes."""
+        """Yield the observer, subject and status of every wrong entry, in node order."""
         places = {name: place for place, name in enumerate(self._nodes)}
         known: dict[int, _Groups] = {}
         for observer in observers:
@@ -113,9 +113,9 @@ class PairWatch:
     def _split(
         self, observer: str, subjects: Collection[str], known: dict[int, _Groups]
     ) -> tuple[Collection[str], _Groups]:
-        """The subjects to be judged one by one, and groups that hold these and all others.
+        """Split subjects into those to evaluate individually, and groups that cover all of them.
 
-        `known` keeps the groups for the next observer that began with the same views.
+        `known` caches the groups for other observers with the same initial member list.
         """
         views = self._views.get(observer, _NO_VIEWS)
         first: Mapping[str, str] = _NO_VIEWS
@@ -137,7 +137,7 @@ class PairWatch:
         return next((self._is_wrong(observer, one) for one in group if one not in single), None)
 
     def _is_wrong(self, observer: str, subject: str) -> bool | None:
-        """None if the pair does not matter."""
+        """Return whether an entry is wrong; None if the rule does not apply to the pair."""
         allowed = self._allowed(observer, subject)
         if allowed is None:
             return None

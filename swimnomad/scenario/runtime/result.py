@@ -1,4 +1,4 @@
-"""The outcome of a run: the one JSON object that `run --json` writes."""
+"""The result of a run, which `run --json` writes as one JSON object."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ from swimnomad.scenario.runtime.flaps import Flap
 
 
 class CheckResult(Value, frozen=True):
-    """One expectation: what was wanted and what was found, both for people.
+    """The result of one check. `expected` and `measured` are human-readable text.
 
-    `after_s`: seconds from its step until it held (if that started processes, from when they ran);
-    null unless it had to hold within a time, and did. `limit_s`: that time, or null.
+    `after_s`: seconds from its step (or from the start of the step's processes) until it passed;
+    null unless it passed within a time limit. `limit_s`: that limit, or null.
     """
 
     name: str
@@ -29,9 +29,9 @@ class CheckResult(Value, frozen=True):
 
 
 class Detection(Value, frozen=True):
-    """Times from a kill to each surviving observer's report of the failure.
+    """The times from a kill to each surviving peer's failure event.
 
-    Percentiles are by nearest rank; null if nothing was detected.
+    Percentiles use the nearest rank, and are null if nothing was detected.
     """
 
     count: int
@@ -42,9 +42,9 @@ class Detection(Value, frozen=True):
 
 
 class Load(Value, frozen=True):
-    """What a node sent a second, on average over those that ran the whole time.
+    """The mean traffic per node and second, over the nodes that ran the whole time.
 
-    `messages` are datagrams and connections, null where nobody counts them.
+    `messages` counts UDP packets and TCP connections, and is null if the backend cannot count them.
     """
 
     nodes: int
@@ -53,23 +53,26 @@ class Load(Value, frozen=True):
 
 
 class Result(Value, frozen=True):
-    """One run of one scenario.
+    """The result of one run of one scenario.
 
-    `cluster_seconds`: how long the cluster ran, in its own time; `nodes`: how many there were at
-    most; `journal_sha256`: null on a backend that is not deterministic; `messages` and `bytes`:
-    what all nodes sent, null where that is not known; `load`: null unless it was asked for;
-    `busy_seconds`: for how much of the time all processors of the machine were busy, so that real
-    agents were late for that reason; null in the simulator, whose time waits; `close_calls`: how
-    often a node suspected a living member that then refuted, null where the nodes do not tell;
-    `closest_call`: the one that left the least time, null without any; `convergence_s`: from the
-    last step until every view was true for good, 0 if all were by then, null if some never were;
-    `excused_reports`: reports that a living member failed which do not count as false positives,
-    since it was frozen, cut off or restarted lately; `reserve_s`: the least time left at a
-    refutation if twice as many and one more had confirmed the suspicions that were confirmed, below
-    0 if only their absence saved a member; null where nodes do not tell, or without a refutation.
-
-    `flaps`: the number of `flap_episodes` that are not across a partition; `warnings`: the number
-    of agent warnings by kind, null on the model; `summary`: the sentences that open the result.
+    Attributes:
+        cluster_seconds: The length of the run, in simulated or elapsed time.
+        nodes: The largest number of nodes.
+        journal_sha256: Null on a backend that is not deterministic.
+        messages: Messages sent by all nodes; null if unknown, as is `bytes`.
+        load: Null unless it was requested.
+        busy_seconds: How long all CPUs were saturated, delaying real agents; null if simulated.
+        close_calls: Refuted suspicions of live members; null if the nodes do not report them.
+        closest_call: The close call with the least time left, if any.
+        convergence_s: Seconds from the last step until membership converged for good; 0 if it
+            already had, and null if it never did.
+        excused_reports: Failure events about live members that are not false positives, because
+            the member was recently paused, partitioned or restarted.
+        reserve_s: The least time left at a refutation if each confirmed suspicion had 2n + 1
+            confirmations instead of n. Negative if a member would then have been marked failed.
+        flaps: The number of `flap_episodes` that are not across a partition.
+        warnings: The number of agent warnings by kind; null on the model.
+        summary: The sentences that open the result.
     """
 
     scenario: str
@@ -98,12 +101,12 @@ class Result(Value, frozen=True):
     summary: tuple[str, ...] = ()
 
     def to_json(self) -> builtins.bytes:
-        """The JSON object, fields in this order."""
+        """Encode the result as JSON, with the fields in declaration order."""
         return msgspec.json.encode(self)
 
 
 def detection_of(times: Sequence[float]) -> Detection:
-    """Count and percentiles of detection times (seconds)."""
+    """Return the count and percentiles of detection times in seconds."""
     ordered = sorted(times)
     if not ordered:
         return Detection(0, None, None, None, None)

@@ -1,7 +1,7 @@
-"""The stalls of a network: at random times nobody's packets get through, or those of one node.
+"""Random network stalls, which stop the traffic of all nodes or of one node.
 
-They are part of what the network is like. So no step ends them, and who is reported failed because
-of one counts as a false positive.
+Stalls are a property of the network. No step ends them, and a node that is marked failed because of
+one counts as a false positive.
 """
 
 from __future__ import annotations
@@ -19,17 +19,17 @@ from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.wiring import nodes_at, places_of
 
 EPSILON = 1e-6
-"""Seconds by which a time may be missed: the clock is a float."""
+"""Tolerance for times, in seconds, since the clock is a float."""
 
 
 class StallSource:
-    """One line of a network's `stalls`, for one run: when they come is a Poisson process.
+    """Generates the stalls of one entry in `stalls`, as a Poisson process.
 
     Args:
-        network: What the file says.
-        number: Of the line, from 0.
-        lasting: The faults of the run.
-        seed: That of the run; nothing else draws from this generator.
+        network: The `network` section.
+        number: The index of the entry.
+        lasting: The active faults of the run.
+        seed: The run's seed, from which this source derives its own generator.
     """
 
     def __init__(
@@ -42,10 +42,10 @@ class StallSource:
         self._rng = random.Random(f"{seed}/stalls/{number + 1}")
         self._turn = 0
         self._ends: dict[str, float] = {}
-        """Fault to when it ends: a stall that begins during another one prolongs it."""
+        """The end time of each active stall. An overlapping stall extends it."""
 
     def plan(self) -> None:
-        """Let the next one come in its time."""
+        """Schedule the next stall."""
         backend = self._lasting.backend
         begin = backend.now + self._rng.expovariate(1 / self._spec.every)
         backend.do_at(begin, self._begin)
@@ -69,7 +69,7 @@ class StallSource:
             await self._set(name, rule)
 
     def _draw(self) -> tuple[LinkRule, str]:
-        """The nodes that the next one hits, and the same for people."""
+        """Pick the nodes of the next stall; return its rule and its description."""
         packets, facts = self._spec.packets, self._lasting.facts
         if ends := self._spec.between:
             places = places_of(self._network, facts.places)
@@ -87,7 +87,7 @@ class StallSource:
             await self._set(name, None)
 
     async def _set(self, name: str, rule: LinkRule | None) -> None:
-        """Put one in force, or end it; a node that dies at this moment is no matter."""
+        """Start or end a stall. A node that dies at this moment does not fail the run."""
         try:
             await self._lasting.set_standing(name, rule)
         except OperationError as error:

@@ -1,4 +1,4 @@
-"""What a step acts with: the backend, what is known of the nodes, and what is yet to happen."""
+"""The context in which steps run: the backend, the facts, and the scheduled actions."""
 
 from __future__ import annotations
 
@@ -21,12 +21,12 @@ from swimnomad.scenario.spec.targets import TARGET_FIELDS, leader_region, of_ste
 Args = TypeVar("Args", bound=msgspec.Struct)
 ANY_LIFE: tuple[Life, ...] = ("running", "paused", "killed", "left")
 JOIN_SEEDS_MAX = 3
-"""Running nodes that a started or restarted one joins, at most."""
+"""Maximum number of running nodes that a started or restarted node joins."""
 
 
 @dataclass(eq=False, repr=False)
 class StepContext:
-    """The cluster of one run, as its steps see it."""
+    """The cluster of one run, as steps access it."""
 
     cluster: ScenarioCluster
     backend: Backend
@@ -35,24 +35,23 @@ class StepContext:
     rng: random.Random
 
     def __post_init__(self) -> None:
-        """No step has been done yet."""
         self.lasting = LastingFaults(self.cluster, self.backend, self.facts, self.agenda)
-        """What steps have made worse until further notice."""
+        """The active faults."""
         self.key = FIRST_KEY
-        """The gossip key of all nodes, if they encrypt."""
+        """The current gossip key, if the cluster is encrypted."""
         self.acting = ""
-        """Id of the step in hand; empty if it has none."""
+        """The ID of the current step; empty if it has none."""
 
     def note_hit(self, names: Sequence[str]) -> None:
-        """Note the nodes of the step in hand: checks may be about them while it goes on."""
+        """Record the nodes of the current step early, since checks may refer to them already."""
         if self.acting:
             self.facts.set_hits(self.backend.now, self.acting, tuple(names))
 
     def choose(self, targets: Sequence[str], *lives: Life) -> tuple[str, ...]:
-        """The nodes meant, all in one of the given states; any state if none is given.
+        """Return the selected nodes, which must be in one of the given states (default: any).
 
         Raises:
-            UsageError: If a target means nobody, or a node in another state.
+            UsageError: If a target matches no node, or a node in another state.
         """
         facts, lives = self.facts, lives or ANY_LIFE
         eligible = [name for name, life in facts.lives.items() if life in lives]
@@ -65,18 +64,18 @@ class StepContext:
         return tuple(names)
 
     def draw(self, targets: Sequence[str], eligible: Sequence[str]) -> list[str]:
-        """The nodes that targets mean, those of globs and random ones among the eligible."""
+        """Resolve targets, limiting globs and random picks to the eligible nodes."""
         return resolve(targets, list(self.facts.lives), eligible, self.rng, self.facts.places)
 
     def seeds(self, name: str) -> list[str]:
-        """The nodes that a booting node joins: the first few that run in its cluster."""
+        """Return the nodes that a booting node joins: the first few running in its cluster."""
         return self.facts.running_with(name)[:JOIN_SEEDS_MAX]
 
     async def settled(self, args: Args) -> Args:
-        """Arguments with names in place of the leader and of the nodes of an earlier step.
+        """Return the arguments with `leader` and `of STEP` replaced by node names.
 
         Raises:
-            UsageError: If nobody leads, or the step acted upon nobody.
+            UsageError: If there is no leader, or the step acted on no node.
         """
         changes: dict[str, object] = {}
         for field in TARGET_FIELDS:
@@ -91,11 +90,11 @@ class StepContext:
         return msgspec.structs.replace(args, **changes)
 
     async def _found_out(self, target: str) -> Sequence[str]:
-        """The nodes that a target means now if only the run shows that; else the target itself."""
+        """Resolve `leader` or `of STEP` to node names; return any other target unchanged."""
         facts = self.facts
         if (step := of_step(target)) is not None:
             if not (names := facts.hit_by(step)):
-                raise UsageError(f"{target}: there is no such node at this moment")
+                raise UsageError(f"{target}: no matching node at this point of the run")
             return names
         if (region := leader_region(target)) is None:
             return (target,)
@@ -106,14 +105,14 @@ class StepContext:
                     raise UsageError(f"{target}: there is no leader at this moment")
                 leaders.append(leader)
         if not leaders:
-            raise UsageError(f"{target}: no server runs there at this moment")
+            raise UsageError(f"{target}: no server is running in that region")
         return leaders
 
 
 async def leading(backend: Backend, names: Sequence[str]) -> str | None:
-    """Which of some running servers leads; None if none does.
+    """Return the leader among some running servers, or None.
 
-    One that was cut off may believe for a moment that it still does: the latest term counts.
+    A partitioned leader may briefly still claim to lead, so the highest term wins.
     """
     views = await backend.raft_views(names)
     claims = [(view.term, name) for name, view in views.items() if view.leader == name]

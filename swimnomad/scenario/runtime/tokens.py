@@ -1,4 +1,4 @@
-"""Requests of a cluster's clients to write and read ACL tokens, and the answers."""
+"""The requests with which clients write and read ACL tokens, and their responses."""
 
 from __future__ import annotations
 
@@ -12,11 +12,11 @@ from swimnomad.nomad.routing.region_leader import HOLD_TIME
 from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
 
 ANSWER_TIME = HOLD_TIME + 3.0
-"""Seconds that a client waits for an answer: longer than a server waits for a leader."""
+"""A client's timeout in seconds, which is longer than a server waits for a leader."""
 
 
 class TokenRequest(Value, frozen=True):
-    """Make a token called `name`, call the one of `accessor` so, read that one, or list all."""
+    """A request to create the token `name`, to rename or read `accessor`, or to list all."""
 
     action: Literal["create", "rename", "read", "list"]
     accessor: str = ""
@@ -24,10 +24,9 @@ class TokenRequest(Value, frozen=True):
 
 
 class TokenAnswer(Value, frozen=True):
-    """The outcome: the accessor of a token that was made, the names that were read.
+    """A response: the accessor ID of a created token, or the names that were read.
 
-    A token that is not there has no name. `why` is for people, where it was not done or nobody
-    knows.
+    A missing token has no name. `why` describes a failed or indeterminate outcome.
     """
 
     outcome: AccessOutcome
@@ -37,11 +36,11 @@ class TokenAnswer(Value, frozen=True):
 
 
 Then = Callable[[TokenAnswer], None]
-"""Called once with an answer; must not call back into the cluster."""
+"""A callback that receives one response. It must not call back into the cluster."""
 
 
 class History:
-    """What all clients of a run have done, in order; an access under way counts as unknown."""
+    """The operations of all clients, in order. One that is in flight counts as indeterminate."""
 
     def __init__(self) -> None:
         self._registers: dict[int, KeyAccess] = {}
@@ -50,27 +49,27 @@ class History:
 
     @property
     def registers(self) -> Sequence[KeyAccess]:
-        """Accesses to tokens that are written again and again."""
+        """The operations on tokens that are written repeatedly."""
         return tuple(self._registers.values())
 
     @property
     def kept(self) -> Sequence[KeyAccess]:
-        """Writes of tokens that are written once."""
+        """The writes of tokens that are written only once."""
         return tuple(self._kept.values())
 
     def begin(self, access: KeyAccess, *, is_kept: bool) -> int:
-        """Note that an access is under way; return its number."""
+        """Record the start of an operation, and return its number."""
         self._count += 1
         (self._kept if is_kept else self._registers)[self._count] = access
         return self._count
 
     def end(self, number: int, now: float, outcome: AccessOutcome, **changes: object) -> None:
-        """Note the outcome of a request."""
+        """Record the outcome of an operation."""
         kind = self._kept if number in self._kept else self._registers
         kind[number] = msgspec.structs.replace(
             kind[number], returned=now, outcome=outcome, **changes
         )
 
     def next_name(self, begin: str) -> str:
-        """A name that no token has had."""
+        """Return an unused token name with this prefix."""
         return f"{begin}-{self._count + 1}"

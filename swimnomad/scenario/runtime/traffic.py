@@ -1,7 +1,7 @@
-"""What nodes send in the course of a run, as a rate that any two runs have in common.
+"""Measures the traffic of a run as a rate, so that runs on different backends are comparable.
 
-Totals would compare little: a run on a real machine takes seconds longer to begin and to end, and
-what a killed process had counted is lost with it. So only those count that ran the whole time.
+Totals would not be: a real run takes seconds longer to start and stop, and the counters of a killed
+process are lost. Only the nodes that ran the whole time are therefore counted.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from swimnomad.scenario.runtime.result import Load
 
 
 class TrafficMeter:
-    """Measures between two moments."""
+    """Measures the traffic between two points in time."""
 
     def __init__(self, backend: Backend, facts: Facts) -> None:
         self._backend = backend
@@ -21,12 +21,12 @@ class TrafficMeter:
         self._before: dict[str, Usage] = {}
 
     async def begin(self) -> None:
-        """From now on."""
+        """Start the measurement."""
         self._before = await self._backend.usage()
         self._start = self._backend.now
 
     async def end(self) -> Load | None:
-        """Until now; None if it was not begun, or if nobody ran the whole time."""
+        """Return the load since `begin`; None if it was not called, or no node ran throughout."""
         elapsed = self._backend.now - self._start
         if not self._before or elapsed <= 0:
             return None

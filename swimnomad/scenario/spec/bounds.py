@@ -1,36 +1,35 @@
-"""How long a cluster may take to agree again, computed from its profile.
+"""Upper bounds on how long a cluster takes to converge, computed from its profile.
 
-After the last fault or repair, n members agree within
+After the last fault or repair, n members converge within the sum of:
 
-    probe_rounds * probe_interval * awareness_max    someone must probe the silent member first
-  + suspicion maximum                                and suspect it for as long as is allowed
-  + spread                                           the verdict reaches all by gossip
-  + push/pull interval(n)                            what gossip missed, an exchange brings
-  + push/pull interval                               a node just started begins that wait later
-  + reconnect interval                               a member held for failed must be called again
+    probe_rounds * probe_interval    a peer must probe the silent member first
+    suspicion maximum                the suspicion may run for its full length
+    spread                           gossip carries the failure event to all nodes
+    push/pull interval(n)            a state exchange repairs what gossip missed
+    push/pull interval               a node that has just started delays its first exchange
+    reconnect interval               a failed member must be contacted again
 
     suspicion maximum  = max_timeout_mult * suspicion_mult * max(1, log10 n) * probe_interval
     spread             = gossip_interval * ceil(log_{1+f} n + ln n / f + 3),  f = gossip_nodes
     push/pull(n)       = push_pull_interval * (ceil(log2 n - 5) + 1) for n > 32
 
-Every term is a worst case or near it, so a measured time is normally far below; above it something
-is wrong. The first term assumes 4 probe rounds (a member that nobody has probed then has bad luck
-of e^-4) at a local health score of 0: the bound is for a cluster whose links are whole again.
+Every term is close to its worst case, so measured times are normally far lower. The first term
+assumes 4 probe rounds, which miss a member with probability e^-4, and a local health score of 0:
+the bound applies once the links are healthy again.
 
-Raft's peers follow gossip: the leader checks a server at once when gossip announces it, all servers
-every 60 s, and with Autopilot's clean-up the failed ones every 10 s. So the peers of a region are
-what gossip says within
+Raft's peer set follows gossip. The leader reconciles a server as soon as gossip announces it, all
+servers every 60 s, and, with Autopilot's cleanup, failed servers every 10 s. The peers of a region
+therefore match gossip within the sum of:
 
-    the bound above                                    the leader must know
-  + heartbeat timeout, election                        and there must be one
-  + Autopilot's interval                               who failed is forced out
-  + spread + push/pull interval(n)                     which is gossiped in its turn
-  + sweep interval                                     what an announcement missed, a sweep finds
+    the bound above                    the leader must learn of the change
+    heartbeat timeout and election     there must be a leader
+    Autopilot's interval               failed servers are forced out
+    spread + push/pull interval(n)     that, too, is gossiped
+    sweep interval                     a sweep finds what an announcement missed
 
-An election is four rounds: a round without a winner has a chance of one in ten or so.
+An election is allowed four rounds; about one round in ten has no winner.
 
-Source: memberlist util.go (suspicionTimeout, pushPullScale); reference figures of push gossip;
-nomad leader.go, autopilot.go.
+Source: memberlist util.go (suspicionTimeout, pushPullScale); nomad leader.go, autopilot.go.
 """
 
 from __future__ import annotations
@@ -52,7 +51,7 @@ PUSH_PULL_SCALE_THRESHOLD = 32
 
 
 class ConvergenceBound(Value, frozen=True):
-    """The terms of the bound, in seconds."""
+    """The terms of the convergence bound, in seconds."""
 
     probing: float
     suspicion_max: float
@@ -68,7 +67,7 @@ class ConvergenceBound(Value, frozen=True):
 
     @property
     def total(self) -> float:
-        """The bound."""
+        """The sum of all terms."""
         return self.detection + self.push_pull + self.push_pull_delay + self.reconnect
 
 
@@ -78,10 +77,10 @@ def convergence_bound(
     scale: float = 1.0,
     overrides: Mapping[str, object] = MappingProxyType({}),
 ) -> ConvergenceBound:
-    """The bound for a cluster of `nodes` members.
+    """Return the convergence bound for a cluster of `nodes` members.
 
     Raises:
-        UsageError: If the profile is unknown or the scale not above 0.
+        UsageError: If the profile is unknown or the scale is not positive.
     """
     swim = gossip_settings(profile, scale, overrides)
     reconnect = serf_settings(overrides, SerfConfig(swim=swim)).reconnect_interval
@@ -99,19 +98,19 @@ def convergence_bound(
 
 
 def election_bound() -> float:
-    """Seconds within which servers elect another leader, if a majority can talk to each other."""
+    """Return the seconds within which a connected majority of servers elects a new leader."""
     raft = timings()
     return 2 * raft["heartbeat_timeout"] + ELECTION_ROUNDS * 2 * raft["election_timeout"]
 
 
 def peers_bound(gossip: ConvergenceBound) -> float:
-    """Seconds within which Raft's peers are those that gossip has."""
+    """Return the seconds within which Raft's peer set matches gossip."""
     forced_out = AUTOPILOT_INTERVAL + gossip.spread + gossip.push_pull
     return gossip.total + election_bound() + forced_out + SWEEP_INTERVAL
 
 
 def push_pull_scale(nodes: int) -> int:
-    """Factor on the push/pull interval: 1 up to 32 members, 2 up to 64 and so on."""
+    """Return the push/pull interval's multiplier: 1 up to 32 members, 2 up to 64, and so on."""
     if nodes <= PUSH_PULL_SCALE_THRESHOLD:
         return 1
     return math.ceil(math.log2(nodes) - math.log2(PUSH_PULL_SCALE_THRESHOLD)) + 1

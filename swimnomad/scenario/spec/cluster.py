@@ -1,4 +1,4 @@
-"""The cluster and the network of a scenario. Durations are seconds, shares 0 … 1."""
+"""The cluster and network of a scenario. Durations are in seconds, rates from 0 to 1."""
 
 from __future__ import annotations
 
@@ -15,67 +15,67 @@ from swimnomad.scenario.spec.targets import matching
 from swimnomad.sim.cluster import node_names
 
 Targets = tuple[str, ...]
-"""Nodes by their names, globs, or as `targets.py` says."""
+"""A selection of nodes; `targets.py` lists the forms."""
 DiskCrash = Literal["keep", "lose", "tear"]
-"""What a crash leaves of the newest write: it may be finished, it is gone, half of it is there."""
+"""What a crash does to the latest disk write: it may complete, is lost, or is half written."""
 
 
 class Kinds(Value, frozen=True):
-    """The nodes that are no agents of ours."""
+    """The nodes that run a program other than our agent."""
 
     serf: Targets = ()
-    """Real Serf agents."""
+    """The nodes that run the real Serf agent."""
 
 
 class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protocol"}):
-    """The nodes that run when the scenario begins, and their configuration."""
+    """The initial nodes of a scenario, and their configuration."""
 
     nodes: Nodes = 5
-    """How many, or their names."""
+    """The number of nodes, or their names."""
     regions: dict[str, Nodes] = msgspec.field(default_factory=dict)
-    """Region to its nodes; if given, it replaces `nodes`."""
+    """The nodes of each region; if given, it replaces `nodes`."""
     zones: dict[str, Nodes] = msgspec.field(default_factory=dict)
     """Zone to its nodes; if given, it replaces `nodes`. All zones are in one region."""
     profile: Literal["lan", "wan", "local", "nomad", "paper"] = "local"
     scale: float = 1.0
-    """Factor on every duration of the profile."""
+    """Multiplier for every duration of the profile."""
     compat: Literal["safe", "upstream"] = "safe"
     """Whether nodes follow the safe rules or those of real memberlist and Serf."""
     overrides: Settings = msgspec.field(default_factory=dict)
-    """Settings that differ from the profile; they are not scaled."""
+    """Settings that override the profile; `scale` does not apply to them."""
     labels: dict[str, Targets] = msgspec.field(default_factory=dict)
-    """Label to the nodes that have it, those started later included; the others have none.
-    Nodes with different labels refuse each other's packets: they are different clusters."""
+    """The nodes that have each label, including nodes started later. Nodes with different labels
+    reject each other's packets, and so form separate clusters."""
     kind: Kinds = Kinds()
-    """Who else's agents some nodes run, on hosts."""
+    """The nodes that run another program, on `hosts`."""
     raft: bool = False
-    """Whether the servers of each region elect a leader and keep a state together."""
+    """Whether the servers of each region elect a leader and replicate state."""
     raft_protocol: Literal["2", "3"] = "2"
-    """As Nomad's `raft_protocol`: Raft calls servers by their addresses (2) or by their IDs (3)."""
+    """Nomad's `raft_protocol`: servers are identified by address (2) or by ID (3)."""
     cleanup: bool = False
     """Whether the leader forces out failed servers, as Nomad's Autopilot does by default."""
     encrypt: bool = False
-    """Whether nodes encrypt what they gossip; the run begins with one key for all."""
+    """Whether gossip is encrypted. All nodes start with the same key."""
     start: Literal["empty", "converged"] = "empty"
-    """`empty`: nodes boot alone and join. `converged`: everybody knows everybody."""
+    """`empty`: nodes boot alone and join. `converged`: all nodes already know each other."""
 
     @property
     def groups(self) -> dict[str, int | tuple[str, ...]]:
-        """Region to its nodes."""
+        """The nodes of each region, as a count or as names."""
         if self.zones:
             return {"global": tuple(self.node_places)}
         return self.regions or {"global": self.nodes}
 
     @property
     def sizes(self) -> dict[str, int]:
-        """Region to number of nodes."""
+        """The number of nodes in each region."""
         if self.zones:  # Without listing the names: their number may be over the limit.
             return {"global": sum(map(size_of, self.zones.values()))}
         return {region: size_of(nodes) for region, nodes in self.groups.items()}
 
     @property
     def node_regions(self) -> dict[str, str]:
-        """Short name of every node to its region, in order of boot."""
+        """The region of each node, in boot order."""
         return _node_regions(tuple(self.groups.items())).copy()
 
     @property
@@ -84,7 +84,7 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
         return _node_regions(tuple((self.zones or self.groups).items())).copy()
 
     def expected_servers(self, name: str) -> int:
-        """How many servers a region begins with: those that a node of it can be elected by."""
+        """Return `bootstrap_expect` for a node: the initial servers with its region and label."""
         regions, label = self.node_regions, self.label_of(name)
         others = [one for one, region in regions.items() if region == regions[name]]
         return sum(self.label_of(one) == label for one in others)
@@ -97,11 +97,11 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
         return tuple(dict.fromkeys(meant))
 
     def bound(self, nodes: int) -> ConvergenceBound:
-        """How long this cluster may take to agree again with so many nodes."""
+        """Return the convergence bound of this cluster at a size of `nodes`."""
         return convergence_bound(nodes, self.profile, self.scale, self.overrides)
 
     def label_of(self, name: str) -> str:
-        """The label that a node boots with for the first time; empty if none."""
+        """Return a node's initial label, or an empty string."""
         for label, targets in self.labels.items():
             places = _node_regions(tuple((self.zones or self.groups).items()))
             if any(matching(one, (name,), places) for one in targets):
@@ -127,15 +127,15 @@ def _node_regions(groups: tuple[tuple[str, int | tuple[str, ...]], ...]) -> dict
 
 
 class LinkFields(Value, frozen=True, rename="kebab"):
-    """What a way between two nodes is like without faults. `loss` 0 and None: as usual."""
+    """The properties of a link without injected faults. 0 and None mean the default."""
 
     latency: Latency | None = None
     loss: Share = 0.0
     burst: float = 0.0
-    """Datagrams lost in a row on average; 0: each is lost or not on its own."""
+    """Mean number of consecutive lost packets; 0 for independent losses."""
     bandwidth: Bandwidth | None = None
     mtu: int = 0
-    """Bytes of the longest IP packet; datagrams that need a longer one are lost. 0: any."""
+    """Largest IP packet in bytes; larger UDP packets are dropped. 0 for no limit."""
     duplicate: Share = 0.0
     reorder: Share = 0.0
     reorder_delay: Duration = 0.05
@@ -143,7 +143,7 @@ class LinkFields(Value, frozen=True, rename="kebab"):
 
 
 class LinkSpec(LinkFields, frozen=True, rename={"source": "from", "target": "to"}):
-    """A rule for some ways: `between` two regions or nodes, or one way `from` … `to`."""
+    """A rule for the links `between` two regions or nodes, or `from` one `to` the other."""
 
     between: Targets = ()
     source: Targets = ()
@@ -152,35 +152,35 @@ class LinkSpec(LinkFields, frozen=True, rename={"source": "from", "target": "to"
 
 
 Stalled = Literal["lost", "late"]
-"""What becomes of datagrams during a stall: they are lost, or arrive when it is over. TCP waits."""
+"""Whether a stall drops UDP packets or delivers them when it ends. TCP always waits."""
 
 
 class StallSpec(Value, frozen=True, rename={"lasting": "for"}):
-    """Times when no packets get through, again and again at random."""
+    """Randomly recurring periods in which no packets get through."""
 
     every: Duration
-    """From the beginning of one to that of the next, on average."""
+    """Mean time between the starts of two stalls."""
     lasting: Latency
-    """How long each lasts."""
+    """Distribution of a stall's duration."""
     of: Literal["all", "one"] = "all"
-    """Whose packets: everybody's, or those of one node, another one each time."""
+    """Whether a stall affects all nodes, or one node picked at random each time."""
     between: Targets = ()
-    """Only packets between these two sites, regions or nodes."""
+    """Two sites, regions or nodes; if given, only the packets between them are affected."""
     packets: Stalled = "lost"
 
 
 class NetworkSpec(LinkFields, frozen=True):
-    """What all ways are like, and those that are different."""
+    """The default link properties, with rules for the links that differ."""
 
     links: tuple[LinkSpec, ...] = ()
     sites: dict[str, int] = msgspec.field(default_factory=dict)
-    """Places that links may be between, each with its part of the nodes; if none are given, the
-    regions of the cluster."""
+    """Locations that link rules can name, each with its relative number of nodes. The default is
+    the cluster's zones or regions."""
     stalls: tuple[StallSpec, ...] = ()
 
 
 class Setup(Value, frozen=True):
-    """What a scenario begins with, before anything happens."""
+    """The initial conditions of a scenario."""
 
     name: str
     description: str

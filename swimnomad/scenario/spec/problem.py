@@ -1,4 +1,4 @@
-"""What is wrong with a value of a scenario."""
+"""Validation errors, and the keys by which scenario files name fields."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ Problems = Iterator[Problem]
 
 
 def key_of(args: msgspec.Struct, field: str) -> str:
-    """What files call a field of the model: `seen-by` for `by`."""
+    """Return the key of a field in scenario files, such as `seen-by` for `by`."""
     return next(key for key, one in fields_of(type(args)).items() if one.name == field)
 
 
@@ -44,9 +44,9 @@ def standard_key(kind: type[msgspec.Struct], key: str) -> str:
 
 @cache
 def fields_of(kind: type[msgspec.Struct]) -> dict[str, FieldInfo]:
-    """The fields of a class of the model, by what files call them.
+    """Return the fields of a class by their keys in scenario files.
 
-    Kept, since msgspec takes longer to find out than a scenario takes to be read.
+    The result is cached, because msgspec takes longer to compute it than a scenario takes to load.
     """
     fields = msgspec.structs.fields(kind)
     return {STANDARD_KEYS.get(one.encode_name, one.encode_name): one for one in fields}

@@ -1,4 +1,4 @@
-"""Types of the model whose values files write in their own way; `reading.py` reads them."""
+"""Field types that have their own syntax in scenario files, and limits on cluster size."""
 
 from __future__ import annotations
 
@@ -7,16 +7,16 @@ from typing import Annotated
 Duration = Annotated[float, "duration"]
 """Seconds, written with a unit."""
 SignedDuration = Annotated[float, "signed"]
-"""Seconds that may be below 0."""
+"""Seconds that may be negative."""
 Share = Annotated[float, "share"]
-"""A probability, written as a number or with a per cent sign."""
+"""A probability, written as a fraction or a percentage."""
 NODES_MAX = 10_000
-"""Nodes of one cluster; the model has its own limit."""
+"""Maximum number of nodes in a cluster; the model has its own limit."""
 LARGE = 1000
-"""Above so many nodes `sweep` and `tune` prefer the model."""
+"""Cluster size above which `sweep` and `tune` use the model by default."""
 LOCAL_NODES_MAX = 250
-"""Nodes of one cluster on `live` and `hosts`: each has an address of its own in one network."""
+"""Maximum number of nodes on `live` and `hosts`, where all addresses share one subnet."""
 Nodes = Annotated[int | tuple[str, ...], "nodes"]
-"""How many nodes there are, or their names."""
+"""A number of nodes, or their names."""
 Settings = Annotated[dict[str, object], "settings"]
-"""Settings of the gossip layers by name; see `settings.py`."""
+"""Gossip settings by name; see `settings.py`."""

@@ -1,4 +1,4 @@
-"""How scenario files write the settings of `cluster.overrides`, and agents that have them."""
+"""The gossip settings of `cluster.overrides`, and how they are applied to agents."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ from swimnomad.scenario.spec.quantities import Duration, Share
 
 
 def _kind(name: str, kind: Any) -> Any:  # noqa: ANN401 - types
-    """The type of a setting, with durations distinguished from other numbers."""
+    """Return the type of a setting, distinguishing durations from other numbers."""
     if name in SHARES:
         return Share
     if kind is float:
@@ -41,19 +41,19 @@ def _kind(name: str, kind: Any) -> Any:  # noqa: ANN401 - types
 SETTING_KINDS: Mapping[str, Any] = MappingProxyType(
     {name: _kind(name, kind) for name, kind in {**SWIM_TYPES, **SERF_TYPES}.items()}
 )
-"""Name of each setting to the type of its value."""
+"""The type of each setting."""
 
 
 USUAL: Mapping[str, object] = MappingProxyType({"coordinates": False})
-"""What a scenario's nodes are set to beyond their profile, unless an override says otherwise.
+"""Settings that scenarios apply on top of the profile, unless they are overridden.
 
-Nothing that a scenario checks depends on coordinates. With them each ack carries 130 bytes more and
-each node draws other random numbers, so that seeds would not repeat what they were recorded for.
+No check depends on coordinates. They would add 130 bytes to each ack and consume random numbers,
+so existing seeds would no longer reproduce their runs.
 """
 
 
 def agent_keys(overrides: Mapping[str, object]) -> dict[str, object]:
-    """Overrides as keys of the `gossip` block of an agent's configuration file."""
+    """Return overrides as keys of the `gossip` block in an agent's configuration."""
     return {
         name: duration_text(value) if isinstance(value, float) and name not in SHARES else value
         for name, value in {**USUAL, **overrides}.items()
@@ -62,26 +62,26 @@ def agent_keys(overrides: Mapping[str, object]) -> dict[str, object]:
 
 
 def override_problems(cluster: ScenarioCluster) -> Problems:
-    """Overrides that real agents do not accept, in a cluster that could be simulated."""
+    """Yield errors for overrides that the simulator accepts but real agents do not."""
     try:
         check_for_agents({k: v for k, v in cluster.overrides.items() if v is not None})
     except UsageError as error:
         yield Problem("cluster.overrides", str(error))
     if cluster.overrides and cluster.kind.serf:
-        yield Problem("cluster.overrides", "found with real Serf agents, which know profiles only")
+        yield Problem("cluster.overrides", "real Serf agents support only profiles, not overrides")
     for name, value in cluster.overrides.items():
         usual = PROFILES[cluster.profile].get(name)
         if value is None and usual is not None:
-            text = f"found none; agents can only be told another number than {usual}"
+            text = f"real agents cannot turn this off; set a number (the default is {usual})"
             yield Problem(f"cluster.overrides.{name}", text)
 
 
 class TunedAgent(AgentConfig, frozen=True):
-    """An agent's configuration with settings that its files do not have."""
+    """An agent configuration with overrides that configuration files cannot express."""
 
     overrides: Mapping[str, object] = msgspec.field(default_factory=dict)
 
     def serf_config(self, node_id: str = "") -> SerfConfig:
-        """As every agent's, then the overrides."""
+        """Return the agent's Serf configuration with the overrides applied."""
         settings = {**USUAL, **self.overrides}
         return serf_settings(settings, AgentConfig.serf_config(self, node_id))

@@ -1,4 +1,4 @@
-"""Which nodes a target means: a name, a glob, a zone or region, random nodes, or a role.
+"""Targets, which select nodes by name, glob, zone, region or role, or at random.
 
 Roles are resolved only when a step begins: `leader`, `leader eu` (of one region), `of crash` (the
 nodes that the step `crash` acted on), `not of crash` (all others).
@@ -17,69 +17,68 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.spec.prose import listed, plural
 
 TARGET_FIELDS = ("target", "peers", "side", "against", "to", "by", "of")
-"""Fields of arguments that name nodes."""
+"""The step and check arguments that hold targets."""
 _RANDOM = re.compile(r"random(?: (\d{1,5}))?")
 _LEADER = re.compile(r"leader(?: (\S+))?")
 _OF_STEP = re.compile(r"(not )?of (.+)")
 
 
 NO_NAME = "*?[ /.+"
-"""Characters that a name of a node or region may not have: globs, and what addresses need."""
-NAME_ALLOWED = "a name: letters, digits and hyphens"
+"""Characters that node and region names must not contain, as globs and addresses use them."""
+NAME_ALLOWED = "a name of letters, digits and hyphens"
 NAMES_SHOWN_MAX = 4
-"""Nodes that are named in a sentence; more are counted."""
+"""Most nodes that a sentence names; beyond that it gives their number."""
 Places = Mapping[str, str]
 """The zone of each node, or its region if the cluster has no zones."""
 NO_PLACES: Places = MappingProxyType({})
 
 
 class OfStep(NamedTuple):
-    """The nodes that a step acted upon, or all but those."""
+    """A reference to the nodes that a step acted on or, with `others`, to all other nodes."""
 
     step: str
     others: bool
 
 
 def is_random(text: str) -> bool:
-    """Whether a target leaves the choice to the run's seed."""
+    """Return whether a target picks nodes at random."""
     return _RANDOM.fullmatch(text) is not None
 
 
 def random_count(text: str) -> int | None:
-    """How many nodes a target draws; None if it does not leave the choice to chance."""
+    """Return how many nodes a random target picks; None for other targets."""
     match = _RANDOM.fullmatch(text)
     return None if match is None else int(match[1] or 1)
 
 
 def leader_region(text: str) -> str | None:
-    """The region whose leader a target means, empty for every region; None if it means others."""
+    """Return the region of a `leader` target, empty for all regions; None for other targets."""
     match = _LEADER.fullmatch(text)
     return None if match is None else match[1] or ""
 
 
 def of_step(text: str) -> OfStep | None:
-    """The step whose nodes a target means; None if it means others."""
+    """Parse an `of STEP` target; return None for other targets."""
     match = _OF_STEP.fullmatch(text)
     return None if match is None else OfStep(match[2], match[1] is not None)
 
 
 def is_glob(text: str) -> bool:
-    """Whether a target is a pattern of names."""
     return "*" in text or "?" in text or "[" in text
 
 
 def is_late(text: str) -> bool:
-    """Whether the nodes that a target means are known only during the run."""
+    """Return whether a target can be resolved only during the run."""
     return is_random(text) or leader_region(text) is not None or of_step(text) is not None
 
 
 def is_name(text: str) -> bool:
-    """Whether a new node or region can be called so."""
+    """Return whether the text is a valid name for a node, zone or region."""
     return bool(text) and not is_late(text) and not any(one in text for one in NO_NAME)
 
 
 def some_names(nodes: Sequence[str]) -> str:
-    """The names of nodes in one sentence, however many there are."""
+    """Return node names for use in a sentence, or their number if there are many."""
     if not nodes:
         return "no node"
     if len(nodes) > NAMES_SHOWN_MAX:
@@ -88,7 +87,7 @@ def some_names(nodes: Sequence[str]) -> str:
 
 
 def rewritten(text: str) -> str:
-    """How to write what an unknown target seems to mean; empty if that is not clear."""
+    """Return the correct syntax for what an invalid target probably means, or an empty string."""
     if "," in text:
         return f"[{', '.join(part.strip() for part in text.split(',') if part.strip())}]"
     if match := _SO_MANY.fullmatch(text):
@@ -114,7 +113,7 @@ def matching(text: str, names: Iterable[str], places: Places = NO_PLACES) -> lis
 
 
 class Names:
-    """The names that targets mean, those of nodes not there yet included. Random means nobody."""
+    """A membership test for targets that also covers future nodes. `random` matches nothing."""
 
     def __init__(self, targets: Sequence[str], places: Places = NO_PLACES) -> None:
         self._targets = tuple(targets)
@@ -122,7 +121,7 @@ class Names:
         self._known: dict[str, bool] = {}
 
     def __contains__(self, name: str) -> bool:
-        """Whether a node is meant; remembered, for it is asked of every pair of nodes."""
+        # Cache the answer: checks ask this for every pair of nodes.
         known = self._known.get(name)
         if known is None:
             known = any(matching(one, (name,), self._places) for one in self._targets)
@@ -137,17 +136,17 @@ def resolve(
     rng: random.Random,
     places: Places = NO_PLACES,
 ) -> list[str]:
-    """The nodes that targets mean, each once.
+    """Return the nodes that targets select, without duplicates.
 
     Args:
         targets: Names, globs, zones, regions, `random`, `random 3`.
-        names: Every node there is.
-        eligible: Those that a glob or a random choice may hit; a name hits any.
-        rng: For the choices.
+        names: All nodes.
+        eligible: The nodes that a glob or a random pick may select; a name selects any node.
+        rng: Source of the random picks.
         places: The zone or region of each node.
 
     Raises:
-        UsageError: If a target means nobody, or more at random than there are.
+        UsageError: If a target matches no node, or asks for more nodes than are eligible.
     """
     chosen: dict[str, None] = {}
     for target in targets:
@@ -162,6 +161,6 @@ def resolve(
         else:
             found = matching(target, eligible, places)
         if not found:
-            raise UsageError(f"{target}: there is no such node at this moment")
+            raise UsageError(f"{target}: no matching node at this point of the run")
         chosen.update(dict.fromkeys(found))
     return list(chosen)

@@ -1,4 +1,4 @@
-"""Quantities as people write them in scenario files: `200ms`, `5s`, `10%`."""
+"""Parsing and formatting of quantities in scenario files, such as `200ms`, `5s` and `10%`."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ BYTE_UNITS = {
 BYTES_PATTERN = rf"{NUMBER_PATTERN}\s*({'|'.join(BYTE_UNITS)})(?:/s)?"
 _BYTES = re.compile(BYTES_PATTERN)
 _COMMA = re.compile(r"(-?\d{1,12}),(\d{1,12})(\s*[^\d\s,.]{0,8})")
-BYTES_ALLOWED = "a number of bytes (a rate: a second) such as 1500B, 64kB, 1MB, 10Mbit"
+BYTES_ALLOWED = "a size or a rate per second, such as 1500B, 64kB, 1MB or 10Mbit"
 DURATION_ALLOWED = "a duration such as 200ms, 5s, 2m or 1h"
 SHARE_ALLOWED = "a percentage or fraction such as 5% or 0.05"
 
@@ -56,7 +56,7 @@ def invalid(text: str, allowed: str) -> UsageError:
     """Return the error for text that is not the expected kind of number."""
     if advice := comma_advice(text):
         return UsageError(f"a number cannot contain a comma, got {text!r}; {advice}")
-    return UsageError(f"found {text[:80]!r}; allowed is {allowed}")
+    return UsageError(f"expected {allowed}, got {text[:80]!r}")
 
 
 def parse_duration(text: str) -> float:
@@ -93,25 +93,25 @@ def is_duration(text: str) -> bool:
 
 
 def parse_signed(text: str) -> float:
-    """Seconds of a duration that may have a minus sign.
+    """Return the seconds in a duration that may be negative.
 
     Raises:
-        UsageError: If it is none.
+        UsageError: If the text is not a duration.
     """
     text = text.strip()
     return -parse_duration(text[1:]) if text.startswith("-") else parse_duration(text)
 
 
 def write_signed(seconds: float) -> str:
-    """A text that `parse_signed` reads as exactly this."""
+    """Return text that `parse_signed` parses to exactly this value."""
     return f"-{write_duration(-seconds)}" if seconds < 0 else write_duration(seconds)
 
 
 def parse_share(text: str) -> float:
-    """A probability 0 … 1 of a text such as `5%` or `0.05`.
+    """Return the probability in text such as `5%` or `0.05`.
 
     Raises:
-        UsageError: If it is none or above 1.
+        UsageError: If the text is not a rate, or is above 100%.
     """
     match = _SHARE.fullmatch(text.strip())
     if match:
@@ -122,10 +122,10 @@ def parse_share(text: str) -> float:
 
 
 def parse_bytes(text: str) -> float:
-    """Bytes of a text such as `1500B`, `64kB` or `10Mbit`; a rate is so many of them a second.
+    """Return the bytes, or bytes per second, in text such as `1500B`, `64kB` or `10Mbit`.
 
     Raises:
-        UsageError: If it is none of these.
+        UsageError: If the text is not a size.
     """
     match = _BYTES.fullmatch(text.strip())
     if match:
@@ -134,25 +134,25 @@ def parse_bytes(text: str) -> float:
 
 
 def write_bytes(count: float) -> str:
-    """A text that `parse_bytes` reads as exactly this."""
+    """Return text that `parse_bytes` parses to exactly this value."""
     return f"{_positional(float(count))}B"
 
 
 def write_duration(seconds: float) -> str:
-    """A text that `parse_duration` reads as exactly this: milliseconds where these are shorter."""
+    """Return text that `parse_duration` parses to exactly this value, in ms below one second."""
     plain = f"{_positional(seconds)}s"
     short = f"{_positional(round(seconds * 1000, 6))}ms"
     return short if 0 < seconds < 1 and parse_duration(short) == seconds else plain
 
 
 def write_share(share: float) -> str:
-    """A text that `parse_share` reads as exactly this: per cent where that is possible."""
+    """Return text that `parse_share` parses to exactly this value, preferably a percentage."""
     percent = f"{_positional(round(share * 100, 6))}%"
     return percent if parse_share(percent) == share else _positional(share)
 
 
 def _positional(number: float) -> str:
-    """The shortest text of a float, without an exponent."""
+    """Return the shortest representation of a float that has no exponent."""
     text = format(Decimal(repr(number)), "f")
     return text.removesuffix(".0")
 
@@ -172,7 +172,7 @@ def show_short(seconds: float) -> str:
 
 
 def show_latency(delay: Latency) -> str:
-    """A distribution of delays as part of a sentence."""
+    """Describe a delay distribution for use in a sentence."""
     match delay.kind:
         case "trace":
             return "recorded amounts"

@@ -1,10 +1,10 @@
-"""Whether the nodes of a scenario can be started as it says: names, settings, labels, Raft, kinds.
+"""Validation of the `cluster` section: size, names, settings, labels, Raft and real Serf agents.
 
-A label (memberlist's packet label) keeps clusters apart that can reach each other: a node refuses
-every packet and every stream with another label than its own, or with none.
+A label (memberlist's packet label) separates clusters that can reach each other: a node rejects
+every packet and connection whose label differs from its own.
 
-Real Serf agents have no HTTP API, no Raft and no settings but Serf's own. Faults of links are made
-by the network between hosts, so these concern them like everybody.
+Real Serf agents have no HTTP API, no Raft and only Serf's own settings. Link faults still affect
+them, because on `hosts` the network injects those.
 """
 
 from __future__ import annotations
@@ -24,33 +24,33 @@ from swimnomad.scenario.spec.targets import NAME_ALLOWED, is_name, is_random, ma
 from swimnomad.sim.model.limits import MEMBERS_MAX
 
 SERVERS_MAX = RaftConfig(id="any", address="any").servers_max
-"""Servers of one region."""
+"""Maximum number of servers in a region."""
 SERF_PROFILES = ("lan", "wan", "local")
-"""Timings that Serf knows by a name; it can be given no others."""
+"""The only timing profiles that the Serf agent accepts."""
 
 
 def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
-    """Whether a backend takes so many nodes."""
+    """Yield an error if the backend does not support a cluster of this size."""
     total = sum(cluster.sizes.values())
     least, most = capabilities(on).nodes_min, capabilities(on).nodes_max
     if not least <= total <= most:
         hint = f", or up to {MEMBERS_MAX} with `run --on model`" if on == "sim" and total else ""
-        yield Problem("cluster", f"found {total} nodes; allowed are {least} to {most}{hint}")
+        yield Problem("cluster", f"expected {least} to {most} nodes{hint}, got {total}")
 
 
 def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) -> Problems:
-    """What is wrong with the nodes that run from the beginning.
+    """Yield the validation errors of the `cluster` section.
 
     Args:
-        cluster: What the file says.
+        cluster: The section.
         on: The backend.
         later: The nodes that steps start.
     """
     if not 0 < cluster.scale <= 1000:
-        text = f"found {cluster.scale:g}; allowed is a number above 0, up to 1000"
+        text = f"expected a number above 0 and at most 1000, got {cluster.scale:g}"
         yield Problem("cluster.scale", text)
     if cluster.regions and not capabilities(on).is_simulated:
-        yield Problem("cluster.regions", f"not possible on {on}; use nodes or zones")
+        yield Problem("cluster.regions", f"not supported on {on}; use nodes or zones")
     yield from _raft(cluster)
     if cluster.zones and cluster.regions:
         yield Problem("cluster.zones", "cannot be combined with regions; use one of them")
@@ -67,14 +67,14 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
 
 
 def _raft(cluster: ScenarioCluster) -> Problems:
-    """Whether the servers could elect a leader, if they shall."""
+    """Yield errors in the Raft options."""
     if cluster.raft_protocol != "2" and not cluster.raft:
-        yield Problem("cluster.raft-protocol", "found without raft: true")
+        yield Problem("cluster.raft-protocol", "requires raft: true")
     if cluster.cleanup and not cluster.raft:
-        yield Problem("cluster.cleanup", "found without raft: true; only a leader cleans up")
+        yield Problem("cluster.cleanup", "requires raft: true, since only a leader cleans up")
     for region, size in cluster.sizes.items() if cluster.raft else ():
         if size > SERVERS_MAX:
-            text = f"found {size} servers in {region}; Raft takes up to {SERVERS_MAX}"
+            text = f"supports up to {SERVERS_MAX} servers per region, got {size} in {region}"
             yield Problem("cluster.raft", text)
 
 
@@ -85,16 +85,19 @@ def _node_names(cluster: ScenarioCluster) -> Problems:
         key = f"{section}.{region}" if cluster.regions or cluster.zones else "cluster.nodes"
         for name in () if isinstance(nodes, int) else nodes:
             if not is_name(name):
-                yield Problem(key, f"found {name!r}; allowed is {NAME_ALLOWED}")
+                yield Problem(key, f"expected {NAME_ALLOWED}, got {name!r}")
             if name in seen:
-                yield Problem(key, f"found {name!r} twice; a name is allowed once")
+                yield Problem(key, f"duplicate node name {name!r}")
             seen[name] = region
-    if len(cluster.node_regions) != sum(cluster.sizes.values()):
-        yield Problem(section, "found a name that a numbered node has, too")
+    numbered = sum(
+        nodes for nodes in (cluster.zones or cluster.groups).values() if isinstance(nodes, int)
+    )
+    if len(cluster.node_regions) != numbered + len(seen):
+        yield Problem(section, "a listed name is also the name of a numbered node")
 
 
 def _settings(cluster: ScenarioCluster, on: str) -> Problems:
-    """Whether nodes would start with these settings."""
+    """Yield errors for gossip settings that nodes would reject at startup."""
     try:
         swim = gossip_settings(cluster.profile, cluster.scale, cluster.overrides)
         serf_settings(cluster.overrides, SerfConfig(swim=swim)).validate()
@@ -105,58 +108,58 @@ def _settings(cluster: ScenarioCluster, on: str) -> Problems:
 
 
 def _labels(cluster: ScenarioCluster, names: Iterable[str]) -> Problems:
-    """Every label has nodes, and every node one label; `names` are all that there ever are."""
+    """Require nodes for every label, and at most one label for each of `names`."""
     holders: dict[str, str] = {}
     for label, targets in cluster.labels.items():
         key = f"cluster.labels.{label}"
         if not label:
-            yield Problem(key, f"found an empty label; allowed is {_ALLOWED}")
+            yield Problem(key, f"expected {_ALLOWED}, got an empty label")
         yield from text_problems(label, key)
         if not targets:
-            yield Problem(key, "found no node; allowed are names of nodes, globs")
+            yield Problem(key, "expected node names or globs, got none")
         for target in targets:
             found = [] if is_random(target) else matching(target, names, cluster.node_places)
             if not found:
-                text = f"found {target!r}; allowed are names of nodes, started later or not, globs"
+                text = f"{target!r} matches no node; expected node names or globs"
                 yield Problem(key, text)
             for name in found:
                 other = holders.setdefault(name, label)
                 if other != label:
-                    text = f"found {name}, which has the label {other!r}; a node has one"
+                    text = f"{name} already has the label {other!r}; a node can have only one"
                     yield Problem(key, text)
                     return
 
 
 def text_problems(label: str, key: str) -> Problems:
-    """What is wrong with the text of a label; the empty one means none."""
+    """Yield errors in a label's text. An empty text means no label."""
     try:
         size = len(label.encode())
     except UnicodeEncodeError:
-        yield Problem(key, f"found {label!r}; allowed is {_ALLOWED}")
+        yield Problem(key, f"expected {_ALLOWED}, got {label!r}")
         return
     if size > LABEL_BYTES_MAX:
-        yield Problem(key, f"found {size} bytes; allowed is {_ALLOWED}")
+        yield Problem(key, f"expected {_ALLOWED}, got {size} bytes")
 
 
-_ALLOWED = f"a text of 1 to {LABEL_BYTES_MAX} bytes in UTF-8"
+_ALLOWED = f"1 to {LABEL_BYTES_MAX} bytes of UTF-8 text"
 
 
 def _real_serf(cluster: ScenarioCluster, on: str, names: Sequence[str]) -> Problems:
-    """Whether some of the nodes can be real Serf agents."""
+    """Yield errors for options that real Serf agents do not support."""
     key = "cluster.kind.serf"
     for target in cluster.kind.serf:
         if not matching(target, names, cluster.node_places):
-            yield Problem(key, f"found {target!r}; allowed are names of nodes, globs")
+            yield Problem(key, f"{target!r} matches no node; expected node names or globs")
     if not capabilities(on).has_real_serf:
-        yield Problem(key, f"real Serf agents are not possible on {on}; allowed is hosts")
+        yield Problem(key, f"real Serf agents are not supported on {on}; use --on hosts")
     if len(cluster.real_serf) == len(names):
-        yield Problem(key, "found all nodes; at least one is an agent of ours")
+        yield Problem(key, "selects all nodes; at least one must be a swimnomad agent")
     if cluster.profile not in SERF_PROFILES:
-        text = f"found {cluster.profile}; real Serf agents know {', '.join(SERF_PROFILES)}"
+        text = f"real Serf agents support {', '.join(SERF_PROFILES)}, got {cluster.profile}"
         yield Problem("cluster.profile", text)
     if cluster.scale != 1:
-        yield Problem("cluster.scale", f"found {cluster.scale:g}; real Serf agents know only 1")
+        yield Problem("cluster.scale", f"must be 1 with real Serf agents, got {cluster.scale:g}")
     if cluster.raft:
-        yield Problem("cluster.raft", "found with real Serf agents, which elect no leader")
+        yield Problem("cluster.raft", "real Serf agents do not support Raft")
     if any(map(cluster.label_of, cluster.real_serf)):
-        yield Problem("cluster.labels", "found for a real Serf agent, which has none")
+        yield Problem("cluster.labels", "real Serf agents do not support labels")

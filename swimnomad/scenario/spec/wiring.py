@@ -1,8 +1,8 @@
-"""From the section `network:` to the links of a simulated world.
+"""Turns the `network` section into the links of a simulation.
 
-A rule of `links` is about ways: from one region or node to another, both ways or one, UDP, TCP or
-both. What it does not say is as the next wider rule has it: two nodes, a node and a region, two
-regions, the whole network. Two rules of one width for one way must not say different things of it.
+A rule in `links` applies between regions or nodes, in one or both directions, to UDP, TCP or both.
+Properties that it omits are inherited from the next wider rule: two nodes, a node and a region, two
+regions, the whole network. Two rules of the same width must not contradict each other.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ from swimnomad.sim.network import Link
 Transport = Literal["udp", "tcp"]
 TRANSPORTS: tuple[Transport, ...] = ("udp", "tcp")
 FIELDS = ("latency", "loss", "burst", "bandwidth", "mtu")
-"""Fields of a rule that make a link; the others are faults at its ends."""
+"""The fields of a rule that describe the link itself; the others become faults at its ends."""
 
 
 SITES_MAX = 100
@@ -38,7 +38,7 @@ class Way(Value, frozen=True):
 
 
 def ends_of(rule: LinkSpec) -> tuple[tuple[Sequence[str], Sequence[str]], ...]:
-    """The ways of a rule as pairs of what it names: one if it says `from` and `to`, else two."""
+    """Return the (sources, targets) pairs of a rule: one for `from` and `to`, two for `between`."""
     if rule.between:
         one, other = rule.between[:1], rule.between[1:]
         return ((one, other), (other, one))
@@ -46,9 +46,9 @@ def ends_of(rule: LinkSpec) -> tuple[tuple[Sequence[str], Sequence[str]], ...]:
 
 
 def sites_in_turn(sites: Mapping[str, int]) -> Iterator[str]:
-    """The site of each node: always the one that lacks most of its part. Ends only without sites.
+    """Yield a site for each node in turn, always the site that is furthest below its quota.
 
-    So it does not depend on how many nodes there are, and some more go where they belong.
+    The assignment does not depend on the cluster size, so nodes started later fit in too.
     """
     total, counts = sum(sites.values()), dict.fromkeys(sites, 0)
     while sites:
@@ -59,20 +59,20 @@ def sites_in_turn(sites: Mapping[str, int]) -> Iterator[str]:
 
 
 def places_of(network: NetworkSpec, names: Mapping[str, str]) -> Mapping[str, str]:
-    """Node to its site, or to its region if the network has no sites."""
+    """Return the site of each node, or its entry in `names` if the network has no sites."""
     if not network.sites:
         return names
-    # The turns repeat once every site has had its part.
+    # The sequence repeats once every site has reached its quota.
     turns = islice(sites_in_turn(network.sites), max(sum(network.sites.values()), 1))
     return dict(zip(names, cycle(turns)))
 
 
 def links_of(network: NetworkSpec, names: Mapping[str, str]) -> Iterator[tuple[Way, Link]]:
-    """Every link that is not as the whole network is, widest first.
+    """Yield every link that differs from the network's default, widest first.
 
     Args:
-        network: What the file says.
-        names: Node to region, of the nodes there are.
+        network: The `network` section.
+        names: The zone or region of each node.
     """
     for way, fields in link_fields(network, names):
         yield way, make_link(fields)
@@ -81,7 +81,7 @@ def links_of(network: NetworkSpec, names: Mapping[str, str]) -> Iterator[tuple[W
 def link_fields(
     network: NetworkSpec, names: Mapping[str, str]
 ) -> Iterator[tuple[Way, dict[str, object]]]:
-    """The same as what the file says of each link, wider rules included."""
+    """Yield the configured fields of each link, including those inherited from wider rules."""
     names = places_of(network, names)
     said = _said(network, names)
     for way in sorted(said, key=lambda way: (way.source in names) + (way.target in names)):
@@ -92,12 +92,12 @@ def link_fields(
 
 
 def default_link(network: NetworkSpec) -> Link:
-    """What a way is like that no rule is about."""
+    """Return the link that applies where no rule does."""
     return make_link(given_of(network))
 
 
 def make_link(fields: Mapping[str, object]) -> Link:
-    """A link of the fields of a rule; absent ones are as on a quiet local network."""
+    """Return a link with these fields, and otherwise like a quiet local network."""
     usual = Link()
     latency, loss, length = fields.get("latency"), fields.get("loss", 0.0), fields.get("burst", 0.0)
     bandwidth, mtu = fields.get("bandwidth"), fields.get("mtu", 0)
@@ -113,32 +113,32 @@ def make_link(fields: Mapping[str, object]) -> Link:
 
 
 def bursts(share: float, length: float) -> Burst:
-    """Losses of a share of all datagrams, on average `length` in a row.
+    """Return a burst model with loss rate `share` and a mean of `length` consecutive losses.
 
-    In the steady state of the two-state line, share = enter / (enter + leave), and a burst lasts
-    1 / leave.
+    In the steady state of the two-state model, share = enter / (enter + leave), and a burst lasts
+    1 / leave packets.
     """
     leave = 1 / length
     return Burst(enter=min(share * leave / (1 - share), 1.0) if share < 1 else 1.0, leave=leave)
 
 
 def burst_problems(fields: LinkFields, key: str, share_key: str = "loss") -> Problems:
-    """What is wrong with losses in bursts; `share_key` is what their share is called at `key`."""
+    """Yield errors in `burst` and the loss rate, whose key below `key` is `share_key`."""
     share, length = fields.loss, fields.burst
     if length and not length >= 1:
-        yield Problem(f"{key}.burst", f"found {length:g}; allowed is 1 or more in a row")
+        yield Problem(f"{key}.burst", f"must be at least 1 packet, got {length:g}")
     elif length and not 0 < share <= length / (length + 1):
         most = length / (length + 1)
-        text = f"found {share:.4g} in bursts of {length:g}; allowed is above 0, at most {most:.4g}"
+        text = f"must be above 0 and at most {most:.4g} for bursts of {length:g}, got {share:.4g}"
         yield Problem(f"{key}.{share_key}", text)
 
 
 def network_problems(network: NetworkSpec, names: Mapping[str, str] | None, on: str) -> Problems:
-    """What is wrong with the section: rules about nobody, and rules that contradict each other.
+    """Yield the validation errors of the `network` section.
 
     Args:
-        network: What the file says.
-        names: Node to region, of the nodes there are; None if no cluster is known.
+        network: The section.
+        names: The zone or region of each node; None if no cluster is known.
         on: The backend.
     """
     yield from _fields_problems(network, "network", on)
@@ -152,7 +152,7 @@ def network_problems(network: NetworkSpec, names: Mapping[str, str] | None, on: 
         yield from _rule_problems(rule, key)
         yield from _fields_problems(rule, key, on)
         if rule.transport == "tcp" and rule.loss and not capabilities(on).has_tcp_loss:
-            yield Problem(f"{key}.loss", "not possible on live for TCP alone; use latency")
+            yield Problem(f"{key}.loss", "TCP-only loss is not supported on live; use latency")
     for place, stall in enumerate(network.stalls if names is not None else ()):
         ends = LinkSpec(between=stall.between)
         yield from _end_problems(ends, f"network.stalls[{place}]", places, network.sites)
@@ -163,73 +163,73 @@ def _fields_problems(fields: LinkFields, key: str, on: str) -> Problems:
     yield from burst_problems(fields, key)
     yield from _range_problems(fields, key)
     if fields.bandwidth is not None and not capabilities(on).simulates_links:
-        yield Problem(f"{key}.bandwidth", f"not possible on {on}; only on sim")
+        yield Problem(f"{key}.bandwidth", f"not supported on {on}, only on sim")
 
 
 def _site_problems(sites: Mapping[str, int], names: Mapping[str, str]) -> Problems:
     if len(sites) > SITES_MAX:
-        yield Problem("network.sites", f"found {len(sites)}; allowed are up to {SITES_MAX}")
+        yield Problem("network.sites", f"expected at most {SITES_MAX} sites, got {len(sites)}")
     for site, part in sites.items():
         key = f"network.sites.{site}"
         if not is_name(site):
-            yield Problem(key, f"found {site!r}; allowed is {NAME_ALLOWED}")
+            yield Problem(key, f"expected {NAME_ALLOWED}, got {site!r}")
         elif site in names:
-            yield Problem(key, "found the name of a node; a site has one of its own")
+            yield Problem(key, "a site cannot have the same name as a node")
         if part < 1:
-            yield Problem(key, f"found {part}; allowed is a whole number, 1 or more")
+            yield Problem(key, f"expected a whole number of at least 1, got {part}")
 
 
 def _stall_problems(stalls: Iterable[StallSpec]) -> Problems:
     for place, stall in enumerate(stalls):
         key = f"network.stalls[{place}]"
         if stall.every < STALL_EVERY_MIN:
-            text = f"found {stall.every:g} s; allowed is {STALL_EVERY_MIN:g} s or more"
+            text = f"must be at least {STALL_EVERY_MIN:g} s, got {stall.every:g} s"
             yield Problem(f"{key}.every", text)
         if stall.between and (len(stall.between) != 2 or stall.of != "all"):
-            text = "allowed are two sites, regions, nodes or globs, without of"
-            yield Problem(f"{key}.between", f"found {len(stall.between)}; {text}")
+            text = "expected two sites, regions, nodes or globs, and no `of`"
+            yield Problem(f"{key}.between", f"{text}; got {len(stall.between)}")
         if stall.lasting.is_zero:
-            yield Problem(f"{key}.for", "found 0 s; allowed is above 0 s")
+            yield Problem(f"{key}.for", "must be greater than 0 s")
 
 
 def _range_problems(fields: LinkFields, key: str) -> Problems:
     if fields.mtu and not MTU_MIN <= fields.mtu <= MTU_MAX:
-        text = f"found {fields.mtu}; allowed are 0 (any) or {MTU_MIN} to {MTU_MAX}"
+        text = f"expected {MTU_MIN} to {MTU_MAX}, or 0 for no limit, got {fields.mtu}"
         yield Problem(f"{key}.mtu", text)
 
 
 MTU_MIN, MTU_MAX = 68, 65_575
 STALL_EVERY_MIN = 0.1
-"""Seconds between stalls, on average."""
+"""Lowest mean time between stalls, in seconds."""
 
 
 def _rule_problems(rule: LinkSpec, key: str) -> Problems:
     if bool(rule.between) == bool(rule.source or rule.target):
-        yield Problem(key, "allowed is either between, or from and to")
+        yield Problem(key, "expected either `between`, or `from` and `to`")
         return
     if rule.between and len(rule.between) != 2:
-        text = f"found {len(rule.between)}; allowed are two regions, nodes or globs"
+        text = f"expected two regions, nodes or globs, got {len(rule.between)}"
         yield Problem(f"{key}.between", text)
     for field, ends in (("between", rule.between), ("from", rule.source), ("to", rule.target)):
         if not rule.between and field != "between" and not ends:
             yield Problem(key, f"{field} is missing")
     if rule.transport == "tcp" and (rule.duplicate or rule.reorder or rule.corrupt):
-        text = "found tcp; duplicate, reorder and corrupt are for datagrams"
+        text = "duplicate, reorder and corrupt apply only to UDP"
         yield Problem(f"{key}.transport", text)
     if not given_of(rule) and not (rule.duplicate or rule.reorder or rule.corrupt):
-        yield Problem(key, "says nothing of its links")
+        yield Problem(key, "the rule sets no link property")
 
 
 def _end_problems(
     rule: LinkSpec, key: str, names: Mapping[str, str], sites: Mapping[str, object]
 ) -> Problems:
-    """Whether a rule is about anybody: a site or region, or nodes there are."""
+    """Yield errors for ends of a rule that match no site, region or node."""
     places = sites or dict.fromkeys(names.values())
     for field, ends in (("between", rule.between), ("from", rule.source), ("to", rule.target)):
         for end in ends:
             if end not in places and not matching(end, names):
                 allowed = ", ".join([*places, *list(names)[:3]])
-                text = f"found {end!r}; allowed are {allowed}, other nodes, globs"
+                text = f"{end!r} matches nothing; expected {allowed}, another node or a glob"
                 text += did_you_mean(end, [*places, *names])
                 yield Problem(f"{key}.{field}", text)
 
@@ -243,8 +243,8 @@ def _contradictions(network: NetworkSpec, names: Mapping[str, str]) -> Problems:
                 before, known = first.setdefault((way, field), (place, value))
                 if known != value:
                     text = (
-                        f"found another {field} from {way.source} to {way.target} ({way.transport})"
-                        f" than network.links[{before}] has; allowed is one"
+                        f"{field} from {way.source} to {way.target} ({way.transport})"
+                        f" contradicts network.links[{before}]"
                     )
                     yield Problem(f"network.links[{place}].{field}", text)
                     return
@@ -272,7 +272,7 @@ def _ways(rule: LinkSpec, names: Mapping[str, str]) -> Iterator[Way]:
 def _places(
     texts: Sequence[str], names: Mapping[str, str], regions: Mapping[str, object]
 ) -> list[str]:
-    """The regions and nodes that texts mean; a region is one place, a glob many nodes."""
+    """Expand globs to node names, and keep region names as they are."""
     found: dict[str, None] = {}
     for text in texts:
         found.update(dict.fromkeys([text] if text in regions else matching(text, names)))
@@ -280,7 +280,7 @@ def _places(
 
 
 def nodes_at(texts: Sequence[str], names: Mapping[str, str]) -> tuple[str, ...]:
-    """The nodes that names of regions, names of nodes and globs mean."""
+    """Return the nodes that region names, node names and globs select."""
     meant = [
         name
         for name, region in names.items()
@@ -290,7 +290,7 @@ def nodes_at(texts: Sequence[str], names: Mapping[str, str]) -> tuple[str, ...]:
 
 
 def _wider(way: Way, names: Mapping[str, str]) -> Iterator[Way]:
-    """The ways that this one is part of, widest first, itself last."""
+    """Yield the links that contain this one, widest first, and finally the link itself."""
     source = names.get(way.source, way.source)
     target = names.get(way.target, way.target)
     pairs = ((source, target), (source, way.target), (way.source, target), (way.source, way.target))
@@ -299,7 +299,7 @@ def _wider(way: Way, names: Mapping[str, str]) -> Iterator[Way]:
 
 
 def given_of(fields: LinkFields) -> dict[str, object]:
-    """The fields that a rule says something about."""
+    """Return the fields that a rule sets."""
     usual = LinkFields()
     given = {name: getattr(fields, name) for name in FIELDS}
     return {name: value for name, value in given.items() if value != getattr(usual, name)}

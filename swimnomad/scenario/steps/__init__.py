@@ -1,4 +1,7 @@
-"""Every step by its word; a new one is a class in one of these files. See `model.StepKind`."""
+"""The steps of the scenario language, by name. Each is a subclass of `StepKind`.
+
+Start with `nodes.py`. To add a step, add a class to one of these modules.
+"""
 
 from __future__ import annotations
 

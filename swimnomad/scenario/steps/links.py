@@ -1,4 +1,4 @@
-"""Steps about links: partitions, and packets that are lost, late, doubled or damaged."""
+"""Steps that affect links: partitions, and lost, delayed, duplicated or corrupted packets."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ SHIM = "fault shim"
 
 
 class PartitionStep(StepKind, frozen=True, tag="partition"):
-    """Cuts `side` off from `against` (all others, if absent).
+    """Partitions `side` from `against` (default: all other nodes).
 
-    `one-way: true`: what `side` sends is lost. Nodes on neither side keep their links: a partial
-    partition.
+    With `one-way: true`, only what `side` sends is dropped. Nodes on neither side keep their links,
+    which gives a partial partition.
     """
 
     SHORT: ClassVar[str] = "side"
-    LIVE: ClassVar[str] = f"{SHIM}; streams are held back"
+    LIVE: ClassVar[str] = f"{SHIM}; TCP connections stall"
     ENDED_BY: ClassVar[str] = "heal"
     IS_DETECTED: ClassVar[bool] = True
     RECURS: ClassVar[bool] = True
@@ -40,16 +40,15 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
     times: int | None = None
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Somebody on each side, and nobody on both."""
+        """Require at least one node on each side, and none on both."""
         side = survey.matching(self.side)
         if both := [name for name in self.against if name in side]:
-            yield Problem(f"{key}.against", f"found {both[0]!r} on both sides")
+            yield Problem(f"{key}.against", f"{both[0]!r} is on both sides")
         against = survey.matching(self.against)
         if not any(map(is_late, self.side + self.against)) and against <= side:
-            yield Problem(key, "found no node on the other side")
+            yield Problem(key, "there is no node on the other side")
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """On both sides, so that one is enough."""
         everybody = tuple(run.facts.lives)
         targets = tuple(run.draw(self.side, everybody))
         others = [name for name in everybody if name not in targets]
@@ -67,7 +66,7 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
 
 
 class LinkStep(StepKind, frozen=True):
-    """Base of the steps that make links worse: those of `target` with `peers`."""
+    """Base of the steps that degrade the links between `target` and `peers`."""
 
     LIVE: ClassVar[str] = SHIM
     ENDED_BY: ClassVar[str] = "heal"
@@ -75,13 +74,13 @@ class LinkStep(StepKind, frozen=True):
     target: Targets = EVERYBODY
     peers: Targets = EVERYBODY
     direction: Literal["in", "out", "both"] = "both"
-    """As `target` sees it."""
+    """The direction of the affected traffic, from the point of view of `target`."""
     lasting: Duration | None = None
     every: Duration | None = None
     times: int | None = None
 
     def fault(self) -> LinkFault:
-        """What happens to packets."""
+        """Return the fault to apply to packets."""
         raise NotImplementedError
 
     def tcp_fault(self) -> LinkFault | None:
@@ -93,7 +92,6 @@ class LinkStep(StepKind, frozen=True):
         raise NotImplementedError
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """At the targets, on what they send and receive."""
         everybody = tuple(run.facts.lives)
         targets = tuple(run.draw(self.target, everybody))
         peers = tuple(run.draw(self.peers, everybody))
@@ -123,7 +121,7 @@ class LinkStep(StepKind, frozen=True):
 
 
 class ShareStep(LinkStep, frozen=True):
-    """Base of the steps that do something to a share of all datagrams."""
+    """Base of the steps that affect packets at a given rate."""
 
     SHORT: ClassVar[str] = "share"
     VERB: ClassVar[str] = ""
@@ -144,7 +142,6 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
     transport: Literal["udp", "tcp", "both"] = "udp"
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Bursts that can add up to the share."""
         yield from burst_problems(LinkFields(loss=self.share, burst=self.burst), key, "share")
 
     def fault(self) -> LinkFault:
@@ -170,14 +167,13 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
 
 
 class LatencyStep(LinkStep, frozen=True, tag="latency"):
-    """Delays by `delay`, on `transport: udp`, `tcp` or both."""
+    """Adds `delay` to each packet. `transport` is `udp`, `tcp` or `both` (the default)."""
 
     SHORT: ClassVar[str] = "delay"
     delay: Latency = Latency("constant", 0.1)
     transport: Literal["udp", "tcp", "both"] = "both"
 
     def fault(self) -> LinkFault:
-        """On top of what the network takes."""
         return LinkFault(transport=self.transport, latency=self.delay)
 
     def effect(self) -> str:
@@ -192,7 +188,6 @@ class DuplicateStep(ShareStep, frozen=True, tag="duplicate"):
     VERB: ClassVar[str] = "duplicate"
 
     def fault(self) -> LinkFault:
-        """Each on its own."""
         return LinkFault(transport="udp", duplicate=self.share)
 
 
@@ -203,7 +198,6 @@ class ReorderStep(ShareStep, frozen=True, tag="reorder"):
     delay: Duration = 0.05
 
     def fault(self) -> LinkFault:
-        """Each on its own."""
         return LinkFault(transport="udp", reorder=self.share, reorder_delay=self.delay)
 
 
@@ -213,18 +207,16 @@ class CorruptStep(ShareStep, frozen=True, tag="corrupt"):
     VERB: ClassVar[str] = "corrupt"
 
     def fault(self) -> LinkFault:
-        """Each on its own."""
         return LinkFault(transport="udp", corrupt=self.share)
 
 
 class BlockStep(LinkStep, frozen=True, tag="block"):
-    """Lets nothing of a `transport` through: `udp`, `tcp` or both."""
+    """Blocks all traffic of a `transport`: `udp`, `tcp` or `both` (the default)."""
 
     SHORT: ClassVar[str] = "target"
     transport: Literal["udp", "tcp", "both"] = "both"
 
     def fault(self) -> LinkFault:
-        """All of it."""
         return LinkFault(transport=self.transport, blocked=True)
 
     def effect(self) -> str:
@@ -234,11 +226,10 @@ class BlockStep(LinkStep, frozen=True, tag="block"):
 
 
 class StallStep(StepKind, frozen=True, tag="stall"):
-    """Lets nothing get through between `target` and `peers` (all nodes, if absent) `for` a while.
+    """Stalls all traffic between `target` and `peers` (default: all nodes) `for` a time.
 
-    Datagrams are `lost`, or `late` (`packets`): then they arrive when it is over. Unlike with
-    `block`, a node that is reported failed meanwhile counts as a false positive, as with the
-    `stalls` of `network`.
+    UDP `packets` are `lost`, or `late`: delivered when the stall ends. Unlike with `block`, a node
+    that is marked failed meanwhile counts as a false positive.
     """
 
     SHORT: ClassVar[str] = "for"
@@ -253,7 +244,6 @@ class StallStep(StepKind, frozen=True, tag="stall"):
     times: int | None = None
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """At the targets, on what they send and receive."""
         everybody = tuple(run.facts.lives)
         targets = run.draw(self.target, everybody)
         peers = None if self.peers == EVERYBODY else run.draw(self.peers, everybody)
@@ -269,17 +259,17 @@ class StallStep(StepKind, frozen=True, tag="stall"):
 
 
 class HealStep(StepKind, frozen=True, tag="heal"):
-    """Ends the steps with these ids (`step`), or all that a heal can end.
+    """Ends the faults of the steps with these IDs (`step`), or all faults.
 
-    These are the steps above, `starve`, `skew` and `disk`. A killed node needs `restart`, a paused
-    one `resume`.
+    It applies to link faults, `starve`, `skew` and `disk`. A killed node needs `restart`, and a
+    paused one `resume`.
     """
 
     SHORT: ClassVar[str] = "step"
     step: Targets = ()
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Ids of earlier steps that can be healed."""
+        """Require the IDs of earlier steps that can be healed."""
         known = [name for name, step in survey.ids.items() if step.args.ENDED_BY == "heal"]
         for one in self.step:
             if one in known:
@@ -288,16 +278,15 @@ class HealStep(StepKind, frozen=True, tag="heal"):
                 step = survey.ids[one]
                 ended_by = step.args.ENDED_BY
                 instead = f"use {ended_by}" if ended_by else "it ends by itself"
-                text = f"found {one!r}, a {step.word}, which cannot be healed; {instead}"
+                text = f"{one!r} is a {step.word}, which cannot be healed; {instead}"
                 yield Problem(key, text)
             elif one in ("all", "*"):
-                yield Problem(key, f"found {one!r}; to heal everything leave this empty")
+                yield Problem(key, f"unknown step ID {one!r}; leave this empty to heal everything")
             else:
-                allowed = choices(one, known, "none: give the step to be healed an id")
-                yield Problem(key, f"found {one!r}; allowed are {allowed}")
+                allowed = choices(one, known, "(no step that can be healed has an ID)")
+                yield Problem(key, f"unknown step ID {one!r}; expected one of {allowed}")
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """Links first, then nodes."""
         return await run.lasting.heal(self.step)
 
     def text(self, who: str) -> str:

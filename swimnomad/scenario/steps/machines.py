@@ -1,4 +1,4 @@
-"""Steps about what nodes run on: slow processes, wrong clocks, bad disks."""
+"""Steps that affect a node's machine: CPU starvation, clock skew and disk faults."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
     """
 
     LIVE: ClassVar[str] = (
-        "stopped for a `delay`, 10 ms running, again; `cpu`: on hosts only, by a control group"
+        "alternately stopped for `delay` and run for 10 ms; `cpu` only on hosts, with a cgroup"
     )
     ENDED_BY: ClassVar[str] = "heal"
     RECURS: ClassVar[bool] = True
@@ -39,19 +39,18 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
     times: int | None = None
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """A share that the kernel can give, on a backend that can limit processes."""
+        """Require a CPU fraction that the kernel can enforce, and a backend that can set it."""
         if self.cpu is None:
             return
         if not capabilities(survey.on).has_cpu_limits:
-            yield Problem(f"{key}.cpu", f"not possible on {survey.on}; allowed is delay")
+            yield Problem(f"{key}.cpu", f"not supported on {survey.on}; use delay")
         if self.delay != _ANY_DELAY:
-            yield Problem(f"{key}.cpu", "found beside delay; allowed is one of them")
+            yield Problem(f"{key}.cpu", "cannot be combined with delay")
         if not SHARE_MIN <= self.cpu < 1:
-            text = f"found {100 * self.cpu:g}%; allowed are {SHARE_MIN:.1%} to less than 100%"
+            text = f"expected at least {SHARE_MIN:.1%} and less than 100%, got {100 * self.cpu:g}%"
             yield Problem(f"{key}.cpu", text)
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """Until it ends."""
         names = run.choose(self.target, "running")
         for name in names:
             if self.cpu is None:
@@ -69,11 +68,11 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
 
 
 class SkewStep(NodeStep, frozen=True, tag="skew"):
-    """Lets clocks run wrong.
+    """Skews the clocks of nodes.
 
-    `rate`: seconds that they count in a real one. `jump`: they show so much more at once; below 0
-    they stand still for as long, since monotonic clocks never go back. `drift`: the rate wanders, a
-    new one every `every`, at most this share from 1. Rate and drift end after `for` or by a `heal`.
+    `rate` is the clock's seconds per real second. `jump` advances it at once; a negative jump stops
+    it for that long, since monotonic clocks never go back. With `drift`, a new rate within that
+    fraction of 1 is picked at intervals of `every`. Rate and drift end after `for`, or by a `heal`.
     """
 
     LIVE: ClassVar[str] = ""
@@ -85,26 +84,24 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
     lasting: Duration | None = None
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """A change, within what clocks can do."""
         rate, drift = self.rate, self.drift
         if rate is None and not self.jump and not drift:
-            yield Problem(key, "found no change; allowed are rate, jump, drift")
+            yield Problem(key, "expected at least one of rate, jump and drift")
         if rate is not None and drift:
-            yield Problem(f"{key}.drift", "found beside rate; a rate that wanders is not fixed")
+            yield Problem(f"{key}.drift", "cannot be combined with a fixed rate")
         if rate is not None and not RATE_MIN <= rate <= RATE_MAX:
-            text = f"found {rate:g}; allowed are {RATE_MIN:g} to {RATE_MAX:g}"
+            text = f"expected {RATE_MIN:g} to {RATE_MAX:g}, got {rate:g}"
             yield Problem(f"{key}.rate", text)
         if not abs(self.jump) <= JUMP_MAX:
-            text = f"found {self.jump:g} s; allowed is up to a day either way"
+            text = f"expected at most one day in either direction, got {self.jump:g} s"
             yield Problem(f"{key}.jump", text)
         if not drift <= DRIFT_MAX:
-            yield Problem(f"{key}.drift", f"found {drift:g}; allowed are 0 to {DRIFT_MAX:g}")
+            yield Problem(f"{key}.drift", f"expected 0 to {DRIFT_MAX:g}, got {drift:g}")
         if drift and not self.every >= DRIFT_INTERVAL_MIN:
-            text = f"found {self.every:g} s; allowed is {DRIFT_INTERVAL_MIN:g} s or more"
+            text = f"must be at least {DRIFT_INTERVAL_MIN:g} s, got {self.every:g} s"
             yield Problem(f"{key}.every", text)
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """A clock that only jumped is right again, if late."""
         names = run.choose(self.target)
         for name in names:
             await run.backend.skew(
@@ -130,11 +127,11 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
 
 
 class DiskStep(NodeStep, frozen=True, tag="disk"):
-    """Lets disks of servers fail until a `heal`; the last step about a disk counts.
+    """Injects disk faults into servers until a `heal`. A later step replaces an earlier one.
 
-    `crash`: what a crash leaves of the newest write: `keep` (as it happens), `lose` (a power cut:
-    nothing that was not synchronised), `tear` (half of it). `full: true`: nothing can be written,
-    and the server that tries stops. `slow`: every write takes so much longer.
+    `crash` is what a crash does to the latest write: `keep`, `lose` (a power cut loses everything
+    that was not synced) or `tear` (half of it is written). With `full: true`, writes fail and the
+    server stops. `slow` adds that much time to every write.
     """
 
     LIVE: ClassVar[str] = ""
@@ -145,12 +142,10 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
     slow: Duration = 0.0
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """At least one fault."""
         if self.crash == "keep" and not self.full and not self.slow:
-            yield Problem(key, "found no fault; allowed are crash, full, slow")
+            yield Problem(key, "expected at least one of crash, full and slow")
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """Until it is healed."""
         names = run.choose(self.target)
         for name in names:
             await run.backend.set_disk(name, crash=self.crash, full=self.full, slow=self.slow)
@@ -158,9 +153,8 @@ class DiskStep(NodeStep, frozen=True, tag="disk"):
         return names
 
     def text(self, who: str) -> str:
-        """`fill the disk of node-1`."""
         if self.full:
             return f"fill the disk of {who}"
         if self.slow:
-            return f"slow the disk of {who} by {show_short(self.slow)} a write"
+            return f"slow the disk of {who} by {show_short(self.slow)} per write"
         return f"make crashes {self.crash} unsynced writes on {who}"

@@ -1,4 +1,4 @@
-"""Steps about processes and membership: nodes start, join, leave, stop and come back."""
+"""Steps that start and stop processes, and that change membership."""
 
 from __future__ import annotations
 
@@ -24,10 +24,10 @@ ROUNDING = 1e-9
 
 
 class StartStep(StepKind, frozen=True, tag="start"):
-    """Boots new nodes in `region`, which join up to three running ones.
+    """Boots new nodes in `region`, each of which joins up to three running nodes.
 
-    With `join: false` they join no node. A server can begin with a copy of another one's disk and
-    node ID (`copy-of: node-2`). A cluster of real agents has a fixed size.
+    With `join: false` they stay alone. With `copy-of: node-2`, a server starts from a copy of that
+    server's disk and node ID. Clusters of real agents have a fixed size.
     """
 
     SHORT: ClassVar[str] = "target"
@@ -39,25 +39,26 @@ class StartStep(StepKind, frozen=True, tag="start"):
     copy_of: str = ""
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """New names in a known region."""
+        """Require new names and a known region."""
         regions = survey.cluster.groups
         if self.region not in regions:
-            text = f"found {self.region!r}; allowed are {choices(self.region, regions)}"
+            text = (
+                f"unknown region {self.region!r}; expected one of {choices(self.region, regions)}"
+            )
             yield Problem(f"{key}.region", text)
         for name in self.target:
             if not is_name(name):
-                yield Problem(key, f"found {name!r}; allowed is {NAME_ALLOWED}")
+                yield Problem(key, f"expected {NAME_ALLOWED}, got {name!r}")
             if name in survey.names:
-                text = f"found {name!r}, which is there already; use restart for a dead node"
+                text = f"node {name!r} already exists; use restart for a dead node"
                 yield Problem(key, text)
             survey.names[name] = survey.places[name] = self.region
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """One after the other."""
         facts, backend = run.facts, run.backend
         for name in self.target:
             if name in facts.lives:
-                raise UsageError(f"{name} is there already: restart is for dead nodes")
+                raise UsageError(f"node {name} already exists; use restart for a dead node")
             facts.set_label(name, run.cluster.label_of(name))
             facts.regions[name] = facts.places[name] = self.region
             seeds = run.seeds(name) if self.join else []
@@ -67,12 +68,11 @@ class StartStep(StepKind, frozen=True, tag="start"):
         return self.target
 
     def text(self, who: str) -> str:
-        """`start node-9`."""
         return f"start {who}" + (f" with a copy of {self.copy_of}'s disk" if self.copy_of else "")
 
 
 class JoinStep(StepKind, frozen=True, tag="join"):
-    """Lets nodes join others (`to`; any, if absent) and waits for the outcome."""
+    """Joins nodes to others (`to`, default: a random node), and waits for the result."""
 
     SHORT: ClassVar[str] = "target"
     LIVE: ClassVar[str] = "`PUT /v1/agent/join`"
@@ -81,7 +81,6 @@ class JoinStep(StepKind, frozen=True, tag="join"):
     to: Targets = ()
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """All at once."""
         names, facts = run.choose(self.target, "running"), run.facts
         near = facts.running_with(names[0]) if names and not self.to else facts.running
         others = [name for name in near if name not in names]
@@ -89,12 +88,11 @@ class JoinStep(StepKind, frozen=True, tag="join"):
         return names
 
     def text(self, who: str) -> str:
-        """`join node-1 to others`."""
         return f"join {who} to {some_names(self.to) if self.to else 'others'}"
 
 
 class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
-    """Lets nodes leave and waits until they are gone."""
+    """Makes nodes leave gracefully, and waits until they have stopped."""
 
     LIVE: ClassVar[str] = "the agent's leave endpoint"
     ENDED_BY: ClassVar[str] = "restart"
@@ -102,7 +100,6 @@ class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
     TEXT: ClassVar[str] = "stop {who} gracefully"
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """All at once."""
         names = run.choose(self.target, "running")
         run.facts.set_lives(run.backend.now, dict.fromkeys(names, "left"))
         await run.backend.leave(names)
@@ -110,7 +107,7 @@ class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
 
 
 class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
-    """Asks `by` (any node, if absent) to declare nodes left."""
+    """Asks the node `by` (default: a random node) to force nodes into the status left."""
 
     LIVE: ClassVar[str] = "`PUT /v1/agent/force-leave`"
     ENDED_BY: ClassVar[str] = "join, or restart if the node is dead"
@@ -119,12 +116,11 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
     by: str = ""
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """By a node of the same cluster."""
         near = run.facts.running if self.by else run.facts.running_with(name)
         others = [one for one in near if one != name]
         by = run.draw((self.by or "random",), others)[0]
         if by not in others:
-            raise UsageError(f"{by} does not run, or is the node to be declared left")
+            raise UsageError(f"{by} is not running, or is itself the node to be forced out")
         if run.facts.lives[name] in ("running", "paused"):
             now = run.backend.now
             run.facts.faults.add(Fault(word_of(type(self)), now, (name,), end=now))
@@ -132,7 +128,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
 
 
 class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
-    """Asks `by` (any node, if absent) to declare nodes left and to erase their record."""
+    """Like `force-leave` by the node `by`, but also removes the nodes from all member lists."""
 
     LIVE: ClassVar[str] = "with `prune`"
     TEXT: ClassVar[str] = "prune {who}"
@@ -172,17 +168,18 @@ class KillStep(OutageStep, frozen=True, tag="kill"):
     TEXT: ClassVar[str] = "kill {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """Noted first: with real processes, reports may arrive before the call returns."""
+        # Record it first: with real processes, events may arrive before the call returns.
         run.facts.set_lives(run.backend.now, {name: "killed"}, place)
         self.end_later(run, name, place, RestartStep((name,)))
         await run.backend.kill(name)
 
 
 class RestartStep(NodeStep, frozen=True, tag="restart"):
-    """Boots dead nodes again, with the data they had or none, at the same or a new address.
+    """Restarts dead nodes.
 
-    `data: same` or `empty`, `address: same` or `new`, `join: false`, another `label` (`''` for
-    none). Agents keep their address and join by themselves.
+    `data` is `same` or `empty`, and `address` is `same` or `new`. With `join: false` a node joins
+    no others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
+    address, and join automatically.
     """
 
     LIVE: ClassVar[str] = "same address only"
@@ -191,21 +188,20 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
     address: Literal["same", "new"] = "same"
     join: bool = True
     label: str | None = None
-    """That of the cluster they belong to from now on, empty for none; None: as before."""
+    """The new label, empty for none; None keeps the current one."""
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Agents have one address and join by themselves."""
         if not capabilities(survey.on).has_all_steps and self.address == "new":
-            yield Problem(key, f"address: new is not possible on {survey.on}; allowed is same")
+            yield Problem(key, f"address: new is not supported on {survey.on}")
         if not capabilities(survey.on).has_all_steps and not self.join:
-            text = f"join: false is not possible on {survey.on}: agents join by themselves"
+            text = f"join: false is not supported on {survey.on}, where agents join automatically"
             yield Problem(key, text)
         if survey.cluster.kind.serf and self.label:
-            yield Problem(f"{key}.label", "found with real Serf agents, which have none")
+            yield Problem(f"{key}.label", "real Serf agents do not support labels")
         yield from text_problems(self.label or "", f"{key}.label")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """A new process has no faults, and may have an address that the rules do not know."""
+        # A new process has no faults installed, and may have an address that the rules lack.
         run.lasting.forget(name)
         if self.label is not None:
             run.facts.set_label(name, self.label)
@@ -223,7 +219,6 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
         await run.lasting.node_runs(name)
 
     def text(self, who: str) -> str:
-        """`restart node-1 with empty data`."""
         changes = [f"{self.data} data"] if self.data != "same" else []
         changes += ["a new address"] if self.address != "same" else []
         return f"restart {who}" + (f" with {' and '.join(changes)}" if changes else "")
@@ -241,7 +236,7 @@ class PauseStep(OutageStep, frozen=True, tag="pause"):
     TEXT: ClassVar[str] = "pause {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """Noted first, as a kill."""
+        # Record it first, as for a kill.
         run.facts.set_lives(run.backend.now, {name: "paused"}, place)
         self.end_later(run, name, place, ResumeStep((name,)))
         await run.backend.pause(name)
@@ -255,17 +250,17 @@ class ResumeStep(NodeStep, frozen=True, tag="resume"):
     TEXT: ClassVar[str] = "resume {who}"
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """Its links may have become worse meanwhile."""
         run.facts.set_lives(run.backend.now, {name: "running"})
         await run.backend.resume(name)
         await run.lasting.node_runs(name)
 
 
 class ChurnStep(StepKind, frozen=True, tag="churn"):
-    """Lets nodes come and go while the following steps are done.
+    """Takes nodes down and brings them back, while the following steps run.
 
-    Every `every`, for `for`, one running node of `target` is taken away (`how: kill`, `leave` or
-    `pause`), to be back after `down` with `data: same` or `empty`. The last running node stays.
+    At intervals of `every`, for a total of `for`, one running node of `target` goes down (`how`:
+    `kill`, `leave` or `pause`). It returns after `down`, with `data: same` or `empty`. The last
+    running node is spared.
     """
 
     SHORT: ClassVar[str] = "target"
@@ -282,16 +277,15 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         return self.lasting + self.down
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """At least one turn."""
         if not 0 < self.every <= self.lasting:
-            text = f"found {self.every:g} s; allowed is above 0, up to `for`, {self.lasting:g} s"
+            text = f"must be above 0 s and at most `for` ({self.lasting:g} s), got {self.every:g} s"
             yield Problem(f"{key}.every", text)
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """Plan every departure now; the node is drawn when it happens."""
+        """Schedule all departures. Each node is picked only when its departure is due."""
         names, title = run.choose((await run.settled(self)).target), f"{place} (churn)"
         start = run.backend.now
-        # Counted, since adding up floats would lose the last turn now and then.
+        # Multiply rather than add: accumulated rounding errors could drop the last round.
         for turn in range(1, int(self.lasting / self.every + ROUNDING) + 1):
             depart = partial(self._depart, run, title)
             run.agenda.add(start + turn * self.every, title, depart)
@@ -301,7 +295,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         running = run.facts.running
         try:
             meant = Names((await run.settled(self)).target, run.facts.places)
-        except UsageError:  # nobody leads just now
+        except UsageError:  # There is no leader at the moment.
             return
         candidates = [name for name in running if name in meant]
         if not candidates or len(running) < 2:
@@ -316,7 +310,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
         run.agenda.add(back, title, partial(self._return, run, name, title))
 
     async def _return(self, run: StepContext, name: str, title: str) -> None:
-        # A step may have seen to the node in the meantime.
+        # Another step may have brought the node back in the meantime.
         life = run.facts.lives[name]
         if self.how == "pause":
             if life == "paused":
@@ -325,7 +319,6 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
             await RestartStep((name,), data=self.data).do(run, title)
 
     def text(self, who: str) -> str:
-        """`kill one of node-1 and node-2 every 10 s`."""
         which = "a random node" if self.target == ("*",) else f"one of {who}"
         return (
             f"{'stop' if self.how == 'leave' else self.how} {which} every {show_short(self.every)}"
@@ -333,7 +326,7 @@ class ChurnStep(StepKind, frozen=True, tag="churn"):
 
 
 class ConflictStep(NodeStep, frozen=True, tag="conflict"):
-    """Boots a second node with the name of one that is there; it runs for `for`, or to the end."""
+    """Boots a second node with the name of an existing one, `for` a time or until the end."""
 
     LIVE: ClassVar[str] = ""
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
@@ -341,7 +334,6 @@ class ConflictStep(NodeStep, frozen=True, tag="conflict"):
     lasting: Duration | None = None
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """The others have to find out which of the two keeps the name."""
         run.facts.excuse((name,))
         run.facts.wrong_addresses.setdefault(name, set())
         end = run.backend.now + (self.lasting or math.inf)

@@ -22,12 +22,12 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
 
 KEY_ATTEMPTS_MAX = 20
-"""How often everybody is asked to change keys until the step fails: a query may miss somebody."""
+"""Attempts at each keyring change before the step fails; a query can miss a node."""
 ROUNDING = 1e-9
 
 
 class EventStep(StepKind, frozen=True, tag="event"):
-    """Broadcasts a user event `name` with `payload` from `target` (a random node, if absent)."""
+    """Broadcasts the user event `name` with `payload` from `target` (default: a random node)."""
 
     SHORT: ClassVar[str] = "name"
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/event`"
@@ -39,7 +39,6 @@ class EventStep(StepKind, frozen=True, tag="event"):
     target: Targets = ("random",)
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """From each of them."""
         names = run.choose(self.target, "running")
         run.facts.asked[word_of(type(self)), self.name] = run.backend.now
         for name in names:
@@ -47,15 +46,14 @@ class EventStep(StepKind, frozen=True, tag="event"):
         return names
 
     async def send(self, run: StepContext, name: str) -> None:
-        """Send it from one node."""
+        """Send the event from one node."""
         await run.backend.send_event(name, self.name, self.payload.encode())
 
 
 class QueryStep(EventStep, frozen=True, tag="query"):
-    """Lets `target` (a random node, if absent) ask all nodes the query `name` with `payload`.
+    """Sends the query `name` with `payload` from `target` (default: a random node) to all nodes.
 
-    The step waits until the query's time is up. `relay`: each reply also goes through so many
-    others.
+    The step waits for the query's timeout. `relay` is the number of nodes that relay each reply.
     """
 
     LIVE: ClassVar[str] = "`PUT /v1/swimnomad/query`"
@@ -64,15 +62,14 @@ class QueryStep(EventStep, frozen=True, tag="query"):
     relay: int = 0
 
     async def send(self, run: StepContext, name: str) -> None:
-        """Ask it from one node."""
         await run.backend.query(name, self.name, self.payload.encode(), self.relay)
 
 
 class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
-    """Gives all nodes a new gossip key, has them use it, and forget the old one.
+    """Installs a new gossip key on all nodes, makes it the primary key, and removes the old one.
 
-    `target` (a random node, if absent) asks for each, up to 20 times until all nodes have done it.
-    Needs `encrypt`.
+    `target` (default: a random node) requests each change, with up to 20 attempts until all nodes
+    have made it. Requires `encrypt`.
     """
 
     LIVE: ClassVar[str] = "`/v1/agent/keyring`"
@@ -83,21 +80,19 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
     target: Targets = ("random",)
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """One cluster, with keys."""
         if not survey.cluster.encrypt:
             yield Problem(key, "the nodes have no keys; set cluster.encrypt: true")
         if survey.cluster.labels:
-            yield Problem(key, "found several clusters; keys are rotated where there is one")
+            yield Problem(key, "not supported with several labelled clusters")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """Each change is complete before the next begins."""
         old, run.key = run.key, run.rng.randbytes(len(run.key))
         await self._change(run, name, KeyAction.INSTALL, run.key)
         await self._change(run, name, KeyAction.USE, run.key)
         await self._change(run, name, KeyAction.REMOVE, old)
 
     async def _change(self, run: StepContext, name: str, action: KeyAction, key: bytes) -> None:
-        """Ask until all nodes have done it, as an operator must before the next change."""
+        """Repeat a keyring change until all nodes have made it, as an operator must."""
         for attempt in range(KEY_ATTEMPTS_MAX):
             try:
                 await run.backend.change_keys(name, action, key)
@@ -108,7 +103,7 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
 
 
 class TagsStep(NodeStep, frozen=True, tag="tags"):
-    """Sets (`set`) and removes (`remove`) tags. An agent's tags are part of its configuration."""
+    """Adds (`set`) and removes (`remove`) tags. Real agents take tags from their configuration."""
 
     SHORT: ClassVar[str] = ""
     LIVE: ClassVar[str] = ""
@@ -121,19 +116,17 @@ class TagsStep(NodeStep, frozen=True, tag="tags"):
     remove: Targets = ()
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """A change."""
         if not self.set and not self.remove:
-            yield Problem(key, "found no change; allowed are set, remove")
+            yield Problem(key, "expected at least one of set and remove")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """See `Backend.set_tags`."""
         await run.backend.set_tags(name, self.set, self.remove)
 
 
 class WriteStep(StepKind, frozen=True, tag="write"):
-    """Lets `clients` write and read ACL tokens while the following steps are done.
+    """Runs `clients` that write and read ACL tokens, while the following steps run.
 
-    Together they ask any server, dead ones included, `rate` times a second for `for`.
+    Together they send `rate` requests per second `for` a time, to any server, even a dead one.
     """
 
     SHORT: ClassVar[str] = "rate"
@@ -147,28 +140,27 @@ class WriteStep(StepKind, frozen=True, tag="write"):
     clients: int = 5
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Clients know the servers of one region."""
         if len(survey.cluster.sizes) > 1 or survey.cluster.labels:
-            yield Problem(key, "found several clusters or regions; clients know the servers of one")
+            yield Problem(key, "not supported with several regions or labelled clusters")
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """Schedule every request now; what it is, and to which server, is drawn when it is due."""
+        """Schedule all requests. Each one's kind and server are picked when it is due."""
         title, backend = f"{place} (write)", run.backend
         rng = random.Random(run.rng.getrandbits(64))
         clients = Clients(self.clients, place, backend, run.facts, rng)
         start = backend.now
         for turn in range(int(self.lasting * self.rate + ROUNDING)):
             run.agenda.add(start + turn / self.rate, title, clients.turn, disturbs=False)
-        # By then the last one has its answer, or will never have one.
+        # By then the last request has been answered, or has timed out.
         end = start + self.lasting + ANSWER_TIME
         run.agenda.add(end, title, _nothing, disturbs=False)
         return ()
 
 
 class FloodStep(StepKind, frozen=True, tag="flood"):
-    """Sends junk to `target` from outside while the following steps are done.
+    """Floods `target` with junk from outside the cluster, while the following steps run.
 
-    `rate` datagrams a second to each, of `size` bytes, for `for`.
+    Each node gets `rate` UDP packets of `size` bytes per second, `for` a time.
     """
 
     SHORT: ClassVar[str] = "target"
@@ -181,7 +173,6 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
     lasting: Duration = 10.0
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        """The run lasts until it ends."""
         names = run.choose(self.target)
         rng = random.Random(run.rng.getrandbits(64))
         for name in names:
@@ -193,7 +184,7 @@ class FloodStep(StepKind, frozen=True, tag="flood"):
 
 
 class AnnounceStep(NodeStep, frozen=True, tag="announce"):
-    """Tells nodes from outside of `count` servers (3, if absent) that do not exist."""
+    """Announces `count` (default: 3) nonexistent servers to nodes, from outside the cluster."""
 
     LIVE: ClassVar[str] = ""
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {"count": (1, 100)}
@@ -201,9 +192,8 @@ class AnnounceStep(NodeStep, frozen=True, tag="announce"):
     count: int = 3
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
-        """As a hostile sender may."""
         await run.backend.announce(name, self.count)
 
 
 async def _nothing() -> None:
-    """The run lasts until here; there is nothing to do."""
+    """Do nothing. On the agenda, this keeps the run going until its time."""

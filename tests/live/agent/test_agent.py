@@ -319,16 +319,15 @@ class CancelAt(trio.abc.Instrument):
 
 
 async def test_an_agent_may_be_stopped_at_every_step_of_its_start() -> None:
-    with trio.fail_after(LIMIT):
-        for steps in range(1, 120):
-            with trio.CancelScope() as scope:
-                canceller = CancelAt(scope, steps)
-                trio.lowlevel.add_instrument(canceller)
-                try:
-                    async with open_agent(config()):
-                        await trio.lowlevel.checkpoint()
-                finally:
-                    trio.lowlevel.remove_instrument(canceller)
+    for steps in range(1, 120):
+        with trio.fail_after(LIMIT), trio.CancelScope() as scope:
+            canceller = CancelAt(scope, steps)
+            trio.lowlevel.add_instrument(canceller)
+            try:
+                async with open_agent(config()):
+                    await trio.lowlevel.checkpoint()
+            finally:
+                trio.lowlevel.remove_instrument(canceller)
 
 
 async def test_what_is_secret_in_a_data_directory_is_for_its_owner_alone(tmp_path: Path) -> None:

@@ -33,4 +33,4 @@ async def test_what_clients_see_of_a_killed_and_a_frozen_leader_is_linearizable(
         lost, verdict, example = await recording.problems()
         assert "lost, such as 'never made'" in lost
         assert "not linearizable" in verdict
-        assert "fits nowhere" in example
+        assert "← not linearizable" in example

@@ -339,7 +339,9 @@ def test_a_log_that_cannot_be_written_is_not_called_damaged(tmp_path: Path) -> N
     """Whoever is told of damage throws the log away."""
     filled(tmp_path)
     (tmp_path / f"{FILE}-wal").mkdir()
-    with pytest.raises(UsageError, match=r"unable to open database file; check that .* is writable"):
+    with pytest.raises(
+        UsageError, match=r"unable to open database file; check that .* is writable"
+    ):
         DiskStore(tmp_path)
 
 

@@ -43,7 +43,8 @@ def test_all_that_is_needed_is_found(monkeypatch: pytest.MonkeyPatch, tmp_path: 
     [
         (
             {"version": "echo 'Cannot connect to the Docker daemon at x' >&2; exit 1"},
-            "cannot connect to the Docker engine: start it first (Cannot connect to the Docker daemon at x)",
+            "cannot connect to the Docker engine: start it first "
+            "(Cannot connect to the Docker daemon at x)",
         ),
         (
             {"version": "echo 'permission denied while trying to connect' >&2; exit 1"},

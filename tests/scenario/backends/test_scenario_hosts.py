@@ -112,24 +112,36 @@ def test_a_shipped_scenario_for_hosts_can_be_run_there(path: Path) -> None:
 
 @pytest.mark.parametrize("backend", ["sim", "live", "compose"])
 def test_real_serf_agents_are_possible_on_hosts_only(backend: str) -> None:
-    with pytest.raises(ConfigError, match=f"not possible on {backend}; allowed is hosts"):
+    with pytest.raises(ConfigError, match=f"not supported on {backend}; use --on hosts"):
         load_text(MIXED + "expect: [converged: ]", backend)
 
 
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ("cluster: {kind: {serf: node-9}}", "found 'node-9'; allowed are names of nodes, globs"),
-        ("cluster: {kind: {serf: '*'}}", "at least one is an agent of ours"),
-        ("cluster: {kind: {consul: node-1}}", "consul: unknown key; allowed are serf"),
-        ("cluster: {kind: {serf: node-1}, profile: nomad}", "real Serf agents know lan, wan"),
-        ("cluster: {kind: {serf: node-1}, scale: 2}", "found 2; real Serf agents know only 1"),
-        ("cluster: {kind: {serf: node-1}, raft: true}", "which elect no leader"),
-        ("cluster: {kind: {serf: node-1}, labels: {red: node-1}}", "which has none"),
-        (MIXED + "steps: [{kill: node-1}, {restart: {target: node-1, label: red}}]", "have none"),
-        (MIXED + "duration: 5s\nexpect: [{health-score: 1}]", "do not tell their health-score"),
-        (MIXED + "duration: 5s\nexpect: [{load: {bytes-per-second: 9}}]", "tell their load"),
-        (MIXED + "steps: [{after: health-score, kill: node-1}]", "do not tell their health-score"),
+        (
+            "cluster: {kind: {serf: node-9}}",
+            "'node-9' matches no node; expected node names or globs",
+        ),
+        ("cluster: {kind: {serf: '*'}}", "at least one must be a swimnomad agent"),
+        ("cluster: {kind: {consul: node-1}}", "consul: unknown key; expected one of serf"),
+        ("cluster: {kind: {serf: node-1}, profile: nomad}", "real Serf agents support lan, wan"),
+        ("cluster: {kind: {serf: node-1}, scale: 2}", "must be 1 with real Serf agents, got 2"),
+        ("cluster: {kind: {serf: node-1}, raft: true}", "do not support Raft"),
+        (
+            "cluster: {kind: {serf: node-1}, labels: {red: node-1}}",
+            "cluster.labels: real Serf agents do not support labels",
+        ),
+        (
+            MIXED + "steps: [{kill: node-1}, {restart: {target: node-1, label: red}}]",
+            "restart.label: real Serf agents do not support labels",
+        ),
+        (MIXED + "duration: 5s\nexpect: [{health-score: 1}]", "do not report their health-score"),
+        (MIXED + "duration: 5s\nexpect: [{load: {bytes-per-second: 9}}]", "report their load"),
+        (
+            MIXED + "steps: [{after: health-score, kill: node-1}]",
+            "do not report their health-score",
+        ),
     ],
 )
 def test_what_real_serf_agents_cannot_do_is_said_at_load(text: str, complaint: str) -> None:

@@ -84,8 +84,8 @@ def test_the_peers_of_raft_are_in_the_end_the_members_of_gossip(path: Path) -> N
 @pytest.mark.parametrize(
     ("name", "difference"),
     [
-        ("two-clusters-labels", "to a-3, a-1, a-2 is a peer"),
-        ("two-clusters-merge", "b-3 is not a peer"),
+        ("two-clusters-labels", "unexpected Raft peers"),
+        ("two-clusters-merge", "missing Raft peers: b-"),
     ],
 )
 def test_where_the_lists_may_differ_for_good_some_seed_shows_it(name: str, difference: str) -> None:

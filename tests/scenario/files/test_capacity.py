@@ -43,5 +43,5 @@ def test_ten_thousand_converged_nodes_fit_into_two_gigabytes(tmp_path, monkeypat
 def test_a_run_is_stopped_when_memory_runs_out(tmp_path, monkeypatch):
     scenario = load_scenario(written(tmp_path, 250, "converged"), "sim")
     monkeypatch.setattr(capacity, "free_bytes", iter([1e9, 1e8]).__next__)
-    with pytest.raises(OperationError, match=r"stopped after 2\.0 s of virtual time"):
+    with pytest.raises(OperationError, match=r"stopped at 2\.0 s of simulated time"):
         run_scenario(scenario)

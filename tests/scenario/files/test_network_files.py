@@ -61,15 +61,27 @@ def test_shipped_descriptions_fit_any_cluster_on_any_backend(name: str, tmp_path
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ("lose: 1%\n", ":1: network.lose: unknown key; allowed are"),
-        ("loss: 1%\nburst: 0.5\n", ":2: network.burst: found 0.5; allowed is 1 or more"),
-        ("- loss\n", ":1: a description of a network is a mapping"),
-        ("sites: {eu: 0}\n", ":1: network.sites.eu: found 0; allowed is a whole number"),
-        ("latency: {quantiles: {50%: 2ms, 90%: 1ms}}\n", "allowed are delays that do not fall"),
-        ("latency: {quantiles: {50%: 2ms}}\n", "found 1 shares with their delays; allowed are 2"),
-        ("latency: {quantiles: {50%: 2ms, 0.5: 3ms}}\n", "a share is allowed once"),
-        ("latency: {quantiles: {half: 2ms, 99%: 3ms}}\n", "found 'half'; allowed is a percentage"),
-        ("latency: {quantiles: {50%: 2ms, 99%: 2h}}\n", "found 7200 s; allowed is 0 to 3600 s"),
+        (
+            "lose: 1%\n",
+            ":1: network.lose: unknown key; expected one of latency, loss, burst, bandwidth, mtu",
+        ),
+        ("loss: 1%\nburst: 0.5\n", ":2: network.burst: must be at least 1 packet, got 0.5"),
+        ("- loss\n", ":1: a network file must be a mapping of keys to values"),
+        ("sites: {eu: 0}\n", ":1: network.sites.eu: expected a whole number of at least 1, got 0"),
+        (
+            "latency: {quantiles: {50%: 2ms, 90%: 1ms}}\n",
+            "delays must not decrease, got 0.001 s for 0.9 after 0.002 s for 0.5",
+        ),
+        (
+            "latency: {quantiles: {50%: 2ms}}\n",
+            "expected 2 to 1000 quantiles, such as {50%: 1ms, 99%: 4ms}, got 1",
+        ),
+        ("latency: {quantiles: {50%: 2ms, 0.5: 3ms}}\n", "duplicate quantile"),
+        (
+            "latency: {quantiles: {half: 2ms, 99%: 3ms}}\n",
+            "expected a percentage or fraction such as 5% or 0.05, at most 100%, got 'half'",
+        ),
+        ("latency: {quantiles: {50%: 2ms, 99%: 2h}}\n", "expected 0 to 3600 s, got 7200 s"),
     ],
 )
 def test_what_is_wrong_with_a_description_is_named(
@@ -88,7 +100,7 @@ def test_what_is_wrong_with_a_description_is_named(
 def test_a_file_that_is_not_there_is_named_and_so_is_what_was_meant(tmp_path: Path) -> None:
     with pytest.raises(ConfigError, match=r"No such file.*stalling-mesh"):
         read_network(tmp_path / "stalling-mess")
-    with pytest.raises(ConfigError, match="in no file itself can name none"):
+    with pytest.raises(ConfigError, match="because the scenario is not in a file"):
         load_text("network: office.yaml\n" + EXPECT)
 
 

@@ -49,7 +49,7 @@ def test_no_refusal_ends_in_an_empty_list(word: str) -> None:
             text = str(error)
             assert text == text.rstrip(" :,;"), text
             assert not text.endswith((" are", " is")), text
-            assert "allowed are ;" not in text
+            assert "expected one of ;" not in text
 
 
 @pytest.mark.parametrize(
@@ -133,15 +133,24 @@ def test_an_unknown_backend_is_told_the_closest_one() -> None:
 @pytest.mark.parametrize(
     ("text", "found"),
     [
-        ("steps: [{converged: }]", "converged is a check; checks stand under `expect`, or in"),
-        ("expect: [{kill: node-1}]", "kill is a step; steps stand under `steps`"),
-        ("steps: [{wait: 10s}]", "write `after: 10s` beside the next step"),
-        ("steps: {kill: node-1, pause: node-2}", "one step, each behind a `-` of its own"),
+        (
+            "steps: [{converged: }]",
+            "converged is a check; move it under `expect`, or write `after: converged`",
+        ),
+        ("expect: [{kill: node-1}]", "kill is a step; move it under `steps`"),
+        (
+            "steps: [{wait: 10s}]",
+            "write `after: 10s` on the next step, or `duration: 10s` at the top",
+        ),
+        (
+            "steps: {kill: node-1, pause: node-2}",
+            "expected one step (start each one with its own `-`), got kill, pause; the steps are",
+        ),
         ("steps: [{pause: node-1, for: 5s}]", "write `pause: {target: node-1, for: 5s}`"),
         ("steps: [{leave: {target: node-1, for: 5s}}]", "a leave lasts until a restart"),
         (
             "steps: [{kill: node-1, id: x}, {heal: x}]",
-            "'x', a kill, which cannot be healed; use restart",
+            "'x' is a kill, which cannot be healed; use restart",
         ),
         (
             "steps: [{pause: node-1, id: x}, {heal: x}]",
@@ -151,10 +160,16 @@ def test_an_unknown_backend_is_told_the_closest_one() -> None:
             "steps: [{flood: node-1, id: x}, {heal: x}]",
             "a flood, which cannot be healed; it ends by",
         ),
-        ("steps: [{heal: all}]", "to heal everything leave this empty"),
-        ("steps: [{kill: node-1}]\nexpect: [{detected: 30s}]", "beside the check: `within: 30s`"),
-        ("expect: [{converged: yes}]", "found 'yes'; allowed is nothing, so leave this empty"),
-        ("expect: [{status: node-1}]", "a mapping of keys to values: of, as, seen-by"),
+        ("steps: [{heal: all}]", "unknown step ID 'all'; leave this empty to heal everything"),
+        (
+            "steps: [{kill: node-1}]\nexpect: [{detected: 30s}]",
+            "add `within: 30s` next to the check",
+        ),
+        ("expect: [{converged: yes}]", "expected no value, got 'yes'"),
+        (
+            "expect: [{status: node-1}]",
+            "expected a mapping with the keys of, as, seen-by, got 'node-1'",
+        ),
     ],
 )
 def test_a_plausible_mistake_is_told_what_to_do(text: str, found: str) -> None:

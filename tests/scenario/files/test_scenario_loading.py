@@ -139,131 +139,243 @@ expect:
         (
             "cluster: {nodes: many}\n" + EXPECT,
             1,
-            "cluster.nodes: found 'many'; allowed is a whole number, 1 to 10000, or a list",
+            "cluster.nodes: expected a number from 1 to 10000 or a list of names, got 'many'",
         ),
         (
             "cluster: {nodes: 1000000000}\n" + EXPECT,
             1,
-            "cluster.nodes: found '1000000000'; allowed is a whole number, 1 to 10000, or a list",
+            "cluster.nodes: expected a number from 1 to 10000 or a list of names, got '1000000000'",
         ),
-        ("cluster: {nodes: 10001}\n" + EXPECT, 1, "found 10001 nodes; allowed are 1 to 10000"),
+        (
+            "cluster: {nodes: 10001}\n" + EXPECT,
+            1,
+            "expected 1 to 10000 nodes, or up to 1000000 with `run --on model`, got 10001",
+        ),
         (
             "steps:\n  - flood: {target: node-1, rate: 1000000000}\n" + EXPECT,
             2,
-            "flood.rate: found '1000000000'; allowed is a whole number of up to 9 digits",
+            "flood.rate: expected a whole number of up to 9 digits, got '1000000000'",
         ),
-        ("cluster: {nodes: 0}\n" + EXPECT, 1, "cluster: found 0 nodes; allowed are 1 to"),
-        ("cluster:\n  size: 5\n" + EXPECT, 2, "cluster.size: unknown key; allowed are nodes"),
-        ("cluster: {profile: fast}\n" + EXPECT, 1, "found 'fast'; allowed are lan, wan, local"),
-        ("cluster: {scale: 0}\n" + EXPECT, 1, "cluster.scale: found 0; allowed is a number above"),
-        ("colour: red\n" + EXPECT, 1, "colour: unknown key; allowed are name"),
-        ("steps:\n  - at: 5\n    kill: node-1\n" + EXPECT, 2, "found '5'; allowed is a duration"),
-        ("steps:\n  - {after: agreed, heal: }\n" + EXPECT, 2, "a week; or one of converged, agree"),
-        ("network: {latency: 1-9ms}\n" + EXPECT, 1, "at most a week; or one of constant, uniform"),
-        ("steps:\n  - &a {heal: }\n  - {<<: *a}\n" + EXPECT, 3, "keys are not merged"),
-        ("cluster:\n  regions: {eu: 2}\n  nodes: 5\n" + EXPECT, 3, "found beside regions"),
-        ("steps:\n  - explode: node-1\n" + EXPECT, 2, "unknown step; allowed are start, join"),
-        ("steps:\n  - at: 5s\n" + EXPECT, 2, "found none; allowed is one step"),
-        ("steps:\n  - kill: node-1\n    pause: node-2\n" + EXPECT, 2, "found kill, pause; allowed"),
-        ("steps:\n  - kill: node-9\n" + EXPECT, 2, "steps[0].kill.target: found 'node-9'; allowed"),
+        ("cluster: {nodes: 0}\n" + EXPECT, 1, "cluster: expected 1 to 10000 nodes, got 0"),
+        (
+            "cluster:\n  size: 5\n" + EXPECT,
+            2,
+            "cluster.size: unknown key; expected one of nodes, regions, zones, profile, scale",
+        ),
+        (
+            "cluster: {profile: fast}\n" + EXPECT,
+            1,
+            "invalid value 'fast'; expected one of lan, wan, local, nomad, paper",
+        ),
+        (
+            "cluster: {scale: 0}\n" + EXPECT,
+            1,
+            "cluster.scale: expected a number above 0 and at most 1000, got 0",
+        ),
+        (
+            "colour: red\n" + EXPECT,
+            1,
+            "colour: unknown key; expected one of name, description, cluster, network, duration",
+        ),
+        (
+            "steps:\n  - at: 5\n    kill: node-1\n" + EXPECT,
+            2,
+            "expected a duration such as 200ms, 5s, 2m or 1h, at most a week, got '5'",
+        ),
+        (
+            "steps:\n  - {after: agreed, heal: }\n" + EXPECT,
+            2,
+            "expected a duration such as 200ms, 5s, 2m or 1h, at most a week, got 'agreed'; or",
+        ),
+        (
+            "network: {latency: 1-9ms}\n" + EXPECT,
+            1,
+            "expected a duration such as 200ms, 5s, 2m or 1h, at most a week, got '1-9ms'; or one",
+        ),
+        (
+            "steps:\n  - &a {heal: }\n  - {<<: *a}\n" + EXPECT,
+            3,
+            "steps[1].<<: merge keys are not supported; use an alias for the whole value",
+        ),
+        (
+            "cluster:\n  regions: {eu: 2}\n  nodes: 5\n" + EXPECT,
+            3,
+            "cannot be combined with regions",
+        ),
+        (
+            "steps:\n  - explode: node-1\n" + EXPECT,
+            2,
+            "unknown step; expected one of start, join, leave, force-leave, prune, kill, restart",
+        ),
+        (
+            "steps:\n  - at: 5s\n" + EXPECT,
+            2,
+            "expected one step, got none; the steps are start, join, leave, force-leave, prune",
+        ),
+        (
+            "steps:\n  - kill: node-1\n    pause: node-2\n" + EXPECT,
+            2,
+            "expected one step (start each one with its own `-`), got kill, pause; the steps are",
+        ),
+        (
+            "steps:\n  - kill: node-9\n" + EXPECT,
+            2,
+            "steps[0].kill.target: unknown target 'node-9'; expected a node (node-1, node-2",
+        ),
         ("steps:\n  - query: {}\n" + EXPECT, 2, "steps[0].query: name is missing"),
-        ("steps:\n  - query: {name: q, relay: 256}\n" + EXPECT, 2, "found 256; allowed are 0 to"),
+        ("steps:\n  - query: {name: q, relay: 256}\n" + EXPECT, 2, "expected 0 to 255, got 256"),
         ("steps:\n  - key-rotate:\n" + EXPECT, 2, "have no keys; set cluster.encrypt: true"),
         (
             "cluster: {encrypt: true, labels: {red: node-1}}\nsteps:\n  - key-rotate:\n" + EXPECT,
             3,
-            "found several clusters",
+            "not supported with several labelled clusters",
         ),
         ("steps:\n  - kill:\n" + EXPECT, 2, "target is missing"),
-        ("steps:\n  - loss: 150%\n" + EXPECT, 2, "found '150%'; allowed is a percentage"),
+        (
+            "steps:\n  - loss: 150%\n" + EXPECT,
+            2,
+            "expected a percentage or fraction such as 5% or 0.05, at most 100%, got '150%'",
+        ),
         (
             "steps:\n  - starve: {target: node-1, delay: {uniform: [2ms, 1ms]}}\n" + EXPECT,
             2,
-            "2: steps[0].starve.delay.uniform[1]: found 0.001 s; allowed is 0.002 to 3600 s",
+            "expected 0.002 to 3600 s, got 0.001 s",
         ),
         (
             "steps:\n  - latency: {delay: {trace: [1ms, 2h]}}\n" + EXPECT,
             2,
-            "2: steps[0].latency.delay.trace[1]: found 7200 s; allowed is 0 to 3600 s",
+            "expected 0 to 3600 s, got 7200 s",
         ),
         (
             "steps:\n  - latency: 5h\n" + EXPECT,
             2,
-            "2: steps[0].latency.delay: found 18000 s; allowed is 0 to 3600 s",
+            "expected 0 to 3600 s, got 18000 s",
         ),
         (
             "network: {latency: {pareto: [1s, 0]}}\n" + EXPECT,
             1,
-            "1: network.latency.pareto[1]: found 0; allowed is 0.1 to 1000",
+            "expected 0.1 to 1000, got 0",
         ),
         (
             "network: {bandwidth: 0B}\n" + EXPECT,
             1,
-            "1: network.bandwidth.rate: found 0; allowed is 1 to 1e+12",
+            "expected 1 to 1e+12, got 0",
         ),
         (
             "network: {bandwidth: {rate: 1kB, queue: 9999GB}}\n" + EXPECT,
             1,
-            "1: network.bandwidth.queue: found 9.999e+12; allowed is 0 to 1e+12",
+            "expected 0 to 1e+12, got 9.999e+12",
         ),
-        ("steps:\n  - latency: {delay: {weird: 1}}\n" + EXPECT, 2, "allowed is 5ms or one of"),
-        ("steps:\n  - heal: storm\n" + EXPECT, 2, "found 'storm'; allowed are none"),
-        ("steps:\n  - start: node-1\n" + EXPECT, 2, "which is there already"),
-        ("steps:\n  - start: node-*\n" + EXPECT, 2, "found 'node-*'; allowed is a name"),
+        (
+            "steps:\n  - latency: {delay: {weird: 1}}\n" + EXPECT,
+            2,
+            "invalid latency (weird); expected 5ms or one of constant, uniform, normal",
+        ),
+        (
+            "steps:\n  - heal: storm\n" + EXPECT,
+            2,
+            "unknown step ID 'storm'; expected one of (no step that can be healed has an ID)",
+        ),
+        (
+            "steps:\n  - start: node-1\n" + EXPECT,
+            2,
+            "node 'node-1' already exists; use restart for a dead node",
+        ),
+        (
+            "steps:\n  - start: node-*\n" + EXPECT,
+            2,
+            "expected a name of letters, digits and hyphens, got 'node-*'",
+        ),
         (
             "steps:\n  - at: 5s\n    heal:\n  - at: 2s\n    heal:\n" + EXPECT,
             4,
-            "found 2 s after a step at 5 s",
+            "2 s is before the previous step, which runs at 5 s or later; steps run in order",
         ),
-        ("steps:\n  - {id: a, heal: }\n  - {id: a, heal: }\n" + EXPECT, 3, "found 'a' twice"),
-        ("steps:\n  - after: {detected}\n    heal:\n" + EXPECT, 2, "found detected; allowed are"),
-        ("steps:\n  - after: event-delivered\n    heal:\n" + EXPECT, 2, "name is missing; allowed"),
-        ("steps:\n  - repeat: {times: 0, steps: []}\n" + EXPECT, 2, "repeat.times: found 0"),
+        ("steps:\n  - {id: a, heal: }\n  - {id: a, heal: }\n" + EXPECT, 3, "duplicate step ID 'a'"),
+        (
+            "steps:\n  - after: {detected}\n    heal:\n" + EXPECT,
+            2,
+            "expected one of converged, agree, status, event-delivered, query-answered",
+        ),
+        (
+            "steps:\n  - after: event-delivered\n    heal:\n" + EXPECT,
+            2,
+            "name is missing; the keys are name, to",
+        ),
+        (
+            "steps:\n  - repeat: {times: 0, steps: []}\n" + EXPECT,
+            2,
+            "repeat.times: expected 1 to 10000, got 0",
+        ),
         ("steps:\n  - repeat: {times: 2}\n" + EXPECT, 2, "steps is missing"),
         (
             "steps:\n  - repeat:\n      times: 2\n      steps:\n        - at: 1s\n          heal:\n"
             + EXPECT,
             5,
-            "in a repeat `after`",
+            "cannot be combined with `after`, or used inside a loop",
         ),
-        ("expect:\n  - query-answered: q\n", 2, "allowed are queries that are asked: "),
-        ("expect:\n  - happy:\n", 2, "unknown check; allowed are converged"),
-        ("expect:\n  - converged:\n    at: 5s\n    always: true\n", 2, "allowed is one of at"),
-        ("expect:\n  - converged:\n    of: storm\n", 3, "found 'storm'; allowed are ids of steps"),
+        (
+            "expect:\n  - query-answered: q\n",
+            2,
+            "no earlier step sends the query 'q'; sent so far: none",
+        ),
+        (
+            "expect:\n  - happy:\n",
+            2,
+            "unknown check; expected one of converged, agree, status, transitions, detected",
+        ),
+        (
+            "expect:\n  - converged:\n    at: 5s\n    always: true\n",
+            2,
+            "use only one of at, within and always",
+        ),
+        (
+            "expect:\n  - converged:\n    of: storm\n",
+            3,
+            "unknown step ID 'storm'; expected one of (no step has an ID)",
+        ),
         ("expect:\n  - detected:\n    within: 5s\n", 3, "there is no step to count from"),
         (
             "steps:\n  - heal:\nexpect:\n  - agree:\n    within: bound\n",
             5,
-            "only for converged, peers",
+            "`bound` is supported only by converged, peers",
         ),
-        ("steps:\n  - kill: node-1\nexpect:\n  - detected:\n", 4, "within is missing"),
+        ("steps:\n  - kill: node-1\nexpect:\n  - detected:\n", 4, "detected requires `within`"),
         (
             "steps:\n  - heal:\nexpect:\n  - detected:\n    within: 5s\n",
             4,
-            "found steps[0] (heal) to count from; allowed is a kill",
+            "counts from steps[0] (heal), but needs a kill, a pause or a partition; for other",
         ),
-        ("expect:\n  - status: {of: node-1, as: dead}\n", 2, "found 'dead'; allowed are alive"),
+        (
+            "expect:\n  - status: {of: node-1, as: dead}\n",
+            2,
+            "invalid value 'dead'; expected one of alive, failed, left, none",
+        ),
         (
             "expect:\n  - converged:\n  - converged:\n    always: yes\n",
             4,
-            "allowed are true, false",
+            "expected true or false, got 'yes'",
         ),
-        ("name: a\nname: b\n" + EXPECT, 2, "name: found twice; a key is allowed once"),
+        ("name: a\nname: b\n" + EXPECT, 2, "name: duplicate key"),
         (
             "cluster:\n  nodes: 3\n  nodes: 4\n" + EXPECT,
             3,
-            "cluster.nodes: found twice; a key is allowed once",
+            "cluster.nodes: duplicate key",
         ),
-        ("[a]: b\n" + EXPECT, 1, "the outermost mapping: found a list as a key; allowed is text"),
-        ("cluster: [1, 2]\n" + EXPECT, 1, "found a list; allowed is a mapping"),
+        ("[a]: b\n" + EXPECT, 1, "the top level: a key must be text, got a list"),
+        (
+            "cluster: [1, 2]\n" + EXPECT,
+            1,
+            "expected a mapping with the keys nodes, regions, zones, profile, scale, compat",
+        ),
         ("name: [\n", 2, "not YAML"),
-        ("- a\n", 1, "a scenario is a mapping"),
-        ("", 1, "a scenario is a mapping"),
+        ("- a\n", 1, "a scenario must be a mapping of keys to values"),
+        ("", 1, "a scenario must be a mapping of keys to values"),
         (
             "cluster: {regions: {eu: 1, us: 1}}\n"
             "network: {links: [{between: [eu, mars]}]}\n" + EXPECT,
             2,
-            "found 'mars'; allowed are eu, us",
+            "'mars' matches nothing; expected eu, us, eu-1, us-1, another node or a glob",
         ),
     ],
 )
@@ -281,23 +393,26 @@ def test_a_mistake_is_named_with_file_line_and_what_is_allowed(
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ("steps:\n  - tags: {target: node-1, set: {a: b}}\n" + EXPECT, "not possible on live"),
-        ("steps:\n  - start: node-6\n" + EXPECT, "not possible on live"),
+        ("steps:\n  - tags: {target: node-1, set: {a: b}}\n" + EXPECT, "not supported on live"),
+        ("steps:\n  - start: node-6\n" + EXPECT, "not supported on live"),
         (
             "steps:\n  - kill: node-1\n  - restart: {target: node-1, address: new}\n" + EXPECT,
-            "address: new is not possible on live",
+            "address: new is not supported on live",
         ),
-        ("network: {bandwidth: 1MB}\n" + EXPECT, "network.bandwidth: not possible on live"),
-        ("cluster: {regions: {eu: 2}}\n" + EXPECT, "not possible on live"),
+        (
+            "network: {bandwidth: 1MB}\n" + EXPECT,
+            "network\\.bandwidth: not supported on live, only on sim",
+        ),
+        ("cluster: {regions: {eu: 2}}\n" + EXPECT, "not supported on live; use nodes or zones"),
         (
             "cluster: {overrides: {suspicion_mult: 1001}}\n" + EXPECT,
             "overrides: suspicion_mult is 1001; expected at most 1000",
         ),
         (
             "cluster: {profile: paper, overrides: {suspicion_confirmations: ~}}\n" + EXPECT,
-            "found none; agents can only be told another number than 3",
+            "real agents cannot turn this off; set a number \\(the default is 3\\)",
         ),
-        ("steps:\n  - conflict: node-1\n" + EXPECT, "conflict: not possible on live"),
+        ("steps:\n  - conflict: node-1\n" + EXPECT, "conflict: not supported on live"),
     ],
 )
 def test_what_a_backend_cannot_do_is_refused_at_load_and_fine_on_the_simulator(
@@ -312,7 +427,7 @@ def test_what_a_backend_cannot_do_is_refused_at_load_and_fine_on_the_simulator(
 def test_an_unknown_backend_is_refused(tmp_path: Path) -> None:
     path = written(tmp_path, EXPECT)
     allowed = "sim, live, hosts, compose"
-    with pytest.raises(ConfigError, match=f"unknown backend 'moon'; allowed are {allowed}"):
+    with pytest.raises(ConfigError, match=f"unknown backend 'moon'; expected one of {allowed}"):
         load_scenario(path, on="moon")
 
 
@@ -351,7 +466,7 @@ def test_aliases_that_multiply_are_stopped(tmp_path: Path) -> None:
         steps.append(f"  - &a{level} {{repeat: {{times: 1, steps: [{ten}]}}}}")
     few = "steps:\n" + "\n".join(steps[:3]) + "\n" + EXPECT
     assert len(load_scenario(written(tmp_path, few)).steps) == 3
-    with pytest.raises(ConfigError, match=r":7: more than 100000 values, aliases counted in full"):
+    with pytest.raises(ConfigError, match=r":7: more than 100000 values, with aliases expanded"):
         load_scenario(written(tmp_path, "steps:\n" + "\n".join(steps) + "\n" + EXPECT))
 
 
@@ -360,7 +475,7 @@ def test_aliases_that_multiply_are_stopped(tmp_path: Path) -> None:
     [
         (
             "steps: &a\n  - repeat: {times: 1, steps: *a}\n",
-            ":2: the alias *a stands inside its own",
+            ":2: the alias *a appears inside its own anchor",
         ),
         ("name: " + "[" * 100_000, ":1: more than 64 levels deep"),
         ("name: x\n" + "#" * 1024 * 1024, "larger than 1048576 bytes"),
@@ -409,4 +524,4 @@ def test_a_shipped_scenario_loads_wherever_its_words_are_possible(path: Path) ->
     except ConfigError as error:
         complaint = str(error)
     assert not complaint or path.stem not in FIRST_LESSONS
-    assert not complaint or re.search(r":\d+: .* not possible on live", complaint)
+    assert not complaint or re.search(r":\d+: .* not supported on live", complaint)

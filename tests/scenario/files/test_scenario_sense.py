@@ -14,24 +14,28 @@ TIMED = "duration: 5s\n"
 @pytest.mark.parametrize(
     ("text", "line", "complaint"),
     [
-        ("cluster: {nodes: [a, b, a]}\n" + EXPECT, 1, "cluster.nodes: found 'a' twice"),
-        ("cluster: {nodes: [a, 'b c']}\n" + EXPECT, 1, "found 'b c'; allowed is a name"),
-        ("cluster: {nodes: []}\n" + EXPECT, 1, "cluster: found 0 nodes"),
+        ("cluster: {nodes: [a, b, a]}\n" + EXPECT, 1, "cluster.nodes: duplicate node name 'a'"),
+        (
+            "cluster: {nodes: [a, 'b c']}\n" + EXPECT,
+            1,
+            "expected a name of letters, digits and hyphens, got 'b c'",
+        ),
+        ("cluster: {nodes: []}\n" + EXPECT, 1, "cluster: expected 1 to 10000 nodes, got 0"),
         (
             "cluster:\n  regions: {eu: [us-1], us: 2}\n" + EXPECT,
             2,
-            "cluster.regions: found a name that a numbered node has, too",
+            "cluster.regions: a listed name is also the name of a numbered node",
         ),
         (
             "cluster:\n  overrides:\n    suspicion_mul: 3\n" + EXPECT,
             3,
-            "cluster.overrides.suspicion_mul: unknown setting; allowed are ",
+            "cluster.overrides.suspicion_mul: unknown setting; expected one of tcp_timeout",
         ),
         ("cluster: {overrides: {name: x}}\n" + EXPECT, 1, "overrides.name: unknown setting"),
         (
             "cluster: {overrides: {probe_interval: 5}}\n" + EXPECT,
             1,
-            "overrides.probe_interval: found '5'; allowed is a duration",
+            "overrides.probe_interval: expected a duration such as 200ms, 5s, 2m or 1h, at most a",
         ),
         (
             "cluster: {overrides: {retransmit_mult: 0}}\n" + EXPECT,
@@ -42,7 +46,7 @@ TIMED = "duration: 5s\n"
             "steps:\n  - repeat:\n      times: 2\n      every: 3s\n"
             "      steps: [{after: 2s, heal: }, {after: 2s, heal: }]\n" + EXPECT,
             4,
-            "repeat.every: found 3 s for a round that takes 4 s",
+            "repeat.every: 3 s is shorter than one round, which takes 4 s",
         ),
         (
             "steps:\n  - repeat: {times: 2, steps: []}\n" + EXPECT,
@@ -54,82 +58,110 @@ TIMED = "duration: 5s\n"
             2,
             "a node can be started only once",
         ),
-        ("steps:\n  - {timeout: 5s, heal: }\n" + EXPECT, 2, "only with a condition"),
-        ("steps:\n  - kill: []\n" + EXPECT, 2, "kill.target: found no node"),
-        ("steps:\n  - loss: {share: 5%, peers: }\n" + EXPECT, 2, "loss.peers: found no node"),
-        ("steps:\n  - tags: {target: node-1}\n" + EXPECT, 2, "no change; allowed are set, remove"),
+        ("steps:\n  - {timeout: 5s, heal: }\n" + EXPECT, 2, "requires a condition in `after`"),
+        ("steps:\n  - kill: []\n" + EXPECT, 2, "kill.target: expected at least one node, got none"),
+        (
+            "steps:\n  - loss: {share: 5%, peers: }\n" + EXPECT,
+            2,
+            "loss.peers: expected at least one node, got none",
+        ),
+        (
+            "steps:\n  - tags: {target: node-1}\n" + EXPECT,
+            2,
+            "expected at least one of set and remove",
+        ),
         (
             "cluster: {regions: {eu: 1, us: 1}}\nsteps:\n  - start: late\n" + EXPECT,
             3,
-            "start.region: found 'global'; allowed are eu, us",
+            "start.region: unknown region 'global'; expected one of eu, us",
         ),
         (
             "steps:\n  - after: {status: {of: random, as: failed}}\n    heal:\n" + EXPECT,
             2,
-            "status.of: found 'random'; allowed in a check are names",
+            "status.of: cannot use 'random' here; a check takes node names, globs, zones, regions",
         ),
         (
             "steps:\n  - after: {status: {of: node-1, as: []}}\n    heal:\n" + EXPECT,
             2,
-            "status.as: found none; allowed are alive",
+            "status.as: expected at least one of alive, failed, left, none",
         ),
         (
             "steps:\n  - after: {event-delivered: e}\n    heal:\n  - event: e\n" + EXPECT,
             2,
-            "found 'e'; allowed are events that are sent: none",
+            "no earlier step sends the event 'e'; sent so far: none",
         ),
         (
             "steps:\n  - partition: {side: node-1, against: [node-1, node-2]}\n" + EXPECT,
             2,
-            "against: found 'node-1' on both sides",
+            "against: 'node-1' is on both sides",
         ),
         ("steps:\n  - partition: {side: '*'}\n" + EXPECT, 2, "no node on the other side"),
-        ("steps:\n  - churn: {every: 2m}\n" + EXPECT, 2, "churn.every: found 120 s; allowed"),
-        ("steps:\n  - flood: {target: node-1, rate: 0}\n" + EXPECT, 2, "flood.rate: found 0"),
+        (
+            "steps:\n  - churn: {every: 2m}\n" + EXPECT,
+            2,
+            "churn.every: must be above 0 s and at most `for` (60 s), got 120 s",
+        ),
+        (
+            "steps:\n  - flood: {target: node-1, rate: 0}\n" + EXPECT,
+            2,
+            "flood.rate: expected 1 to 100000, got 0",
+        ),
         ("steps:\n  - flood: {target: node-1, size: 70000}\n" + EXPECT, 2, "1 to 65507"),
-        ("steps:\n  - flood: {target: node-1, for: 0}\n" + EXPECT, 2, "flood.for: found 0 s"),
+        (
+            "steps:\n  - flood: {target: node-1, for: 0}\n" + EXPECT,
+            2,
+            "flood.for: must be greater than 0 s",
+        ),
         (
             "steps:\n  - {at: 9s, heal: , id: late}\nexpect:\n  - converged:\n    at: 5s\n"
             "    of: late\n",
             5,
-            "at: found 5 s, before its step",
+            "at: 5 s is before its step, which starts after 9 s",
         ),
         (
             "steps:\n  - {after: 20s, heal: }\n  - {at: 15s, heal: }\n" + EXPECT,
             3,
-            "at: found 15 s after a step at 20 s or later",
+            "at: 15 s is before the previous step, which runs at 20 s or later; steps run in order",
         ),
         (
             "steps:\n  - {at: 5s, heal: }\n"
             "  - repeat: {times: 3, every: 10s, steps: [{after: 2s, heal: }]}\n"
             "  - {at: 34s, heal: }\n" + EXPECT,
             4,
-            "at: found 34 s after a step at 35 s or later",
+            "at: 34 s is before the previous step, which runs at 35 s or later; steps run in order",
         ),
         (
             "steps:\n  - repeat: {times: 3, steps: [{after: 4s, heal: }, {after: 1s, heal: }]}\n"
             "  - {at: 14s, heal: }\n" + EXPECT,
             3,
-            "at: found 14 s after a step at 15 s or later",
+            "at: 14 s is before the previous step, which runs at 15 s or later; steps run in order",
         ),
         (
             "steps:\n  - {after: 9s, heal: , id: late}\nexpect:\n  - converged:\n    at: 5s\n"
             "    of: late\n",
             5,
-            "at: found 5 s, before its step, which begins after 9 s",
+            "at: 5 s is before its step, which starts after 9 s",
         ),
         (
             "steps:\n  - repeat: {times: 1000, steps: [{repeat: {times: 1000, steps: [heal: ]}}]}\n"
             + EXPECT,
             1,
-            "steps: found 1001001 steps, repeats in full; allowed are up to 100000",
+            "steps: expected at most 100000 steps including repetitions, got 1001001",
         ),
-        ("steps:\n  - kill: random 0\n" + EXPECT, 2, "found 'random 0'; allowed are 1 to 5 nodes"),
-        ("steps:\n  - kill: random 6\n" + EXPECT, 2, "found 'random 6'; allowed are 1 to 5 nodes"),
+        (
+            "steps:\n  - kill: random 0\n" + EXPECT,
+            2,
+            "expected 1 to 5 random nodes, got 'random 0'",
+        ),
+        (
+            "steps:\n  - kill: random 6\n" + EXPECT,
+            2,
+            "expected 1 to 5 random nodes, got 'random 6'",
+        ),
         (
             "steps:\n  - loss: {share: 90%, burst: 2}\n" + EXPECT,
             2,
-            "steps[0].loss.share: found 0.9 in bursts of 2; allowed is above 0, at most 0.6667",
+            "steps[0].loss.share: must be above 0 and at most 0.6667 for bursts of 2, got 0.9",
         ),
     ],
 )
@@ -140,10 +172,9 @@ def test_what_could_not_be_done_is_refused(text: str, line: int, complaint: str)
     assert complaint in str(caught.value)
 
 
-NO_SHARE = "found 0%; allowed is above 0%, up to 100%"
-NO_DELAY = "found 0 s at all times; allowed is above 0 s"
-NO_TIME = "found 0 s; allowed is above 0 s"
-CPU_SHARES = "allowed are 0.1% to less than 100%"
+NO_SHARE = "must be greater than 0%"
+NO_TIME = "must be greater than 0 s"
+CPU_SHARES = "expected at least 0.1% and less than 100%"
 
 
 @pytest.mark.parametrize(
@@ -155,20 +186,20 @@ CPU_SHARES = "allowed are 0.1% to less than 100%"
         ("reorder: 0%", "reorder.rate", NO_SHARE),
         ("corrupt: {share: 0%, target: node-2}", "corrupt.share", NO_SHARE),
         ("reorder: {delay: 0s}", "reorder.delay", NO_TIME),
-        ("latency: 0s", "latency.delay", NO_DELAY),
-        ("starve: {target: node-1, delay: 0s}", "starve.delay", NO_DELAY),
-        ("starve: {target: node-1, delay: {uniform: [0s, 0s]}}", "starve.delay", NO_DELAY),
-        ("starve: {target: node-1, delay: {normal: [0s, 0s]}}", "starve.delay", NO_DELAY),
-        ("starve: {target: node-1, delay: {lognormal: [0s, 2]}}", "starve.delay", NO_DELAY),
-        ("starve: {target: node-1, delay: {pareto: [0s, 2]}}", "starve.delay", NO_DELAY),
-        ("starve: {target: node-1, delay: {trace: [0s, 0ms]}}", "starve.delay", NO_DELAY),
+        ("latency: 0s", "latency.delay", NO_TIME),
+        ("starve: {target: node-1, delay: 0s}", "starve.delay", NO_TIME),
+        ("starve: {target: node-1, delay: {uniform: [0s, 0s]}}", "starve.delay", NO_TIME),
+        ("starve: {target: node-1, delay: {normal: [0s, 0s]}}", "starve.delay", NO_TIME),
+        ("starve: {target: node-1, delay: {lognormal: [0s, 2]}}", "starve.delay", NO_TIME),
+        ("starve: {target: node-1, delay: {pareto: [0s, 2]}}", "starve.delay", NO_TIME),
+        ("starve: {target: node-1, delay: {trace: [0s, 0ms]}}", "starve.delay", NO_TIME),
         ("starve: {target: node-1, for: 0s}", "starve.for", NO_TIME),
-        ("starve: {target: node-1, cpu: 0%}", "starve.cpu", f"found 0%; {CPU_SHARES}"),
-        ("starve: {target: node-1, cpu: 100%}", "starve.cpu", f"found 100%; {CPU_SHARES}"),
+        ("starve: {target: node-1, cpu: 0%}", "starve.cpu", f"{CPU_SHARES}, got 0%"),
+        ("starve: {target: node-1, cpu: 100%}", "starve.cpu", f"{CPU_SHARES}, got 100%"),
         (
             "starve: {target: node-1, cpu: 2%, delay: 1s}",
             "starve.cpu",
-            "found beside delay; allowed is one of them",
+            "cannot be combined with delay",
         ),
         ("skew: {target: node-1, rate: 2, for: 0s}", "skew.for", NO_TIME),
         ("conflict: {target: node-1, for: 0s}", "conflict.for", NO_TIME),
@@ -207,49 +238,65 @@ def test_a_step_that_does_little_is_accepted(step: str) -> None:
             "steps:\n  - {after: 1s, kill: node-1}\nexpect:\n  - false-positives: 0\n"
             "    within: 5s\n",
             5,
-            "holds at once or never",
+            "a count can only grow; use always, at, or neither for the end of the run",
         ),
-        (TIMED + "expect:\n  - status: {of: [], as: alive}\n", 3, "status.of: found no node"),
+        (
+            TIMED + "expect:\n  - status: {of: [], as: alive}\n",
+            3,
+            "status.of: expected node names or globs, got none",
+        ),
         (
             TIMED + "expect:\n  - status: {of: node-1, as: alive, seen-by: []}\n",
             3,
-            "status.seen-by: found no node",
+            "status.seen-by: expected node names or globs, got none",
         ),
         (
             TIMED + "expect:\n  - status: {of: node-1, as: alive, seen-by: node-1}\n",
             3,
-            "only node-1 looking at itself",
+            "node-1 would be the only observer of itself",
         ),
         (
             TIMED + "expect:\n  - status: {of: node-1, as: [alive, failed, left, none]}\n",
             3,
-            "it could not fail",
+            "lists every status, so the check could not fail",
         ),
-        (TIMED + "expect:\n  - status: {of: node-1, as: []}\n", 3, "status.as: found none"),
-        (TIMED + "expect:\n  - status: {of: random, as: alive}\n", 3, "found 'random'; allowed in"),
-        ("cluster: {nodes: 1}\nexpect:\n  - converged:\n", 3, "found one node in all"),
-        ("cluster: {nodes: 1}\nexpect:\n  - agree:\n", 3, "found one node in all"),
-        (TIMED + "expect:\n  - load: {}\n", 3, "load: found no limit"),
-        ("expect:\n  - health-score: 7\n", 2, "no score is above 7, so allowed are 0 to 6"),
+        (
+            TIMED + "expect:\n  - status: {of: node-1, as: []}\n",
+            3,
+            "status.as: expected at least one of alive, failed, left, none",
+        ),
+        (
+            TIMED + "expect:\n  - status: {of: random, as: alive}\n",
+            3,
+            "cannot use 'random' here; a check takes node names, globs, zones, regions and `of",
+        ),
+        ("cluster: {nodes: 1}\nexpect:\n  - converged:\n", 3, "needs at least two nodes"),
+        ("cluster: {nodes: 1}\nexpect:\n  - agree:\n", 3, "needs at least two nodes"),
+        (
+            TIMED + "expect:\n  - load: {}\n",
+            3,
+            "load: expected messages-per-second, bytes-per-second or both",
+        ),
+        ("expect:\n  - health-score: 7\n", 2, "expected 0 to 6, since no score exceeds 7; got 7"),
         (
             "cluster: {profile: paper}\nexpect:\n  - health-score: 8\n",
             3,
-            "no score is above 8, so allowed are 0 to 7",
+            "expected 0 to 7, since no score exceeds 8; got 8",
         ),
         (
             "steps:\n  - kill: node-1\nexpect:\n  - detected: {of: node-2}\n    within: 5s\n",
             4,
-            "found node-2; allowed are the nodes of its step: node-1",
+            "expected nodes of its step (node-1), got node-2",
         ),
         (
             "steps:\n  - event: {name: deploy}\nexpect:\n  - event-delivered: update\n",
             4,
-            "found 'update'; allowed are events that are sent: deploy",
+            "no earlier step sends the event 'update'; sent so far: deploy",
         ),
         (
             "expect:\n  - dissemination: {of: 'node-*', as: alive, max: 5s}\n",
             2,
-            "allowed is the name of one node",
+            "expected one node name or `of STEP`, got 'node-*'",
         ),
     ],
 )

@@ -87,15 +87,21 @@ def test_an_absolute_name_is_itself_and_a_folder_of_the_caller_does_not_matter(
 @pytest.mark.parametrize(
     ("value", "complaint"),
     [
-        ("{trace: nowhere}", "found 'nowhere': FOLDER/nowhere: No such file or directory"),
-        ("{shuffled: traces}", "found 'traces': FOLDER/traces: not a regular file"),
-        ("{trace: bad}", "found 'bad': FOLDER/bad:3: found 'fast'; allowed is a number of seconds"),
-        ("{trace: none}", "found 'none': FOLDER/none: found 0 delays; allowed are 1 to"),
-        ("{trace: 5ms}", "found '5ms': FOLDER/5ms: No such file"),
-        ("{trace: }", "found nothing; allowed is a list of durations, or the name of a file"),
-        ("{trace: []}", "found nothing; allowed is a list of durations, or the name of a file"),
-        ("{trace: {file: bad}}", "found a mapping; allowed is a list of durations, or the name"),
-        ("{trace: [0.1]}", "found '0.1'; allowed is a duration"),
+        ("{trace: nowhere}", "cannot load 'nowhere': FOLDER/nowhere: No such file"),
+        ("{shuffled: traces}", "cannot load 'traces': FOLDER/traces: not a regular file"),
+        ("{trace: bad}", "cannot load 'bad': FOLDER/bad:3: expected a number of seconds"),
+        ("{trace: none}", "cannot load 'none': FOLDER/none: expected 1 to 1000000"),
+        ("{trace: 5ms}", "cannot load '5ms': FOLDER/5ms: No such file"),
+        ("{trace: }", "expected a list of durations or the name of a trace file, got nothing"),
+        ("{trace: []}", "expected a list of durations or the name of a trace file, got nothing"),
+        (
+            "{trace: {file: bad}}",
+            "expected a list of durations or the name of a trace file, got a mapping",
+        ),
+        (
+            "{trace: [0.1]}",
+            "expected a duration such as 200ms, 5s, 2m or 1h, at most a week, got '0.1'",
+        ),
     ],
 )
 def test_what_is_wrong_with_a_trace_is_said_with_the_line_that_names_it(
@@ -112,7 +118,7 @@ def test_what_is_wrong_with_a_trace_is_said_with_the_line_that_names_it(
 
 
 def test_a_scenario_in_no_file_names_none() -> None:
-    with pytest.raises(ConfigError, match=r"scenario:1: network.latency.trace: found 'line'; a sc"):
+    with pytest.raises(ConfigError, match=r"scenario:1: network.latency.trace: cannot load 'line'"):
         load_text("network: {latency: {trace: line}}\n" + EXPECT)
 
 
@@ -181,14 +187,14 @@ def test_a_trace_file_may_be_saved_in_other_ways(tmp_path: Path, data: bytes) ->
 @pytest.mark.parametrize(
     ("data", "problem"),
     [
-        (b"0.1\nfast\n", ":2: found 'fast'; allowed is a number of seconds, 0 to 3600"),
-        (b"0.1\n# x\n-1\n", ":3: found '-1'; allowed is"),
-        (b"nan\n", ":1: found 'nan'; allowed is"),
-        (b"3601\n", ":1: found '3601'; allowed is"),
-        (b"0.1 0.2\n", ":1: found '0.1 0.2'; allowed is"),
-        (b"# nothing\n", ": found 0 delays; allowed are 1 to 1000000, one a line"),
+        (b"0.1\nfast\n", ":2: expected a number of seconds from 0 to 3600, got 'fast'"),
+        (b"0.1\n# x\n-1\n", ":3: expected a number of seconds from 0 to 3600, got '-1'"),
+        (b"nan\n", ":1: expected a number of seconds from 0 to 3600, got 'nan'"),
+        (b"3601\n", ":1: expected a number of seconds from 0 to 3600, got '3601'"),
+        (b"0.1 0.2\n", ":1: expected a number of seconds from 0 to 3600, got '0.1 0.2'"),
+        (b"# nothing\n", ": expected 1 to 1000000 delays, one per line, got 0"),
         (b"0.1\n\xff\n", ":2: invalid UTF-8 bytes (ff); save the file as UTF-8"),
-        (b"# x\r0.1\r#DIV/0!\r", ":3: found '#DIV/0!'; allowed is a number of seconds"),
+        (b"# x\r0.1\r#DIV/0!\r", ":3: expected a number of seconds from 0 to 3600, got '#DIV/0!'"),
         (b"#" * (traces.TRACE_BYTES_MAX + 1), ": the file exceeds the limit of 16777216 bytes"),
     ],
     ids=["word", "below", "nan", "above", "two", "empty", "binary", "sheet", "long"],

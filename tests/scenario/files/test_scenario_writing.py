@@ -111,5 +111,7 @@ def test_common_quantities_are_written_as_people_do() -> None:
 
 def test_a_scenario_made_in_memory_is_checked_like_a_file() -> None:
     check_scenario(scenario(TimedStep(KillStep(("node-1",)), at=1.0)))
-    with pytest.raises(ConfigError, match=r"made: steps\[0\]\.kill\.target: found 'node-9'"):
+    with pytest.raises(
+        ConfigError, match=r"made: steps\[0\]\.kill\.target: unknown target 'node-9'"
+    ):
         check_scenario(scenario(TimedStep(KillStep(("node-9",)))))

@@ -97,10 +97,10 @@ def test_a_counterexample_is_small_and_names_the_read_that_fits_nowhere() -> Non
         980,
     ]
     assert str(found) == (
-        "key 'k': no order of these explains what was read\n"
+        "key 'k': no order of these operations explains the read\n"
         "  980.000 … 985.000  w: write 980\n"
         "  990.000 … 995.000  w: write 990\n"
-        "  996.000 … 997.000  late: read 980  ← fits nowhere"
+        "  996.000 … 997.000  late: read 980  ← not linearizable"
     )
 
 
@@ -146,7 +146,9 @@ def test_many_writers_at_once_are_no_trouble() -> None:
     assert judge_registers([*history, stale]).verdict is Verdict.NOT_LINEARIZABLE
 
 
-@pytest.mark.parametrize(("returned", "text"), [(None, "has returned"), (0.5, "before it was")])
+@pytest.mark.parametrize(
+    ("returned", "text"), [(None, "needs a return time"), (0.5, "before it was")]
+)
 def test_what_cannot_have_happened_is_refused(returned: float | None, text: str) -> None:
     with pytest.raises(UsageError, match=text):
         KeyAccess("c", "k", Action.READ, None, 1.0, returned)

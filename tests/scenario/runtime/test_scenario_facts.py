@@ -152,14 +152,14 @@ def test_durations_are_read(text: str, seconds: float) -> None:
 
 @pytest.mark.parametrize("text", ["5", "s", "-1s", "8d", "9999h", "", "1e3s", "5 s s"])
 def test_what_is_no_duration_is_refused(text: str) -> None:
-    with pytest.raises(UsageError, match="allowed is a duration"):
+    with pytest.raises(UsageError, match="expected a duration"):
         parse_duration(text)
 
 
 def test_shares_are_read_with_and_without_a_per_cent_sign() -> None:
     assert (parse_share("5%"), parse_share("0.05"), parse_share("100%")) == (0.05, 0.05, 1.0)
     for text in ("101%", "1.1", "-1", "half"):
-        with pytest.raises(UsageError, match="allowed is a percentage"):
+        with pytest.raises(UsageError, match="expected a percentage"):
             parse_share(text)
 
 
@@ -174,7 +174,7 @@ def test_targets_are_names_globs_or_so_many_at_random() -> None:
     assert set(resolve(["node-1", "random 3"], names, names, rng)) == set(names)
     with pytest.raises(UsageError, match="only 1 nodes"):
         resolve(["random 2"], names, ["eu-1"], rng)
-    with pytest.raises(UsageError, match="no such node"):
+    with pytest.raises(UsageError, match="no matching node"):
         resolve(["us-*"], names, names, rng)
 
 

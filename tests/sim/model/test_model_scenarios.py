@@ -102,8 +102,12 @@ def test_traffic_is_that_of_the_exact_simulator() -> None:
 @pytest.mark.parametrize(
     ("part", "text", "named"),
     [
-        ("cluster", "nodes: 999999999", "expected 2 to 1000000 members"),
-        ("cluster", "raft: true", "cluster.raft: not possible on model"),
+        ("cluster", "nodes: 999999999", "expected 2 to 1000000 nodes, got 999999999"),
+        (
+            "cluster",
+            "raft: true",
+            "cluster.raft: not supported on model, which supports nodes, regions, zones, profile",
+        ),
         ("cluster", "overrides: {reap_interval: 1s}", "cluster.overrides.reap_interval: not"),
         (
             "cluster",
@@ -124,7 +128,7 @@ def test_unknown_words_are_refused(part, text, named) -> None:
 
 
 def test_a_scenario_about_joining_is_refused() -> None:
-    with pytest.raises(ConfigError, match="joins are not possible on model"):
+    with pytest.raises(ConfigError, match="joins are not supported on model"):
         load_text("expect: {converged: , within: 5s}", "model")
 
 

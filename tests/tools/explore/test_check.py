@@ -55,5 +55,5 @@ def test_an_expectation_of_invariants_that_could_not_fail_is_refused(
 
 
 def test_invariants_cannot_be_looked_at_on_real_agents() -> None:
-    with pytest.raises(ConfigError, match="not possible on live"):
+    with pytest.raises(ConfigError, match="not supported on live"):
         load_text("duration: 5s\nexpect: [invariants: ]", on="live")

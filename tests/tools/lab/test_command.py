@@ -58,8 +58,8 @@ def test_it_serves_the_page_and_events(capsys: pytest.CaptureFixture[str]) -> No
         (("README.md",), "README.md:"),
         (("no-such-file",), "no-such-file: No such file"),
         (("kill-one", "-n", "7"), "cannot be combined with a scenario"),
-        (("--on", "live", "-n", "1000"), "found 1000 nodes; allowed are 1 to 250"),
-        (("-n", "10001"), "found 10001 nodes; allowed are 1 to 10000"),
+        (("--on", "live", "-n", "1000"), "expected 1 to 250 nodes, got 1000"),
+        (("-n", "10001"), "expected 1 to 10000 nodes"),
         (("--bind", "example"), "'example' is not an IP address"),
     ],
 )

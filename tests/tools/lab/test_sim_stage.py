@@ -80,7 +80,7 @@ def test_what_makes_no_sense_is_refused_and_changes_nothing() -> None:
     action = do(stage, 2.0, kill="node-3")
     assert action.problem == "node-3 is killed; it must be running or paused"
     for step, words in (
-        ({"kill": "node-99"}, "kill.target: found 'node-99'; allowed are names of nodes"),
+        ({"kill": "node-99"}, "kill.target: unknown target 'node-99'; expected a node"),
         ({"kil": "node-3"}, "kil"),
         ({"kill": "node-1", "at": "5s"}, "it is done now"),
         ({"disk": {"target": "node-1", "full": True}}, "raft"),

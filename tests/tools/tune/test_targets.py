@@ -53,7 +53,7 @@ def test_options_count_more_than_the_file(tmp_path: Path) -> None:
         ({"members": "20"}, "no target given"),
         ({"detect-within": "5s"}, "--members is required"),
         ({**TARGET, "members": "2"}, "--members: expected 3 to 100000 members, got 2"),
-        ({**TARGET, "latency": "5"}, "--latency: found '5'; allowed is a duration"),
+        ({**TARGET, "latency": "5"}, "--latency: expected a duration"),
         ({**TARGET, "stalls": "5s"}, "--stalls: expected DURATION/INTERVAL"),
         ({**TARGET, "stalls": "10m/5s"}, "below the interval"),
         ({**TARGET, "stalls": "{for: 5s, evry: 1m}"}, "did you mean 'every'?"),

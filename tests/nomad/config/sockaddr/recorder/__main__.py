@@ -1,8 +1,8 @@
-"""Writes `tests/vectors/sockaddr.json` anew: what go-sockaddr answers on made-up hosts.
+"""Regenerate `tests/vectors/sockaddr.json`: go-sockaddr's output on synthetic hosts.
 
-Needs root, Go and iproute2: `python -m tests.nomad.config.sockaddr.recorder`. Each host is a network
-namespace of its own, which nothing leaves. With Go 1.19 (`GO=/usr/lib/go-1.19/bin/go`) flags read
-as in Nomad 1.0.4; later ones add `running`.
+Needs root, Go and iproute2: `python -m tests.nomad.config.sockaddr.recorder`. Each host is an
+isolated network namespace. Go 1.19 (`GO=/usr/lib/go-1.19/bin/go`) prints interface flags as Nomad
+1.0.4 does; later versions add `running`.
 """
 
 from __future__ import annotations

@@ -5,7 +5,8 @@ with the first failure event and ends when no peer lists the node as failed any 
 marks it failed a second time starts a new episode, even if another peer is still catching up.
 
 Two kinds of episode are not flaps. One that starts while the node is dead is the detection of a
-crash, also if it outlasts a restart. One across a partition is expected, and is listed separately.
+crash, even if it outlasts a restart; the same goes for stale news of a leave after a restart. One
+across a partition is expected, and is listed separately.
 """
 
 from __future__ import annotations
@@ -121,9 +122,8 @@ class FlapTracker:
         """Note that `observer` is about to list a live node as failed."""
         blame = self._faults.blame(now, observer, subject)
         key = subject, blame.across_partition
-        is_restarted = blame.fault is not None and blame.fault.word == "kill"
-        if is_restarted and key not in self._open and "failed" in self._peer_views(subject):
-            return  # News of the crash is still spreading.
+        if key not in self._open and self._is_stale(now, subject, blame):
+            return
         if key in self._open and observer in self._open[key].marked:
             self._close(now, key)
         if key not in self._open:
@@ -154,6 +154,15 @@ class FlapTracker:
         self._close(now, (node, True))
         for subject in [subject for subject, _ in self._open]:
             self.unmarked(now, node, subject)
+
+    def _is_stale(self, now: float, subject: str, blame: Blame) -> bool:
+        """Return whether news of a restarted node's crash or leave is still spreading."""
+        fault = blame.fault
+        if fault is None:
+            return False
+        if fault.word == "leave" and fault.end <= now:
+            return "left" in self._peer_views(subject)
+        return fault.word == "kill" and "failed" in self._peer_views(subject)
 
     def _close(self, now: float, key: tuple[str, bool]) -> None:
         if (tracked := self._open.pop(key, None)) is not None:

@@ -134,3 +134,16 @@ def test_several_nodes_are_listed_one_by_one():
     result = run("steps: [{after: converged, pause: {target: [node-1, node-2], for: 20s}}]")
     rows = [line.split() for line in report_lines(result) if line.endswith("  while paused")]
     assert sorted(row[:2] for row in rows) == [["node-1", "1"], ["node-2", "1"]]
+
+
+def test_nodes_that_restart_together_do_not_flap_on_stale_news_of_their_leave():
+    text = """
+cluster: {nodes: 12, profile: lan}
+steps:
+  - {after: converged, leave: [node-1, node-2]}
+  - {after: 15s, restart: [node-1, node-2]}
+expect: [{converged: , within: 60s}]
+"""
+    results = [run_scenario(load_text(text), seed, has_journal=False) for seed in range(1, 6)]
+    assert any(result.excused_reports for result in results)
+    assert [result.flaps for result in results] == [0] * 5

@@ -410,7 +410,7 @@ class FaultTable:
         rules = self._rules.get(("udp", inbound), ())
         return any(rule.fault.held and rule.matches(remote) for rule in rules)
 
-    def verdict(
+    def deliveries(
         self,
         transport: Transport,
         inbound: bool,

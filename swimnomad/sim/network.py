@@ -204,7 +204,7 @@ class Network:
             self._hold(sender, self.send_datagram, sender, to, data)
             return
         now = self.schedule.now
-        deliveries = sender.faults.verdict("udp", False, to.host, data, self.rng, now)
+        deliveries = sender.faults.deliveries("udp", False, to.host, data, self.rng, now)
         if not deliveries:
             self._lose_on_the_way(sender, to, data, "out")
         way = self._way(sender, self._endpoints.get(to), "udp")
@@ -257,7 +257,7 @@ class Network:
             self._hold(target, self._arrive, to, data, source, number)
             return
         now = self.schedule.now
-        deliveries = target.faults.verdict("udp", True, source.host, data, self.rng, now)
+        deliveries = target.faults.deliveries("udp", True, source.host, data, self.rng, now)
         if not deliveries:
             self._lose(target.name, "in", source)
         if self.log is not None:
@@ -316,7 +316,7 @@ class Network:
         faults = endpoint.faults
         if not faults.applies("tcp", inbound):
             return 0.0
-        deliveries = faults.verdict("tcp", inbound, remote, data, self.rng, self.schedule.now)
+        deliveries = faults.deliveries("tcp", inbound, remote, data, self.rng, self.schedule.now)
         return sum(one.delay for one in deliveries)
 
     def blocks_stream(self, sender: Endpoint, receiver: Endpoint | None, to: Address) -> bool:

@@ -47,7 +47,7 @@ def table_of(*faults: LinkFault) -> FaultTable:
 def test_an_empty_table_delivers_at_once_and_draws_nothing() -> None:
     rng = random.Random(1)
     before = rng.getstate()
-    assert FaultTable().verdict("udp", True, "10.0.0.1", DATA, rng) == (Delivery(0.0, DATA),)
+    assert FaultTable().deliveries("udp", True, "10.0.0.1", DATA, rng) == (Delivery(0.0, DATA),)
     assert rng.getstate() == before
 
 
@@ -55,11 +55,11 @@ def test_faults_that_are_off_or_certain_to_block_draw_nothing() -> None:
     rng = random.Random(1)
     before = rng.getstate()
     constant = LinkFault(latency=Latency("constant", 0.25))
-    assert table_of(constant).verdict("udp", False, "10.0.0.1", DATA, rng) == (
+    assert table_of(constant).deliveries("udp", False, "10.0.0.1", DATA, rng) == (
         Delivery(0.25, DATA),
     )
     blocked = LinkFault(blocked=True, loss=0.5)
-    assert table_of(blocked).verdict("udp", False, "10.0.0.1", DATA, rng) == ()
+    assert table_of(blocked).deliveries("udp", False, "10.0.0.1", DATA, rng) == ()
     assert rng.getstate() == before
 
 
@@ -68,8 +68,8 @@ def test_a_fault_concerns_only_its_hosts() -> None:
     assert table.blocks("udp", True, "10.0.0.2")
     assert table.blocks("tcp", False, "::1")
     assert not table.blocks("udp", True, "10.0.0.3")
-    assert table.verdict("udp", True, "10.0.0.2", DATA, random.Random(1)) == ()
-    assert len(table.verdict("udp", True, "10.0.0.3", DATA, random.Random(1))) == 1
+    assert table.deliveries("udp", True, "10.0.0.2", DATA, random.Random(1)) == ()
+    assert len(table.deliveries("udp", True, "10.0.0.3", DATA, random.Random(1))) == 1
 
 
 def test_a_host_in_another_spelling_is_the_same_host() -> None:
@@ -93,20 +93,20 @@ def test_a_fault_concerns_only_its_direction_and_transport(transport: str, direc
 
 def test_loss_is_as_frequent_as_asked_for() -> None:
     table, rng = table_of(LinkFault(loss=0.2)), random.Random(7)
-    lost = sum(not table.verdict("udp", True, "h", DATA, rng) for _ in range(20_000))
+    lost = sum(not table.deliveries("udp", True, "h", DATA, rng) for _ in range(20_000))
     assert 3_800 < lost < 4_200
 
 
 def test_a_duplicate_is_delivered_twice_each_with_its_own_delay() -> None:
     fault = LinkFault(duplicate=1.0, latency=Latency("uniform", 0.1, 0.2))
-    first, second = table_of(fault).verdict("udp", True, "h", DATA, random.Random(3))
+    first, second = table_of(fault).deliveries("udp", True, "h", DATA, random.Random(3))
     assert first.data == second.data == DATA
     assert first.delay != second.delay
 
 
 def test_reordering_holds_a_datagram_back_for_at_most_the_reorder_delay() -> None:
     table, rng = table_of(LinkFault(reorder=0.5, reorder_delay=0.3)), random.Random(3)
-    delays = [table.verdict("udp", True, "h", DATA, rng)[0].delay for _ in range(1000)]
+    delays = [table.deliveries("udp", True, "h", DATA, rng)[0].delay for _ in range(1000)]
     assert 400 < sum(delay > 0 for delay in delays) < 600
     assert max(delays) <= 0.3
 
@@ -114,14 +114,14 @@ def test_reordering_holds_a_datagram_back_for_at_most_the_reorder_delay() -> Non
 def test_corruption_flips_one_bit() -> None:
     table, rng = table_of(LinkFault(corrupt=1.0)), random.Random(3)
     for _ in range(50):
-        (damaged,) = table.verdict("udp", True, "h", DATA, rng)
+        (damaged,) = table.deliveries("udp", True, "h", DATA, rng)
         difference = int.from_bytes(damaged.data, "big") ^ int.from_bytes(DATA, "big")
         assert len(damaged.data) == len(DATA)
         assert difference.bit_count() == 1
 
 
 def test_corrupting_an_empty_datagram_leaves_it_empty() -> None:
-    assert table_of(LinkFault(corrupt=1.0)).verdict("udp", True, "h", b"", random.Random(1)) == (
+    assert table_of(LinkFault(corrupt=1.0)).deliveries("udp", True, "h", b"", random.Random(1)) == (
         Delivery(0.0, b""),
     )
 
@@ -130,7 +130,7 @@ def test_a_stream_knows_only_blocking_and_latency() -> None:
     fault = LinkFault(
         loss=1.0, duplicate=1.0, reorder=1.0, corrupt=1.0, latency=Latency("constant", 0.5)
     )
-    assert table_of(fault).verdict("tcp", True, "h", DATA, random.Random(1)) == (
+    assert table_of(fault).deliveries("tcp", True, "h", DATA, random.Random(1)) == (
         Delivery(0.5, DATA),
     )
 
@@ -139,7 +139,7 @@ def test_delays_of_several_faults_add_up() -> None:
     table = table_of(
         LinkFault(latency=Latency("constant", 0.5)), LinkFault(latency=Latency("constant", 0.25))
     )
-    assert table.verdict("udp", True, "h", DATA, random.Random(1))[0].delay == 0.75
+    assert table.deliveries("udp", True, "h", DATA, random.Random(1))[0].delay == 0.75
 
 
 def test_a_fault_set_again_is_replaced_and_a_cleared_one_is_gone() -> None:
@@ -148,7 +148,7 @@ def test_a_fault_set_again_is_replaced_and_a_cleared_one_is_gone() -> None:
     table.set_fault("two", LinkFault(corrupt=0.5))
     table.set_fault("one", LinkFault(loss=1.0))
     assert list(table.list_faults()) == ["one", "two"]
-    assert table.verdict("udp", True, "h", DATA, random.Random(1)) == ()
+    assert table.deliveries("udp", True, "h", DATA, random.Random(1)) == ()
     assert table.clear_faults("one") == 1
     assert table.clear_faults("one") == 0
     assert table.clear_faults() == 1
@@ -265,8 +265,8 @@ def test_a_verdict_is_a_function_of_table_bytes_and_seed(
 ) -> None:
     table, same_table = table_of(*faults), table_of(*faults)
     for transport, inbound in TRAFFIC:
-        verdict = table.verdict(transport, inbound, "h", data, random.Random(seed))
-        assert verdict == same_table.verdict(transport, inbound, "h", data, random.Random(seed))
+        verdict = table.deliveries(transport, inbound, "h", data, random.Random(seed))
+        assert verdict == same_table.deliveries(transport, inbound, "h", data, random.Random(seed))
         assert all(0 <= one.delay <= DELAY_MAX for one in verdict)
         assert all(len(one.data) == len(data) for one in verdict)
         if transport == "tcp":
@@ -284,7 +284,7 @@ def test_arbitrary_bytes_are_a_fault_or_a_usage_error(data: bytes) -> None:
 
 
 def losses(table: FaultTable, remote: str, count: int, rng: random.Random) -> list[bool]:
-    return [not table.verdict("udp", False, remote, DATA, rng) for _ in range(count)]
+    return [not table.deliveries("udp", False, remote, DATA, rng) for _ in range(count)]
 
 
 def test_each_host_has_a_line_of_its_own_unless_it_is_shared() -> None:
@@ -316,14 +316,14 @@ def test_bandwidth_needs_a_clock_and_shares_a_line_if_told_to() -> None:
     rng = random.Random(1)
     slow = LinkFault(bandwidth=Bandwidth(64.0, queue_bytes=64), shared=True)
     table = table_of(slow)
-    assert table.verdict("udp", False, "10.0.0.1", DATA, rng) == (Delivery(0.0, DATA),)
+    assert table.deliveries("udp", False, "10.0.0.1", DATA, rng) == (Delivery(0.0, DATA),)
     delays = [
-        [one.delay for one in table.verdict("udp", False, f"10.0.0.{host}", DATA, rng, 5.0)]
+        [one.delay for one in table.deliveries("udp", False, f"10.0.0.{host}", DATA, rng, 5.0)]
         for host in (1, 2, 3)
     ]
     assert delays == [[1.0], [2.0], []]
-    assert table.verdict("tcp", False, "10.0.0.4", DATA, rng, 5.0)[0].delay == 3.0
-    assert table.verdict("udp", True, "10.0.0.1", DATA, rng, 5.0)[0].delay == 1.0
+    assert table.deliveries("tcp", False, "10.0.0.4", DATA, rng, 5.0)[0].delay == 3.0
+    assert table.deliveries("udp", True, "10.0.0.1", DATA, rng, 5.0)[0].delay == 1.0
     assert find_simulated_only(slow).keys() == {"bandwidth"}
     assert find_simulated_only(LinkFault(mtu=500, burst=Burst(0.1, 0.1))) == {}
     assert set(SIMULATED_ONLY) <= set(LinkFault.__struct_fields__)
@@ -332,10 +332,10 @@ def test_bandwidth_needs_a_clock_and_shares_a_line_if_told_to() -> None:
 def test_datagrams_above_the_mtu_are_lost_and_streams_are_not() -> None:
     rng = random.Random(1)
     table = table_of(LinkFault(mtu=92))
-    assert table.verdict("udp", False, "10.0.0.1", DATA, rng)
-    assert not table.verdict("udp", False, "10.0.0.1", DATA + b"x", rng)
-    assert not table.verdict("udp", False, "fd00::1", DATA, rng)
-    assert table.verdict("tcp", False, "10.0.0.1", bytes(9999), rng)
+    assert table.deliveries("udp", False, "10.0.0.1", DATA, rng)
+    assert not table.deliveries("udp", False, "10.0.0.1", DATA + b"x", rng)
+    assert not table.deliveries("udp", False, "fd00::1", DATA, rng)
+    assert table.deliveries("tcp", False, "10.0.0.1", bytes(9999), rng)
 
 
 def test_a_trace_is_drawn_in_order_for_each_host_or_shuffled() -> None:
@@ -344,7 +344,7 @@ def test_a_trace_is_drawn_in_order_for_each_host_or_shuffled() -> None:
     table = table_of(LinkFault(latency=trace))
 
     def delays(host: str, count: int) -> list[float]:
-        return [table.verdict("udp", False, host, DATA, rng)[0].delay for _ in range(count)]
+        return [table.deliveries("udp", False, host, DATA, rng)[0].delay for _ in range(count)]
 
     assert delays("10.0.0.1", 4) == [0.1, 0.2, 0.3, 0.1]
     assert delays("10.0.0.2", 2) == [0.1, 0.2]
@@ -356,7 +356,7 @@ def test_beyond_so_many_hosts_the_rest_share_a_line(monkeypatch: pytest.MonkeyPa
     monkeypatch.setattr(faults, "LINES_MAX", 2)
     table = table_of(LinkFault(burst=Burst(0.5, 0.5)))
     for number in range(50):
-        table.verdict("udp", False, f"10.0.0.{number}", DATA, random.Random(1))
+        table.deliveries("udp", False, f"10.0.0.{number}", DATA, random.Random(1))
     assert len(table._known["fault-0"]._lines) == 3
 
 

@@ -198,7 +198,7 @@ async def test_either_kind_goes_on_with_the_snapshot_of_the_other(tmp_path: Path
         assert again.log().count("Received event: user-event: old") == 1  # before it left
 
 
-async def test_the_second_of_one_name_has_to_go_whoever_votes(tmp_path: Path) -> None:
+async def test_the_second_node_with_a_name_shuts_down_with_any_voter(tmp_path: Path) -> None:
     """serf-28: a node of ours gives way to a real agent, and a real agent to a node of ours."""
     async with mixed_pool(tmp_path) as pool:
         first = await pool.real("real-1")

@@ -167,7 +167,7 @@ async def test_a_client_remembers_so_much_and_no_more() -> None:
     assert len(servers.asked[0].names) == 10
 
 
-async def test_without_acls_everybody_may_do_everything_but_look_inside() -> None:
+async def test_without_acls_everything_but_debugging_is_allowed() -> None:
     """acl-26"""
     access = Access(None, None, is_debug_open=False)
     assert await access.rights_of("abc") is EVERYTHING

@@ -217,7 +217,7 @@ async def test_an_identifier_that_is_none_is_told_so(node_id: str, flaw: str) ->
     assert words == f"RPC Error:: 500,node lookup failed: index error: {flaw}"
 
 
-async def test_without_debugging_the_host_is_shown_to_nobody() -> None:
+async def test_without_debugging_host_information_is_denied() -> None:
     """rpc-26"""
     _, (one,) = await region_of(None, debug=False)
     for request in (AgentHost(), AgentHost(region="nowhere"), AgentHost(node_id="abc")):

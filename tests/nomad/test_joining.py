@@ -104,7 +104,7 @@ async def test_names_without_addresses_say_why() -> None:
 FIRST, SECOND = JoinTarget(Address("10.0.0.1", 1)), JoinTarget(Address("::1", 1))
 
 
-def test_one_success_makes_the_failures_nobodys_business() -> None:
+def test_one_success_hides_the_failures() -> None:
     """join-5"""
     outcome = JoinFinished(1, 1, ((FIRST, "refused"),))
     assert report([FIRST, "bad", SECOND], outcome) == JoinReport(1, "")

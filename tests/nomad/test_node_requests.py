@@ -342,7 +342,7 @@ async def test_a_server_knows_which_nodes_are_connected() -> None:
     assert not (await found.ask(question, at=2)).connected
 
 
-async def test_a_refused_or_relayed_call_connects_nobody() -> None:
+async def test_a_rejected_or_forwarded_call_connects_no_client() -> None:
     """client-node-10"""
     found = await region()
     link = Link(7.0)

@@ -92,7 +92,7 @@ class FaultShim:
         if self._table.applies("tcp", inbound):
             delay = sum(
                 delivery.delay
-                for delivery in self._table.verdict("tcp", inbound, remote, data, self._rng)
+                for delivery in self._table.deliveries("tcp", inbound, remote, data, self._rng)
             )
             await trio.sleep(delay)
 
@@ -116,7 +116,7 @@ class FaultShim:
             else:
                 self.datagrams_overflowed += 1
             return
-        deliveries = self._table.verdict("udp", inbound, remote.host, data, self._rng)
+        deliveries = self._table.deliveries("udp", inbound, remote.host, data, self._rng)
         if len(deliveries) != 1 or deliveries[0].delay > 0 or deliveries[0].data != data:
             self.datagrams_faulted += 1
         for delivery in deliveries:

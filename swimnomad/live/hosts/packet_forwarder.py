@@ -124,7 +124,7 @@ class PacketForwarder:
                 found = [
                     (delay + delivery.delay, delivery.data)
                     for delay, payload in found
-                    for delivery in table.verdict(
+                    for delivery in table.deliveries(
                         "udp", is_inbound, remote, payload, self._rng, now + delay
                     )
                 ]

@@ -124,7 +124,7 @@ async def test_a_pool_without_encryption_has_no_keys() -> None:
     assert (answer.status, answer.text) == (500, "2/2 nodes reported failure")
 
 
-async def test_a_client_has_no_keyring_and_nobody_has_other_operations() -> None:
+async def test_a_client_has_no_keyring_and_unknown_operations_are_not_found() -> None:
     """keyring-9, keyring-10"""
     for operation in ("list", "install", "use", "remove", "bogus"):
         for method in ("GET", "PUT", "DELETE"):

@@ -187,7 +187,7 @@ async def test_nodes_that_cannot_be_asked_for_their_host() -> None:
         assert (response.status, response.text) == answer
 
 
-async def test_a_server_shows_nothing_to_a_token_that_nobody_knows() -> None:
+async def test_a_server_shows_nothing_to_an_unknown_token() -> None:
     """monitor-27"""
     response = await call(served(acl=True), "GET", PATH, headers={"X-Nomad-Token": uuid(90)})
     assert (response.status, response.raw) == (200, b"")

@@ -120,7 +120,7 @@ async def test_a_foreign_address_is_a_usage_error(address: Address, why: str) ->
     assert str(caught.value) == f"cannot listen for HTTP on {address}: {why}"
 
 
-async def test_one_client_address_holds_only_so_many_connections() -> None:
+async def test_connections_per_client_address_are_limited() -> None:
     """http-35"""
     async with listening(connections_max=2) as one:
         first, second = await one.connect(), await one.connect()
@@ -234,7 +234,7 @@ async def test_errors_are_compressed_on_the_wire() -> None:
         assert gzip.decompress(body) == b"Invalid method"
 
 
-async def test_a_body_that_nobody_wants_does_not_cost_the_connection() -> None:
+async def test_an_unread_body_keeps_the_connection_open() -> None:
     """join-12"""
     async with listening() as one:
         stream = await one.connect()

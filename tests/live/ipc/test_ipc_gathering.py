@@ -59,7 +59,7 @@ def test_quiet_ends_a_batch_early() -> None:
     assert gatherer.deadline == 11.5
 
 
-def test_what_nobody_gathers_is_told_at_once() -> None:
+def test_events_that_are_not_coalesced_are_delivered_at_once() -> None:
     """serf-50: unhandled events pass through"""
     batches = Batches(UserEventGatherer(), MemberGatherer())
     urgent = user("deploy", 1, coalesce=False)

@@ -71,7 +71,7 @@ def quick(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(snapshot_file, "REPAIR_INTERVAL", 0.01)
 
 
-async def test_a_file_that_grows_is_written_anew_and_says_the_same(tmp_path: Path) -> None:
+async def test_compaction_preserves_the_contents(tmp_path: Path) -> None:
     """serf-49: compaction preserves clocks and alive nodes."""
     path = tmp_path / "snapshot"
     old = "alive: b 127.0.0.2:7946\nevent-clock: 17\n"
@@ -103,7 +103,7 @@ async def test_a_line_that_was_cut_off_spoils_no_other(tmp_path: Path) -> None:
     assert set(again.nodes) == {"a", "b"}
 
 
-async def test_a_disk_that_does_not_answer_holds_nobody_up(
+async def test_a_hung_disk_does_not_block_the_agent(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """serf-49: a blocked consumer never blocks the writer."""

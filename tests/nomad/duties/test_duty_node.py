@@ -406,7 +406,7 @@ def test_a_server_is_not_healthy_that_is_not(stats: RaftStats | None) -> None:
     assert (health.healthy, health.failure_tolerance) == (False, 0)
 
 
-def test_a_threshold_below_nothing_makes_nobody_healthy() -> None:
+def test_a_negative_threshold_makes_all_servers_unhealthy() -> None:
     """status-10"""
     settings = AgentConfig(foreign={"autopilot.last_contact_threshold": -1.0})
     found = world(*three(), peers=VOTERS)

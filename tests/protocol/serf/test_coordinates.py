@@ -97,7 +97,7 @@ def test_nonsense_is_refused_and_changes_nothing(
     assert mine.known == {"me": ORIGIN}
 
 
-def test_a_poisoned_coordinate_is_begun_anew_and_counted() -> None:
+def test_a_poisoned_coordinate_is_reset_and_counted() -> None:
     """serf-53: a poisoned own coordinate is reset and counted"""
     mine = Coordinates("me", random.Random(1))
     assert mine.update("other", far(1e308), 0.1) == ""

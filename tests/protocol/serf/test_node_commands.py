@@ -109,7 +109,7 @@ def test_a_join_delivers_old_events_once_unless_told_not_to() -> None:
 # -- tags
 
 
-def test_tag_changes_reach_everybody_as_one_update() -> None:
+def test_tag_changes_reach_all_nodes_as_one_update() -> None:
     """serf-23: tag changes reach all members and emit exactly one member-update."""
     net = Net()
     hosts = net.pool(3)

@@ -50,7 +50,7 @@ def answer_all(hosts: Sequence[Host], name: str) -> None:
                 assert host.answer(query, host.name.encode()) == ""
 
 
-def test_a_query_yields_an_ack_of_everybody_and_the_answers_of_the_application() -> None:
+def test_a_query_yields_acks_from_all_nodes_and_the_responses() -> None:
     """serf-24: a query with acks in a two-node pool yields two acks and the response."""
     net = Net()
     a, b = net.pool(2)

@@ -173,7 +173,7 @@ def test_join_of_a_silent_listener_times_out() -> None:
     assert rig.events(JoinFinished) == [JoinFinished(7, 0, ((TARGETS[0], "i/o timeout"),))]
 
 
-def test_join_of_nobody_is_done_at_once() -> None:
+def test_a_join_without_addresses_returns_at_once() -> None:
     """gossip-45: an empty list joins nobody without error."""
     rig = Rig()
     rig.feed(Join(7, ()))

@@ -38,7 +38,7 @@ def test_compound_of_three_pings_draws_three_acks() -> None:
     assert rig.sent() == [(PEER, [Ack(42)])] * 3
 
 
-def test_ping_for_nobody_in_particular_is_answered_for_another_is_not() -> None:
+def test_a_ping_without_a_name_is_answered_but_not_one_for_another_node() -> None:
     """gossip-2: an empty node name is answered, a different one is not."""
     rig = rig_with()
     rig.hear(Ping(1, ""))

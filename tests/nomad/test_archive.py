@@ -106,7 +106,7 @@ def test_what_is_no_backup_is_told_so() -> None:
         (b"PK\x03\x04", "expected a gzip-compressed archive"),
         (PACKED[:-3], "truncated"),
         (gzip.compress(b"hello"), "damaged"),
-        (made_of(of_nomad), "not made by swimnomad"),
+        (made_of(of_nomad), "not created by swimnomad"),
         (made_of({"meta.json": meta}), "state.bin is missing"),
         (made_of({**files, "notes.txt": b""}), "unexpected file 'notes.txt'"),
         (made_of(files, tarfile.SYMTYPE), "unexpected file"),

@@ -82,7 +82,7 @@ def split_advertise(text: str, default_port: int, key: str) -> Address:
 
 def _port(digits: str, text: str, key: str) -> int:
     if not (re.fullmatch("[0-9]{1,9}", digits) and int(digits) <= PORT_MAX):
-        raise ConfigError(f"{key} is {text!r}; its port must be a number from 0 to {PORT_MAX}")
+        raise ConfigError(f"{key} is {text!r}; the port must be a number from 0 to {PORT_MAX}")
     return int(digits)
 
 

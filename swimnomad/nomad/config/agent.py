@@ -255,11 +255,11 @@ class AgentConfig(Redacted, frozen=True):
         for name, value in self.http_api_response_headers.items():
             if not _HEADER_NAME.fullmatch(name) or name.lower() in _HEADERS_TAKEN:
                 raise ConfigError(
-                    f"http_api_response_headers has {name!r}, an invalid or reserved header name"
+                    f"http_api_response_headers contains an invalid or reserved header: {name!r}"
                 )
             if not _HEADER_VALUE.fullmatch(value):
                 raise ConfigError(
-                    f"http_api_response_headers has {value!r} for {name}; "
+                    f"http_api_response_headers contains an invalid value for {name}: {value!r}; "
                     "expected printable Latin-1 characters"
                 )
 

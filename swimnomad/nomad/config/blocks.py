@@ -152,18 +152,18 @@ class TlsConfig(Value, frozen=True):
         """
         if self.tls_min_version and self.tls_min_version not in TLS_VERSIONS:
             raise ConfigError(
-                f'tls.tls_min_version is an unsupported TLS version "{self.tls_min_version}"; '
+                f'tls.tls_min_version specifies unsupported TLS version "{self.tls_min_version}"; '
                 f"expected one of {choices(self.tls_min_version, TLS_VERSIONS)}"
             )
         for name in split_suites(self.tls_cipher_suites):
             if name not in CIPHER_SUITES:
                 raise ConfigError(
-                    f'tls.tls_cipher_suites has an unsupported TLS cipher "{name}"; '
+                    f'tls.tls_cipher_suites contains unsupported TLS cipher "{name}"; '
                     f"expected one of {choices(name, CIPHER_SUITES)}"
                 )
         for name, reason in self._files_needed().items():
             if not getattr(self, name):
-                raise ConfigError(f"{reason} needs tls.{name}, which is not set")
+                raise ConfigError(f"{reason} requires tls.{name} to be set")
 
     def _files_needed(self) -> dict[str, str]:
         """Map each required file key to the setting that requires it."""

@@ -92,7 +92,7 @@ def load_config(
             warnings.append(f"No configuration loaded from {path}")
     flags = flags or {}
     unknown = [path for path in flags if path not in KEYS]
-    assert not unknown, f"flags for keys that do not exist: {unknown}"
+    assert not unknown, f"flags refer to unknown keys: {unknown}"
     merged = merge(settings, flags)
     settings = {path: value for path, value in merged.items() if is_given(path, value)}
     try:
@@ -112,7 +112,7 @@ def _without_address(config: AgentConfig, settings: Settings) -> Iterator[str]:
     for service in config.advertise.__struct_fields__:
         text = settings.get(f"advertise.{service}")
         if text and not getattr(config.advertise, service):
-            yield f"advertise.{service} is {text!r}: {NO_ADDRESS} The bind address is advertised."
+            yield f"advertise.{service} is {text!r}: {NO_ADDRESS} Using the bind address."
 
 
 def _cloud_joins(config: AgentConfig) -> Iterator[str]:
@@ -122,7 +122,7 @@ def _cloud_joins(config: AgentConfig) -> Iterator[str]:
         if text.startswith(CLOUD_MARK):
             provider = text.split()[0]  # the rest may contain cloud credentials
             yield (
-                f'retry_join has "{provider} …": cloud auto-join is not supported; list the '
+                f'retry_join contains "{provider} …": cloud auto-join is not supported; list the '
                 "server addresses, or a host name that resolves to all of them"
             )
 

@@ -32,8 +32,8 @@ def check_origin(text: str, key: str) -> None:
     if not origin or origin != text:
         hint = f"; did you mean {origin}?" if origin else ""
         raise ConfigError(
-            f"{key} has {text!r}, which is not an origin; expected a value such as "
-            f'"https://tools.example:8443", or "{ANY_ORIGIN}" for any{hint}'
+            f"{key} contains an invalid origin {text!r}; expected a value such as "
+            f'"https://tools.example:8443", or "{ANY_ORIGIN}" for any origin{hint}'
         )
 
 

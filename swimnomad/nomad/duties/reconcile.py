@@ -80,7 +80,7 @@ def _addition(server: Server, view: Moment, former: Address | None) -> Step | Lo
     wanted = peer_of(server, by_uuid=by_uuid, is_voter=not by_uuid)
     for peer in view.peers:
         if not by_uuid and peer.address == former and not _is_taken(peer, server, view):
-            text = f"removing the former address of {server.name}: {_shown(peer)}"
+            text = f"removing the old address of {server.name}: {_shown(peer)}"
             return Step("remove", peer, Log("info", text), more=True)
         if not matches_server(peer, server):
             continue

@@ -67,7 +67,7 @@ def no_jobs() -> RequestFailed:
 
 
 NO_JOBS = (
-    "swimnomad runs no jobs; servers started with --fake-jobs only imitate their registration, "
+    "swimnomad does not run jobs; servers started with --fake-jobs only simulate registration, "
     "placement and deployment"
 )
 

@@ -131,14 +131,14 @@ def _limit_passed(job: NomadJob) -> str:
     if len(msgspec.msgpack.encode(msgspec.structs.replace(job, scaling_events=()))) > JOB_BYTES_MAX:
         return f"more than {JOB_BYTES_MAX} bytes"
     if sum(max(group.count, 1) * len(group.tasks) for group in groups) > TASKS_MAX:
-        return f"more than {TASKS_MAX} tasks in all allocations"
+        return f"more than {TASKS_MAX} tasks across all allocations"
     names = [job.id, *(group.name for group in groups)]
     names += [task.name for group in groups for task in tasks_of(group)]
     if job.id.startswith("/") or any(len(name.encode()) > NAME_BYTES_MAX for name in names):
-        return f"an ID that starts with a slash, or names of more than {NAME_BYTES_MAX} bytes"
+        return f"an ID that starts with a slash, or names longer than {NAME_BYTES_MAX} bytes"
     limit = NAME_BYTES_MAX - len(child_id("", "1234567890"))
     if job.periodic is not None and len(job.id.encode()) > limit:
-        return f"an ID of more than {limit} bytes if they are periodic"
+        return f"a periodic block and an ID longer than {limit} bytes"
     if (job.parameterized_job, job.multiregion) != (None, None):
         return "a parameterized or multiregion block"
     return "canaries" if any(group.update and group.update.canary for group in groups) else ""

@@ -45,8 +45,8 @@ LOOK_INTERVAL = 0.05
 class LeaveStep(enum.Enum):
     """The steps of a graceful leave."""
 
-    RECORD = "recording that this server leaves"
-    LEADERSHIP = "handing over the leadership"
+    RECORD = "recording that this server is leaving"
+    LEADERSHIP = "transferring leadership"
     GOSSIP = "broadcasting the leave"
     REMOVAL = "waiting for the leader to remove this server from Raft"
 

@@ -155,7 +155,7 @@ class ConsensusCore(ConsensusView):
             try:
                 applier.adopt(applier.read(storage.contents(snapshot)), snapshot)
             except (OSError, SwimnomadError) as error:
-                text = f"the snapshot at {snapshot.last_index} cannot be used: {error}"
+                text = f"the snapshot at index {snapshot.last_index} cannot be used: {error}"
                 raise UsageError(text) from None
 
     # --- commands -----------------------------------------------------------------------------

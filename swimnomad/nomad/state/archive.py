@@ -150,7 +150,7 @@ def unpack(archive: bytes) -> Backup:
         _refuse(f"expected {description.size} bytes in {STATE}, got {len(state)}")
     if not state.startswith(MAGIC):
         raise BadArchive(
-            "this snapshot was not made by swimnomad: snapshots from real Nomad servers"
+            "this snapshot was not created by swimnomad: snapshots from real Nomad servers"
             " cannot be restored"
         )
     return Backup(description, state)

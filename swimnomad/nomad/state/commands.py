@@ -243,7 +243,7 @@ def decode_command(data: bytes) -> Command | None:
     try:
         command: Command = decoder.decode(data[2:])
     except (msgspec.MsgspecError, ValueError, OverflowError, RecursionError) as error:
-        raise BadCommand(f"a command of kind {number} is damaged: {error}") from None
+        raise BadCommand(f"corrupt command of kind {number}: {error}") from None
     if isinstance(command, RegisterNode) and not is_plain(command.node.details):
-        raise BadCommand(f"a command of kind {number} is damaged: unsupported type in node details")
+        raise BadCommand(f"corrupt command of kind {number}: unsupported type in node details")
     return command

@@ -78,7 +78,7 @@ class Replacement:
 
     def finish(self) -> object:
         """Replace the current state; return True, or the error if the snapshot is invalid."""
-        assert self._found is not None, "it was not prepared"
+        assert self._found is not None, "the restore was not prepared"
         if isinstance(self._found, SwimnomadError):
             return self._found
         state, at = self._found
@@ -185,7 +185,7 @@ class Applier:
         ahead = 0
         if contents.startswith(_AHEAD_MAGIC):
             if len(contents) < _AHEAD.size:
-                raise DamagedSnapshot("the state snapshot is damaged: it is truncated")
+                raise DamagedSnapshot("the state snapshot is damaged: truncated data")
             _, ahead = _AHEAD.unpack_from(contents)
             # One slice would hold the GIL for the whole copy.
             starts = range(_AHEAD.size, len(contents), PIECE_BYTES)

@@ -339,7 +339,7 @@ def test_files_that_cannot_be_used_are_named_with_their_key(pki: Pki, tmp_path: 
             pki.config(Files(good.certificate, pki.issue(CertificateRole.CLIENT).key)),
             "tls.key_file does not match tls.cert_file: ",
         ),
-        (pki.config(Files("", good.key)), "tls.rpc needs tls.cert_file, which is not set"),
+        (pki.config(Files("", good.key)), "tls.rpc requires tls.cert_file to be set"),
     ):
         assert problem(found).startswith(expected)
 

@@ -54,7 +54,9 @@ def test_a_file_means_what_it_means_to_nomad(name: str, monkeypatch: pytest.Monk
 @pytest.mark.parametrize("name", ["aws-server.hcl", "packer-client.json"])
 def test_servers_that_only_a_cloud_knows_are_told(name: str) -> None:
     warnings = load_config([str(FOLDER / name)], read_interfaces=lambda: SERVER).warnings
-    (warning,) = (text for text in warnings if text.startswith('retry_join has "provider=aws …"'))
+    (warning,) = (
+        text for text in warnings if text.startswith('retry_join contains "provider=aws …"')
+    )
     assert "cloud auto-join is not supported" in warning
 
 
@@ -62,6 +64,4 @@ def test_a_template_that_finds_nothing_to_advertise_is_told() -> None:
     path = str(FOLDER / "public-server.json")
     (warning,) = load_config([path], read_interfaces=lambda: SERVER).warnings
     assert warning.startswith("advertise.http is '{{ GetAllInterfaces | ")
-    assert warning.endswith(
-        "No addresses found, please configure one. The bind address is advertised."
-    )
+    assert warning.endswith("No addresses found, please configure one. Using the bind address.")

@@ -218,21 +218,21 @@ def test_repeated_blocks_of_one_file_are_one_block(write: Write) -> None:
         ('\nbind_addr = "x:y"', "2: bind_addr is 'x:y'; expected an IP address, a host name"),
         (
             'http_api_response_headers { "X" = "a\\nb" }',
-            "1: http_api_response_headers has 'a\\nb' for X; expected printable",
+            "1: http_api_response_headers contains an invalid value for X: 'a\\nb'; expected",
         ),
         (
             'http_api_response_headers { "Content-Length" = "1" }',
-            "1: http_api_response_headers has 'Content-Length', an invalid or reserved header name",
+            "1: http_api_response_headers contains an invalid or reserved header: 'Content-Length'",
         ),
-        ("\ntls { http = true }", "2: tls.http needs tls.cert_file, which is not set"),
-        ("tls { rpc = true }", "1: tls.rpc needs tls.ca_file, which is not set"),
+        ("\ntls { http = true }", "2: tls.http requires tls.cert_file to be set"),
+        ("tls { rpc = true }", "1: tls.rpc requires tls.ca_file to be set"),
         (
             'tls { tls_min_version = "tls14" }',
-            '1: tls.tls_min_version is an unsupported TLS version "tls14"; expected one of tls10, ',
+            '1: tls.tls_min_version specifies unsupported TLS version "tls14"; expected one of',
         ),
         (
             'tls { tls_cipher_suites = "TLS_RSA_WITH_AES_128_CBC_SHA,RC4" }',
-            '1: tls.tls_cipher_suites has an unsupported TLS cipher "RC4"; expected one of TLS_',
+            '1: tls.tls_cipher_suites contains unsupported TLS cipher "RC4"; expected one of TLS_',
         ),
         ('log_rotate_duration = "86400"', "1: log_rotate_duration is '86400'; expected a dur"),
         (
@@ -272,7 +272,7 @@ FILES = 'cert_file = "/t.pem" key_file = "/t.key"'
 def test_tls_needs_the_files_that_its_use_needs(write: Write, text: str, missing: str) -> None:
     path = write(text)
     if missing:
-        assert problem(path).endswith(f" needs tls.{missing}, which is not set")
+        assert problem(path).endswith(f" requires tls.{missing} to be set")
     else:
         load(path)
 

@@ -48,10 +48,8 @@ def test_what_no_browser_sends_is_refused_with_the_right_spelling(text: str, mea
     with pytest.raises(ConfigError) as caught:
         check_origin(text, "http.allowed_origins")
     message = str(caught.value)
-    assert message.startswith(
-        f"http.allowed_origins has {text!r}, which is not an origin; expected"
-    )
-    assert message.endswith(f"; did you mean {meant}?" if meant else "for any")
+    assert message.startswith(f"http.allowed_origins contains an invalid origin {text!r}; expected")
+    assert message.endswith(f"; did you mean {meant}?" if meant else "for any origin")
 
 
 def test_a_file_lists_the_origins_that_may_change_something(tmp_path: Path) -> None:
@@ -61,7 +59,9 @@ def test_a_file_lists_the_origins_that_may_change_something(tmp_path: Path) -> N
     )
     assert load_config([str(file)]).config.http.allowed_origins == ("https://a.example", "*")
     file.write_text('server { enabled = true }\nhttp { allowed_origins = ["a.example"] }\n')
-    with pytest.raises(ConfigError, match=rf"^{file}:2: http\.allowed_origins has 'a\.example'"):
+    with pytest.raises(
+        ConfigError, match=rf"^{file}:2: http\.allowed_origins .* origin 'a\.example'"
+    ):
         load_config([str(file)])
     file.write_text("server { enabled = true }\n")
     assert load_config([str(file)]).config.http.allowed_origins == ()

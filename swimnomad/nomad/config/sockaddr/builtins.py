@@ -100,7 +100,7 @@ def formatted(pattern: object, *values: object) -> str:
         if verb == "%":
             return "%"
         if not rest:
-            raise EvaluationError(f"printf has no value for {found[0]}")
+            raise EvaluationError(f"missing printf argument for {found[0]}")
         return _field(found, rest.pop(0))
 
     text = _VERB.sub(fill, pattern)

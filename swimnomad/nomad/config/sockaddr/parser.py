@@ -165,7 +165,7 @@ class _Parser:
         operands: list[Operand] = []
         while (token := self._peek()).kind != "end" and token.text not in ("|", ")"):
             if operands and not token.is_apart:
-                raise self._error(token, f"unexpected {token.text!r}; a space is missing")
+                raise self._error(token, f"unexpected {token.text!r}; expected a space before it")
             operands.append(self._operand())
         if not operands:
             raise self._error(first, "missing value for command")

@@ -82,7 +82,7 @@ class Health(Value, frozen=True):
 
 
 class Agent:
-    """The operations that one agent offers over HTTP and RPC.
+    """The operations that an agent exposes over HTTP and RPC.
 
     Attributes:
         config: The current configuration.
@@ -111,7 +111,7 @@ class Agent:
         """
         self.config = config
         self.before_join: Callable[[Sequence[Address]], Awaitable[None]] = _join_at_once
-        """Hook that is awaited with the target addresses before a join contacts them."""
+        """Async hook that is called with the target addresses before each join."""
         self._core = core
         self._services = services
         self._server: ServerRequests | None = None
@@ -177,7 +177,7 @@ class Agent:
 
         Args:
             request: The request.
-            link: The connection it arrived on, if that supports requests in the other direction.
+            link: The connection it arrived on, if that connection is bidirectional.
 
         Raises:
             OperationError: The request was rejected, or the target agent is unreachable.
@@ -408,7 +408,7 @@ class Agent:
         return outcome
 
     async def servers(self) -> list[str]:
-        """Return the sorted RPC addresses of the servers that the client knows.
+        """Return the sorted RPC addresses of the client's known servers.
 
         Raises:
             RequestFailed: This agent is not a client.
@@ -417,7 +417,7 @@ class Agent:
         return await self._known.addresses()
 
     async def set_servers(self, addresses: Sequence[str]) -> None:
-        """Replace the server list with those `host[:port]` addresses that answer a ping.
+        """Replace the server list with the `host[:port]` addresses that respond to a ping.
 
         Raises:
             RequestFailed: This agent is not a client, or no server answered. The list is unchanged.

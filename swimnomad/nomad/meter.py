@@ -4,7 +4,7 @@ The gossip layer, Raft and the process keep their own counters. These are polled
 the increase is added as a single value. The sums and rates of such counters are therefore exact,
 but their `Count` is the number of seconds in which they increased.
 
-Source: the calls of go-metrics in memberlist v0.5.1, serf v0.9.5 and Nomad v1.0.4.
+Source: the go-metrics calls in memberlist v0.5.1, serf v0.9.5 and Nomad v1.0.4.
 """
 
 from __future__ import annotations

@@ -59,7 +59,7 @@ def describe_client(node: ClientNode, servers: Sequence[Address], now: float) ->
 
     Args:
         node: The client node.
-        servers: The servers that it knows.
+        servers: The client's known servers.
         now: The time in seconds on the node's clock.
     """
     return {
@@ -108,7 +108,7 @@ def go_arch(machine: str) -> str:
 
 
 def _runtime(tasks: int) -> dict[str, str]:
-    """Return the `runtime` block, with tasks for goroutines and Python's version for Go's."""
+    """Return the `runtime` block, reporting tasks as goroutines and the Python version."""
     uname = os.uname()
     cpu_count = str(os.cpu_count() or 1)
     return {

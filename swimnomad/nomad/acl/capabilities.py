@@ -59,8 +59,9 @@ _LATER = (
     *(f"host-volume-{verb}" for verb in ("create", "register", "read", "write", "delete")),
     "delete-service-registration",
 )
-"""Later capabilities that only cover endpoints which answer with status 501. The others, such as
-`register-job`, are rejected: a policy with them would not grant what it says."""
+"""Capabilities added after Nomad 1.0.4 that only cover unimplemented endpoints (status 501).
+Other newer capabilities, such as `register-job`, are rejected because the policy would not grant
+the access that it declares."""
 _KNOWN = {
     "namespace": {
         "deny",
@@ -79,7 +80,7 @@ _IMPLIED = {
     "read-job": ("read-job-scaling",),
     "submit-job": ("scale-job", "dispatch-job"),
 }
-"""Capabilities that Nomad's endpoints accept in place of others."""
+"""Alternative capabilities that Nomad's endpoints also accept."""
 _NAME = re.compile(r"[a-zA-Z0-9*-]{1,128}")
 _POOL_NAME = re.compile(r"[a-zA-Z0-9*_-]{1,128}")
 
@@ -136,7 +137,7 @@ def blocks_of(found: object) -> Iterator[dict[str, object]]:
 
 
 def _granted(name: str, rules: Iterable[NamedRule]) -> set[str]:
-    """Return the capabilities of the rules for this name, else of those for the closest pattern."""
+    """Return the capabilities for a name, falling back to the closest matching wildcard."""
     by_name: dict[str, set[str]] = {}
     for rule in rules:
         if _NAME.fullmatch(rule.name) and fnmatchcase(name, rule.name):

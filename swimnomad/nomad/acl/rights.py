@@ -28,7 +28,7 @@ class Rights(Value, frozen=True):
 
     @property
     def is_management(self) -> bool:
-        """Whether these are the permissions of a management token."""
+        """Whether these are management token permissions."""
         return Right.MANAGEMENT in self.allowed
 
 

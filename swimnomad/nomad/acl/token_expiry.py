@@ -1,4 +1,4 @@
-"""Validation of the lifetime of ACL tokens.
+"""Validation of ACL token lifetimes.
 
 Source: nomad v1.11.3, nomad/structs/acl.go, ACLToken.Canonicalize and ACLToken.Validate.
 """
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 
 
 def with_expiry(token: Token) -> Token:
-    """Return a new token with the expiration time that its TTL implies, unless it has one."""
+    """Derive a new token's expiration time from its TTL, unless it is already set."""
     if token.expiration_time_ns or not token.expiration_ttl:
         return token
     time_ns = token.create_time_ns + round(token.expiration_ttl * NANOSECONDS)
@@ -26,7 +26,7 @@ def with_expiry(token: Token) -> Token:
 
 
 def lifetime_problems(token: Token, config: AclConfig) -> list[str]:
-    """Return the validation errors in the lifetime of a new token."""
+    """Validate a new token's lifetime and return any errors."""
     if (ttl := token.expiration_ttl or 0) < 0:
         return [f"token expiration TTL '{duration_text(ttl)}' should not be negative"]
     if not token.expiration_time_ns:
@@ -44,7 +44,7 @@ def lifetime_problems(token: Token, config: AclConfig) -> list[str]:
 
 
 def expiry_update_problems(update: Token, known: Token) -> list[str]:
-    """Return the validation errors of an update, which may omit the expiry but not change it."""
+    """Validate an update and return any errors. The expiry may be omitted but not changed."""
     fields = (
         ("TTL", update.expiration_ttl, known.expiration_ttl),
         ("time", update.expiration_time_ns, known.expiration_time_ns),

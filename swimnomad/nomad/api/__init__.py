@@ -1,4 +1,4 @@
-"""Declarations of Nomad's API records and operations, one subject per file.
+"""Declarations of Nomad's API records and operations, grouped by topic.
 
 Each declaration determines the RPC method, its MessagePack and JSON encodings, its OpenAPI types
 and the permission it requires. Start with `operations.py`, then `fields.py`.

@@ -82,7 +82,7 @@ class ListedToken(ApiRecord, frozen=True, kw_only=True):
 class Token(ApiRecord, frozen=True, kw_only=True):
     """An ACL token: a secret that grants a set of policies, or full access (`management`).
 
-    `expiration_ttl` is the requested lifetime; only `expiration_time_ns` decides when it expires.
+    `expiration_ttl` is the requested lifetime; expiry is determined by `expiration_time_ns` alone.
     """
 
     accessor_id: Clean = ""
@@ -201,8 +201,8 @@ class ACLDeleteTokens(Write[WrittenAt], frozen=True, kw_only=True):
 class TokenFound(Answered, frozen=True, kw_only=True):
     """The requested token, or None if it does not exist.
 
-    A secret that has expired resolves to None, with `is_expired`: a client of an older version
-    would accept the token if it received it.
+    An expired token resolves to None with `is_expired` set, because older clients would accept the
+    token if it were returned.
     """
 
     token: Token | None = None

@@ -86,7 +86,7 @@ class AgentMonitor(Targeted[None], frozen=True, kw_only=True):
 
 
 class MemoryStats(ApiRecord, frozen=True):
-    """Memory of a host, in bytes."""
+    """Host memory usage in bytes."""
 
     total: int = 0
     available: int = 0
@@ -105,7 +105,7 @@ class CpuStats(ApiRecord, frozen=True):
 
 
 class DiskStats(ApiRecord, frozen=True):
-    """File system usage in bytes, and as a percentage of the space open to non-root users."""
+    """File system usage in bytes, and as a percentage of the space available to non-root users."""
 
     device: str = ""
     mountpoint: str = ""

@@ -28,7 +28,7 @@ class SearchPrefixSearch(Read[MatchesFound], frozen=True, kw_only=True):
 
 
 class JobNamespace(ApiRecord, frozen=True, kw_only=True):
-    """A namespace of jobs."""
+    """A job namespace."""
 
     name: str
     description: str

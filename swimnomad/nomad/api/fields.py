@@ -48,7 +48,7 @@ NANOSECONDS: Final = 1_000_000_000
 
 
 class ApiRecord(Redacted, frozen=True, gc=False):
-    """Base of all records, requests and replies."""
+    """Base class of all records, requests and replies."""
 
     # `gc=False`: immutable records form no cycles, and a server holds hundreds of thousands, which
     # would make each garbage collection a long pause.
@@ -102,10 +102,10 @@ class Codec(Protocol[T]):
 
 
 OPTIONAL: Final = "optional"
-"""Marks a field that JSON leaves out if it is None."""
+"""Marks a field that is omitted from JSON when it is None."""
 LATER: Final = "later"
-"""Marks a field added after Nomad 1.0.4. MessagePack omits its zero value, so that a record which
-does not use the field has the same bytes as in that version."""
+"""Marks a field added after Nomad 1.0.4. MessagePack omits its zero value, so records that do not
+use the field are encoded exactly as in 1.0.4."""
 
 
 # --- types of fields ------------------------------------------------------------------------------
@@ -125,10 +125,10 @@ def time_text(time_ns: int) -> str:
 
 
 def parse_time(text: str) -> int:
-    """Return the nanoseconds since the epoch of an RFC 3339 time; the inverse of `time_text`.
+    """Parse an RFC 3339 timestamp into Unix nanoseconds; the inverse of `time_text`.
 
     Raises:
-        ValueError: The text is not such a time, or is outside the range of `TimeNs`.
+        ValueError: The timestamp is invalid or outside the range of `TimeNs`.
     """
     found = re.fullmatch(r"(.{10}T.{8})(?:\.([0-9]+))?(Z|[+-][0-9]{2}:[0-9]{2})", text)
     if found is None:

@@ -150,7 +150,7 @@ class NomadJob(_JobHead, frozen=True, kw_only=True):
 
     @property
     def job_id(self) -> str:
-        """The job's ID, under the attribute name that the other record types use."""
+        """Alias for the job's ID, for consistency with the other record types."""
         return self.id
 
 

@@ -75,7 +75,7 @@ class AllocsFound(Answered, frozen=True, kw_only=True):
 
 
 class NodeAllocsFound(Answered, frozen=True, kw_only=True):
-    """The allocations of a node, in full."""
+    """The full allocation records of a node."""
 
     allocs: tuple[Allocation, ...] | None = None
 
@@ -130,7 +130,7 @@ class JobPlanned(ApiRecord, frozen=True, kw_only=True):
 
 
 class PeriodicForced(ApiRecord, frozen=True, kw_only=True):
-    """The evaluation of the job that was launched."""
+    """The evaluation of the launched job."""
 
     eval_id: str = ""
     eval_create_index: int = 0
@@ -274,7 +274,7 @@ class PeriodicForce(Write[PeriodicForced], frozen=True, kw_only=True):
 
 @operation("Job.Revert", Right.SUBMIT_JOB, http="PUT,POST /v1/job/{name}/revert")
 class JobRevert(Write[JobWritten], frozen=True, kw_only=True):
-    """Register an earlier version of a job again."""
+    """Revert a job to an earlier version."""
 
     job_id: str = ""
     job_version: int = 0

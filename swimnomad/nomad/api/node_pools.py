@@ -39,7 +39,7 @@ class NodePoolList(Read[NodePoolsFound], frozen=True, kw_only=True):
 
 
 class NodePoolFound(Answered, frozen=True, kw_only=True):
-    """A node pool; None if it does not exist."""
+    """The requested node pool, or None if it does not exist."""
 
     node_pool: NodePool | None = None
 

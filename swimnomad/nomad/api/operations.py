@@ -34,7 +34,7 @@ class Right(Enum):
     NODE_POOL_READ = "node_pool:read"
     PLUGIN_LIST = "plugin:list"
     NAMESPACE = "namespace:any"
-    """Any capability in the namespace of the request."""
+    """Any capability in the request's namespace."""
     LIST_VOLUMES = "namespace:csi-list-volume"
     LIST_SCALING = "namespace:list-scaling-policies"
     READ_SCALING_POLICY = "namespace:read-scaling-policy"
@@ -103,7 +103,7 @@ def namespace_of(request: Read[Any] | Write[Any]) -> str:
 
 
 NEVER = 1e10
-"""`last_contact` of a server that never heard from a leader; sent as the maximum duration."""
+"""`last_contact` value when no leader was ever contacted; sent as the maximum duration."""
 
 
 class Answered(ApiRecord, frozen=True, kw_only=True):
@@ -148,7 +148,7 @@ class Operation(NamedTuple):
 
 
 OPERATIONS: Final[dict[type[Request[Any]], Operation]] = {}
-"""Every operation, by the class of its request."""
+"""All operations, keyed by request class."""
 
 
 def operation(

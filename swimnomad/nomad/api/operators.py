@@ -76,7 +76,7 @@ class OperatorTransferLeadershipToPeer(Write[Done], frozen=True, kw_only=True):
 
 @operation("System.GarbageCollect", Right.MANAGEMENT, http="PUT /v1/system/gc")
 class SystemGarbageCollect(Write[Done], frozen=True, kw_only=True):
-    """Garbage-collect client nodes that are down and fake jobs that have finished."""
+    """Garbage-collect down client nodes and finished fake jobs."""
 
 
 class AutopilotConfig(ApiRecord, frozen=True, kw_only=True):

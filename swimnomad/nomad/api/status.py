@@ -119,7 +119,7 @@ def _pack_since(since: float | None) -> bytes:
 
 
 class NodeConnection(Answered, frozen=True):
-    """Whether a server has a connection from a node, and the Unix time it was established."""
+    """Whether a node is connected to a server, and the Unix time at which it connected."""
 
     connected: bool
     established: Annotated[float | None, As(Kind(_read_since, None, _pack_since))] = None
@@ -127,7 +127,7 @@ class NodeConnection(Answered, frozen=True):
 
 @operation("Status.HasNodeConn", None)
 class StatusHasNodeConn(Read[NodeConnection], frozen=True, kw_only=True):
-    """Check whether the receiving server has a connection from a node; never forwarded."""
+    """Check whether a node is connected to the receiving server; never forwarded."""
 
     node_id: str = ""
     secret_id: str = ""
@@ -148,8 +148,8 @@ class ServerIdentity(ApiRecord, frozen=True):
 
     `program` and `raft_format` identify the log format that it can read. `cluster_id` is empty
     until the server has learned it. `instance` is random for each start, and is the only difference
-    between two servers with copies of one disk. Empty fields are unknown, except that a server that
-    knows its disk is a copy omits `node_id`, which belongs to the original.
+    between two servers with copies of one disk. Empty fields are unknown, except that a server with
+    a known cloned disk omits `node_id`, which belongs to the original.
 
     `voters` is the number of Raft voters if this server is one of them at its current address, or
     else 0. `started` is the process start time in Unix milliseconds.

@@ -86,13 +86,13 @@ class Registered(Value, frozen=True):
 
 
 class Beaten(Value, frozen=True):
-    """A heartbeat was answered."""
+    """A heartbeat response was received."""
 
     reply: NodeUpdate
 
 
 class Polled(Value, frozen=True):
-    """A poll was answered."""
+    """A poll response was received."""
 
     reply: ClientAllocs
 
@@ -109,7 +109,7 @@ class OtherCallSucceeded(Value, frozen=True):
 
 
 class TimerFired(Value, frozen=True):
-    """The timer for a call expired."""
+    """The timer for an RPC expired."""
 
     call: NodeCall
 

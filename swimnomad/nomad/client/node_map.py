@@ -29,7 +29,7 @@ CONNECT_META = {
 class NodeFacts(Value, frozen=True, kw_only=True):
     """The fingerprint of a node's host. Zero and empty values are not reported.
 
-    `ip` and `interface` are where the node can be reached. `cpu_mhz` is per core.
+    `ip` and `interface` are the node's address and network interface. `cpu_mhz` is per core.
     """
 
     kernel: str = ""

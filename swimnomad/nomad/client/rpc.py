@@ -117,7 +117,7 @@ class KnownServers:
             yield pieces
 
     async def replace(self, written: Sequence[str]) -> None:
-        """Ping these servers concurrently and replace the list with those that answer.
+        """Ping these servers concurrently and replace the list with those that respond.
 
         Raises:
             RequestFailed: No server answered (status 400). The list is unchanged.

@@ -1,4 +1,4 @@
-"""The ordered list of servers that a client agent knows.
+"""A client agent's ordered list of known servers.
 
 Requests go to the first server. A server that fails moves to the end. The list is shuffled when it
 is replaced and periodically after that, so that clients with the same configuration spread their

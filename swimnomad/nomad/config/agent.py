@@ -3,8 +3,8 @@
 The keys are those of a Nomad agent configuration file, plus a few swimnomad extensions. `load.py`
 merges and validates them from files and flags. Durations are in seconds.
 
-One default differs from Nomad on purpose: an agent binds 127.0.0.1 and not all interfaces, so
-nothing listens on the network unless configured to.
+One default differs from Nomad on purpose: an agent binds to 127.0.0.1 rather than all interfaces,
+so nothing listens on the network unless configured to.
 """
 
 from __future__ import annotations
@@ -155,7 +155,8 @@ class AgentConfig(Redacted, frozen=True):
     def raft_address(self) -> Address:
         """The address that other servers use for Raft and RPC.
 
-        Servers combine the gossip host with the port of `advertise.rpc`. Clients use all of it.
+        Servers combine the gossip host with the port of `advertise.rpc`. Clients use the full
+        `advertise.rpc` address.
         """
         return Address(self.advertised("serf").host, self.advertised("rpc").port)
 

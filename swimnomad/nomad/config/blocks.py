@@ -38,7 +38,7 @@ class Ports(Value, frozen=True):
 
 
 class ServerJoin(Value, frozen=True):
-    """The `server_join` block. `retry_max` n allows n + 1 attempts; 0 retries forever."""
+    """The `server_join` block. `retry_max` excludes the first attempt; 0 retries forever."""
 
     start_join: Annotated[tuple[str, ...], KeyKind.REPLACED] = ()
     retry_join: Annotated[tuple[str, ...], KeyKind.REPLACED] = ()

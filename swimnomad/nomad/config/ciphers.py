@@ -1,7 +1,7 @@
 """The TLS versions and cipher suites that a configuration accepts, under Nomad's names.
 
-Source: nomad v1.0.4, helper/tlsutil/config.go, ParseCiphers. The names are Go's: IANA's
-without the digest at the end of the two ChaCha20 ones.
+Source: nomad v1.0.4, helper/tlsutil/config.go, ParseCiphers. The names follow Go: they match the
+IANA names, except that the two ChaCha20 suites omit the hash suffix.
 """
 
 from __future__ import annotations

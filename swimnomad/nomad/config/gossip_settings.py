@@ -57,7 +57,7 @@ _OTHER_KEYS = ("coordinates", "name_conflict_vote")
 AGENT_SETTINGS: Final[Mapping[str, Any]] = MappingProxyType(
     {name: kind for name, kind in {**SWIM_TYPES, **SERF_TYPES}.items() if name not in _OTHER_KEYS}
 )
-"""Settings added to the `gossip` block, apart from those that it already declares."""
+"""Settings to add to the `gossip` block, excluding those that it already declares."""
 
 if TYPE_CHECKING:
 

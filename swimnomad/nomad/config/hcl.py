@@ -1,9 +1,9 @@
 """A parser for HCL 1 and JSON that records the line number of every value.
 
-Nomad's files are HCL 1: keys may be quoted, values carry no expressions, `a "b" { … }` is an object
-in an object, commas and line ends between items are optional. (Libraries for HCL 2 reject some of
-these forms and report no line numbers.) Text that starts with `{` is parsed as JSON, regardless of
-the file name. Keys keep their case here; callers match them case-insensitively.
+Nomad's files are HCL 1: keys may be quoted, values cannot contain expressions, `a "b" { … }` is a
+nested object, and commas and newlines between items are optional. (Libraries for HCL 2 reject some
+of these forms and report no line numbers.) Text that starts with `{` is parsed as JSON, regardless
+of the file name. Keys keep their case here; callers match them case-insensitively.
 
     object = { item [","] }
     item   = key { key } object-in-braces  |  key ("=" | ":" in JSON) value
@@ -68,7 +68,7 @@ def parse(text: str) -> Object:
     """Parse a complete HCL or JSON document.
 
     Raises:
-        ConfigError: `At <line>:<column>: <what is wrong>`.
+        ConfigError: `At <line>:<column>: <problem>`.
     """
     text = plain_lines(text)  # ACL policy rules arrive without newline normalization
     is_json = text.lstrip("\ufeff \t\r\n").startswith("{")

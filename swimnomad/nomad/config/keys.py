@@ -17,7 +17,7 @@ class KeyKind(enum.Enum):
 
     TEXT = enum.auto()
     SECRET = enum.auto()
-    """Text that is never shown."""
+    """A secret string that is never displayed."""
     SWITCH = enum.auto()
     """A boolean that a later source can enable but not disable."""
     FLAG = enum.auto()
@@ -29,7 +29,7 @@ class KeyKind(enum.Enum):
     DURATION_TEXT = enum.auto()
     """A duration that `/v1/agent/self` shows as a string."""
     APPENDED = enum.auto()
-    """A list of strings; later sources add to it."""
+    """A list of strings; later sources append to it."""
     REPLACED = enum.auto()
     """A list of strings; a later source replaces it."""
     MAP = enum.auto()

@@ -1,8 +1,8 @@
 """Loading of configuration files and flags into a validated `AgentConfig`.
 
-Later sources win, in this order: built-in defaults, dev mode defaults, files, flags. A directory
-expands to its `*.hcl` and `*.json` files in alphabetical order, skipping editor backups.
-`schema.py` defines the keys and `settings.py` merges them.
+Sources are applied in increasing order of precedence: built-in defaults, dev mode defaults, files,
+flags. A directory expands to its `*.hcl` and `*.json` files in alphabetical order, skipping editor
+backups. `schema.py` defines the keys and `settings.py` merges them.
 
 Source: Nomad v1.0.4, command/agent/config.go and config_parse.go.
 """
@@ -65,10 +65,11 @@ def load_config(
     """Read and merge all configuration sources, then run the agent's startup checks.
 
     Args:
-        paths: Files and directories, later ones win.
-        flags: Values from the command line by dotted path of the key (`server.enabled`,
-            `server.server_join.retry_join`); lists as tuples, durations in seconds. They win.
-        dev: Start from the defaults of dev mode.
+        paths: Files and directories, in increasing order of precedence.
+        flags: Values from the command line by dotted key path (`server.enabled`,
+            `server.server_join.retry_join`); lists as tuples, durations in seconds. These override
+            the files.
+        dev: Start from the dev mode defaults.
         read_interfaces: Returns the interfaces that address templates are evaluated against.
 
     Raises:
@@ -128,7 +129,7 @@ def _cloud_joins(config: AgentConfig) -> Iterator[str]:
 
 
 def _with_place(error: ConfigError, places: Places) -> ConfigError:
-    """Prefix an error with the file and line of the key that it starts with, if known.
+    """Prefix an error with the file and line of the offending key, if known.
 
     Nomad's messages omit the key's block, and some spell the key like its flag.
     """

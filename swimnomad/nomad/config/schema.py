@@ -6,9 +6,9 @@ Two kinds of keys:
 
 *   Implemented (`Key.ours`): the fields of `AgentConfig` and its blocks. Declare new keys there
     only, using `typing.Annotated` if the type does not determine the `KeyKind`.
-*   Foreign: most belong to parts of Nomad that this program does not have (scheduling, Consul,
-    Vault, …). Ignoring them does no harm, so existing files load; they are kept and shown. A few
-    are read where they are needed (`READ_HERE`); the others are named in the log.
+*   Foreign: most belong to parts of Nomad that swimnomad does not implement (scheduling, Consul,
+    Vault, …). They are accepted and displayed so that existing files load. A few are used
+    (`READ_HERE`); the rest are logged as ignored.
 """
 
 from __future__ import annotations
@@ -103,10 +103,10 @@ SCHEMA: Mapping[str, Key | Block] = _keys_of("", AgentConfig)
 """The top-level keys of a configuration file."""
 
 OPEN_BLOCKS = ("client.template", "consul", "sentinel", "vault")
-"""Blocks in which any key is accepted and listed as having no effect.
+"""Blocks in which unknown keys are accepted and reported as having no effect.
 
-Nomad 1.11 ignores unknown keys in them, so working files have some. It does the same in `limits`
-and `rpc`, but those have an effect here, and a misspelled key would lose a setting.
+Nomad 1.11 ignores unknown keys in them, so existing files may contain some. It does the same in
+`limits` and `rpc`, but swimnomad uses those blocks, so a typo would silently drop a setting.
 """
 
 READ_HERE = (

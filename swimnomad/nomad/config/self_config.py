@@ -89,7 +89,7 @@ _CONSTANTS: Mapping[str, Json] = {
     "tls.": {"KeyLoader": {}},
     "vault.": {"ConnectionRetryIntv": 30_000_000_000},
 }
-"""Fields with a fixed value that no configuration key sets."""
+"""Constant fields that have no corresponding configuration key."""
 
 
 def _value_of(config: AgentConfig, path: str, key: Key) -> object:

@@ -24,7 +24,7 @@ Places = dict[str, str]
 
 KEYS: Mapping[str, Key] = dict(walk())
 _UNKNOWN = Key(KeyKind.FLAG)
-"""A key in one of the `OPEN_BLOCKS` that is not in the table. Only its presence is kept."""
+"""An unknown key in one of the `OPEN_BLOCKS`. Only its presence is recorded."""
 
 
 def key_at(path: str) -> Key:

@@ -35,7 +35,7 @@ from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 
 FRESH_TIME: Final = 5.0
-"""Seconds for which an identity response is trusted. A server can be replaced at any time."""
+"""TTL of an identity response in seconds, since a server can be replaced at any time."""
 PAUSE: Final = 1.0
 """Initial delay in seconds before a rejected server is checked again. Doubles each time."""
 PAUSE_MAX: Final = 600.0
@@ -64,7 +64,7 @@ class _Refusal(NamedTuple):
 
 
 class Admission:
-    """The results of one server's identity checks on the other servers.
+    """The results of this server's identity checks of other servers.
 
     Methods append their effects to `effects`.
     """
@@ -102,7 +102,7 @@ class Admission:
         return None if former == server.address else former
 
     def has_original(self, server: Server, peer: RaftPeer) -> bool:
-        """Return whether the peer with this server's ID is a different member, its original."""
+        """Return whether this server is a clone of an existing peer with the same ID."""
         return any(
             peer.address in (other.address, self._formerly.get(other.name))
             for other in self._view.called(server.id)
@@ -220,7 +220,7 @@ class Admission:
         self.arm(now)
 
     def _problem(self, server: Server) -> str:
-        """Return why the process at this address is not part of this cluster, or "" if it is."""
+        """Return the reason for rejecting this server, or "" if it belongs to this cluster."""
         _, found, error = self._answers[server.address]
         if found is None:
             return f"it did not respond to RPC: {error}"

@@ -57,7 +57,7 @@ def clean_up(view: ServerView, config: AutopilotConfig) -> CleanUp:
 
 
 class _Seen(Value, frozen=True):
-    """A server's latest health, and the monotonic time since which it has been stable."""
+    """A server's latest health status and the monotonic time of its last change."""
 
     health: ServerHealth
     since: float

@@ -1,15 +1,15 @@
 """Bootstrapping of a region's first Raft configuration.
 
-A single server writes its configuration at startup. Otherwise each server waits until it knows
-`bootstrap_expect` servers and asks them all for their Raft peers. If none has any, it writes a
-configuration with those servers. Every server computes the same configuration, so it does not
-matter how many of them write it.
+A single server writes its configuration at startup. Otherwise each server waits until it has
+discovered `bootstrap_expect` servers and asks them all for their Raft peers. If none has any, it
+writes a configuration with those servers. Every server computes the same configuration, so it does
+not matter how many of them write it.
 
 Only servers that passed the identity check count (see `admission`). Pending checks get a short
 grace period, so that all servers reach the same configuration but a server that exists only in
 gossip cannot block bootstrapping.
 
-Source: Nomad v1.0.4, nomad/serf.go, maybeBootstrap, which counts every server that gossip knows.
+Source: Nomad v1.0.4, nomad/serf.go, maybeBootstrap, which counts every server in the member list.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ PATIENCE = 1.5 * IDENTITY_TIME
 
 
 class Bootstrapping:
-    """One server's attempts to bootstrap its region."""
+    """The state of a server's region bootstrap."""
 
     def __init__(
         self,

@@ -58,7 +58,7 @@ class Copied(Protocol):
     timer: DutyTimer
 
     def listing(self, source: CopySource, index: int) -> Read[Any]:
-        """Return a blocking query that lists the records once they change after `index`."""
+        """Return a list request that blocks until the records change after `index`."""
         ...
 
     def fetching(self, source: CopySource, keys: tuple[str, ...]) -> Read[Any]:

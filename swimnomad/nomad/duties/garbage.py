@@ -1,4 +1,4 @@
-"""Garbage collection of client nodes that are down and of ACL tokens that have expired.
+"""Garbage collection of down client nodes and expired ACL tokens.
 
 A node that returns before it is collected keeps its operator settings; after that it registers as a
 new node. The leader collects periodically. A forced collection removes all nodes that are down.
@@ -17,13 +17,13 @@ COLLECTION_INTERVAL = 300.0
 NODE_THRESHOLD = 24 * 3600.0
 """Default number of seconds that a node must be down before it is garbage collected."""
 TOKEN_THRESHOLD = 3600.0
-"""Seconds for which an expired token is still listed."""
+"""Retention period for expired tokens, in seconds."""
 BATCH_MAX = 1_000
 """Maximum number of nodes or tokens removed by one log entry."""
 
 
 def expired_nodes(state: StateStore, down_since: float | None = None) -> Iterator[DeregisterNodes]:
-    """Yield the commands that deregister the nodes that are down.
+    """Yield commands to deregister down nodes.
 
     Args:
         state: The state store.
@@ -39,7 +39,7 @@ def expired_nodes(state: StateStore, down_since: float | None = None) -> Iterato
 
 
 def expired_tokens(state: StateStore, wall_time: float) -> Iterator[DeleteTokens]:
-    """Yield the commands that delete the tokens which had expired at this Unix time."""
+    """Yield commands to delete tokens that have expired as of this Unix time."""
     found = tuple(token.accessor_id for token in state.tokens() if token.is_expired(wall_time))
     for start in range(0, len(found), BATCH_MAX):
         yield DeleteTokens(found[start : start + BATCH_MAX])

@@ -30,7 +30,7 @@ def guest_region(region: str) -> str:
 
 
 class Guest:
-    """Detector for whether this server is a guest among real Nomad servers.
+    """Tracks whether this server is a guest in a region of real Nomad servers.
 
     Attributes:
         stands_aside: Whether this server is currently a guest.

@@ -104,7 +104,7 @@ class HeartbeatDeadlines:
         return tuple(key for key, deadline in self._deadlines.items() if deadline <= shown)
 
     def expire(self, keys: Iterable[str], now: float) -> tuple[str, ...]:
-        """Stop tracking those of `keys` that are still overdue, and return them."""
+        """Remove and return the given keys that are still overdue."""
         late = set(self.overdue(now))
         expired = tuple(key for key in keys if key in late)
         for key in expired:

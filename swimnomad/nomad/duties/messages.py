@@ -1,8 +1,8 @@
 """Inputs and effects of the server duties state machine.
 
-Every numbered effect is answered by one input with the same number when it succeeds or fails. An
-unanswered effect blocks later ones until leadership changes. Timer deadlines are absolute, in
-seconds on the node's clock. `StandAside` and `TakePart` are passed to Raft unchanged.
+Every numbered effect produces one input with the same number, on success or failure. A pending
+effect blocks later ones until leadership changes. Timer deadlines are absolute, in seconds on the
+node's clock. `StandAside` and `TakePart` are passed to Raft unchanged.
 """
 
 from __future__ import annotations

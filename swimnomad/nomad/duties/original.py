@@ -43,7 +43,7 @@ UNSURE: Final = "it is not known yet whether another server uses this one's node
 
 
 class Original:
-    """Detector for a running server that has a stronger claim to this server's node ID."""
+    """Detects another running server with a stronger claim to this server's node ID."""
 
     def __init__(self, view: Moment, next_number: Callable[[], int]) -> None:
         self._view = view
@@ -53,7 +53,7 @@ class Original:
         """The addresses queried in the latest check."""
         self._answers: dict[Address, ServerIdentity] = {}
         self._at: Address | None = None
-        """The possible address of the duplicate, or None if there is no sign of one."""
+        """The possible address of the duplicate, or None if no duplicate is suspected."""
         self._name = ""
         """The name of the duplicate, once confirmed."""
         self._is_aside = False
@@ -87,7 +87,7 @@ class Original:
         return [] if own is None else self._ask(own)
 
     def on_identity(self, report: IdentityReported, now: float) -> list[DutyEffect]:
-        """Record an identity response, and decide who keeps the ID once all have arrived."""
+        """Record an identity response, and resolve the conflict once all have arrived."""
         at = self._asking.pop(report.number, None)
         if at is None:
             return []

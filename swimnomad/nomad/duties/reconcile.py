@@ -23,7 +23,7 @@ from swimnomad.nomad.interfaces.raft_api import RaftPeer
 from swimnomad.protocol.serf.events import Status
 
 CONTACT_TIME: Final = 1.0
-"""Seconds without a response after which a voter is considered possibly dead."""
+"""Seconds without a response before a voter is considered unresponsive."""
 
 
 class Step(NamedTuple):
@@ -148,8 +148,8 @@ def _shown(peer: RaftPeer) -> str:
 def breaks_quorum(peer: RaftPeer, view: Moment) -> bool:
     """Return whether removing this peer would leave too few responsive voters.
 
-    Gossip may mark a server as failed that Raft still needs because another voter is down. The new
-    configuration could then never be committed, and neither could any later entry.
+    A server that gossip marks as failed may still be needed for quorum if another voter is down.
+    The new configuration could then never be committed, and neither could any later entry.
     """
     own = view.servers.get(view.own_name)
     voters = [each for each in view.peers if each.is_voter]

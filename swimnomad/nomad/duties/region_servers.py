@@ -46,7 +46,7 @@ from swimnomad.protocol.serf.events import MemberJoined, MemberReaped, MemberUpd
 
 
 class Introduced(NamedTuple):
-    """The non-peer servers that Raft may accept, those it must reject, and moved peers."""
+    """The non-peer servers that Raft accepts or rejects, and peers whose address changed."""
 
     known: frozenset[Address] = frozenset()
     strangers: frozenset[Address] = frozenset()
@@ -55,10 +55,10 @@ class Introduced(NamedTuple):
 
 
 class RegionServers:
-    """One server's handling of the other servers in its region.
+    """Manages the other servers in this server's region.
 
     Attributes:
-        bootstrapping: The state of bootstrapping the region.
+        bootstrapping: The region's bootstrap state.
     """
 
     def __init__(self, expect: int, view: ServerView, next_number: Callable[[], int]) -> None:
@@ -152,7 +152,7 @@ class RegionServers:
             self._discover(now)
 
     def _check_protocol(self, other: Server) -> None:
-        """Warn once if this server uses an older Raft protocol than another of its region."""
+        """Warn once if this server uses an older Raft protocol than another in its region."""
         is_newer = other.status is Status.ALIVE and other.raft_version >= UUID_PROTOCOL
         if self._warned_of_protocol or not is_newer:
             return

@@ -42,7 +42,7 @@ from swimnomad.nomad.interfaces.failures import no_path_to_region
 from swimnomad.nomad.state.commands import COMMAND_BYTES_MAX, Command, encode_command
 
 CYCLE_MIN = 0.1
-"""Minimum interval in seconds between listings, however often the remote records change."""
+"""Minimum interval in seconds between listings, even if the remote records change more often."""
 PAUSE_MIN = 1.0
 PAUSE_MAX = 30.0
 """Initial and maximum backoff in seconds.

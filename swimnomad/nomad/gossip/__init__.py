@@ -1,4 +1,4 @@
-"""Nomad's use of Serf: which members are servers, and how they join and are removed.
+"""Nomad's use of Serf: identifying, joining and removing servers.
 
 Start with `core.py`.
 """

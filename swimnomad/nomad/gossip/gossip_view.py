@@ -52,7 +52,7 @@ CHANGES: tuple[type[Event], ...] = (
     SuspicionOver,
     LeaderHeard,
 )
-"""The event types kept as a pool's history. High-volume events such as queries are excluded."""
+"""Event types kept in the pool's history. High-volume events such as queries are excluded."""
 
 
 def membership_checksum(members: Iterable[Member]) -> str:

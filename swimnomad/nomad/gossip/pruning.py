@@ -1,7 +1,7 @@
 """Waiting for a force-leave with prune to complete.
 
-A failed or left member is erased at once. One that still counted as alive becomes leaving, and is
-erased only after it has had time to refute. Serf's call blocks for that time, so its caller never
+A failed or left member is removed immediately. A live member is first marked as leaving, and is
+removed only after it has had time to refute. Serf's call blocks for that time, so its caller never
 sees the member as leaving afterwards.
 
 Source: serf v0.9.5, serf/serf.go, handlePrune.
@@ -15,7 +15,7 @@ from swimnomad.protocol.serf.node import SerfNode
 
 POLL_INTERVAL = 0.05
 TIMER_MARGIN = 1.0
-"""Seconds that the core's timer may be late on a busy machine."""
+"""Allowance in seconds for timer delays on a busy machine."""
 
 
 async def wait_until_pruned(name: str, serf: SerfNode, services: Services) -> None:

@@ -11,7 +11,7 @@ from swimnomad.protocol.swim.remarks import SuspicionEnded
 
 
 class SuspicionOver(Event, frozen=True):
-    """A suspicion ended, according to a diagnostic from the gossip core."""
+    """A suspicion ended, as reported by a gossip core diagnostic."""
 
     remark: SuspicionEnded
 

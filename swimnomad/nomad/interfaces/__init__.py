@@ -1,4 +1,4 @@
-"""Types and interfaces that the other Nomad packages share: Raft, remote calls and errors.
+"""Types and interfaces shared by the Nomad packages: Raft, remote calls and errors.
 
 Start with `raft_api.py`.
 """

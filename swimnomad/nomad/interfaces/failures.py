@@ -14,7 +14,7 @@ PERMISSION_DENIED = "Permission denied"
 TOKEN_NOT_FOUND = "ACL token not found"
 TOKEN_EXPIRED = "ACL token expired"
 ACL_REFUSALS = (PERMISSION_DENIED, TOKEN_NOT_FOUND, TOKEN_EXPIRED)
-"""The errors that have status 403."""
+"""Errors that map to HTTP status 403."""
 
 
 class RequestFailed(OperationError):
@@ -30,10 +30,10 @@ class RequestFailed(OperationError):
 
 
 class UnsupportedFeature(RequestFailed):
-    """A request that needs a Nomad feature which is not implemented; status 501.
+    """The request requires an unimplemented Nomad feature (status 501).
 
     Attributes:
-        reason: The message without the status code that carries it across RPC.
+        reason: The message without the status code that is embedded for RPC.
     """
 
     def __init__(self, feature: str) -> None:
@@ -42,12 +42,12 @@ class UnsupportedFeature(RequestFailed):
 
 
 def role_missing() -> RequestFailed:
-    """Return the error for a request that needs a role which this agent does not have."""
+    """Return the error for a request that requires a role not enabled on this agent."""
     return RequestFailed("Invalid method", status=501)
 
 
 def cannot_forward() -> RequestFailed:
-    """Return the error for a request that must be forwarded by an agent without RPC."""
+    """Return the error for a request that cannot be forwarded because RPC is disabled."""
     return RequestFailed("rpc error: this agent cannot forward requests to other agents")
 
 
@@ -62,7 +62,7 @@ def uncoded(failure: RequestFailed) -> RequestFailed:
 
 
 def no_jobs() -> RequestFailed:
-    """Return the error for a request that needs real jobs, or fake jobs that are disabled."""
+    """Return the error for a job request that is unsupported or requires fake jobs."""
     return coded(501, NO_JOBS)
 
 
@@ -83,7 +83,7 @@ def token_not_found() -> RequestFailed:
 
 
 def token_expired() -> RequestFailed:
-    """Return the error for a token that is past its expiration time."""
+    """Return the error for an expired token."""
     return RequestFailed(TOKEN_EXPIRED)
 
 
@@ -98,7 +98,7 @@ def no_leader() -> RequestFailed:
 
 
 def no_servers() -> RequestFailed:
-    """Return the error for a client that knows no servers."""
+    """Return the error for a client with no known servers."""
     return RequestFailed("no servers")
 
 

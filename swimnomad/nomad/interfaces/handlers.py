@@ -9,7 +9,7 @@ from swimnomad.nomad.api.operations import Request
 from swimnomad.nomad.interfaces.node_links import NodeLink
 
 Handlers = Mapping[type[Request[Any]], Callable[[Any], Awaitable[object]]]
-"""Handlers that are called with the request."""
+"""Handlers that take only the request."""
 
 LinkHandlers = Mapping[type[Request[Any]], Callable[[Any, NodeLink | None], Awaitable[object]]]
-"""Handlers that are called with the request and the connection that it arrived on."""
+"""Handlers that take the request and its connection."""

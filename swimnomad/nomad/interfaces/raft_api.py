@@ -22,7 +22,7 @@ from swimnomad.protocol.raft.servers import (
 from swimnomad.protocol.raft.stats import NodeStats
 
 DEADLINE_GRACE: Final = 1.0
-"""Seconds past a command's deadline after which it is assumed to be stuck on a hung disk."""
+"""Grace period in seconds after a command's deadline, before assuming a hung disk."""
 TIMED_OUT: Final = "timed out committing log"
 AGENT_STOPPED: Final = "the agent stopped before the outcome was known"
 

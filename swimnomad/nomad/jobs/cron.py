@@ -50,7 +50,7 @@ class Periodic(Value, frozen=True, rename="pascal"):
 
     @property
     def expressions(self) -> tuple[str, ...]:
-        """The cron expressions: `spec`, or `specs` of later Nomad versions."""
+        """The cron expressions, from `spec` or (in later Nomad versions) `specs`."""
         return (self.spec,) if self.spec else self.specs or ()
 
 
@@ -64,7 +64,7 @@ def periodic_of(job: NomadJob) -> Periodic | None:
 
 
 def periodic_problems(job: NomadJob) -> Iterator[str]:
-    """Yield the validation errors in a job's `Periodic` block."""
+    """Yield the validation errors for a job's `Periodic` block."""
     periodic = periodic_of(job)
     if periodic is None or not periodic.enabled:
         return
@@ -92,10 +92,10 @@ def periodic_problems(job: NomadJob) -> Iterator[str]:
 
 @lru_cache(maxsize=1024)
 def next_launch(periodic: Periodic | None, after: int) -> int:
-    """Return the first launch after a time, in nanoseconds since the epoch; 0 if there is none.
+    """Return the next launch time in Unix nanoseconds, or 0 if there is none.
 
-    As in Nomad, the expression matches the wall clock: a time that daylight saving skips is not
-    launched, and a time that it repeats is launched twice.
+    As in Nomad, the expression matches the wall clock: a launch is skipped if its time falls in a
+    DST gap, and runs twice if its time is repeated.
     """
     if periodic is None or not periodic.enabled:
         return 0
@@ -154,7 +154,7 @@ def _times(spec: str, start: datetime.datetime) -> CronSim:
 def _day_field(field: str, translate: Callable[[str], str]) -> str:
     """Translate a day field so that it starts with `*` only if it is unrestricted.
 
-    If both day fields are restricted, a day that matches either one is due. Nomad counts `*/2` as
+    If both day fields are restricted, either one may match. Nomad counts `*/2` as
     restricted; cronsim does not.
     """
     terms = field.split(",")

@@ -1,4 +1,4 @@
-"""Drafts, in which the leader prepares a change to one job's records before committing it."""
+"""Drafts, which stage changes to one job's records before the leader commits them."""
 
 from __future__ import annotations
 
@@ -115,7 +115,7 @@ class JobDraft:
     def evaluate_job(self, reason: str, priority: int = 0) -> str:
         """Create an evaluation and return its ID, or an empty string for a periodic job.
 
-        A `priority` other than 0 overrides that of the job.
+        A non-zero `priority` overrides the job's priority.
 
         Raises:
             RequestFailed: The priority is out of range.

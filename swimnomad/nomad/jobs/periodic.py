@@ -1,4 +1,4 @@
-"""Launching of the child jobs of a periodic job. The parent itself is never evaluated.
+"""Child job launches for periodic jobs. The parent itself is never evaluated.
 
 A launch takes two writes: the child, then the launch time in the parent. The child's ID is derived
 from its scheduled time, so a new leader that repeats the first write does not create a duplicate.
@@ -34,7 +34,7 @@ def children_of(work: WorkView, parent_id: str) -> list[NomadJob]:
 
 
 def due_time(job: NomadJob | None, now: int) -> int:
-    """Return the time of a launch that is due, in nanoseconds, or 0 if none is."""
+    """Return the scheduled launch time in nanoseconds, or 0 if no launch is due."""
     if job is None or job.stop:
         return 0
     due = next_launch(periodic_of(job), max(job.submit_time, job.last_launch))
@@ -42,7 +42,7 @@ def due_time(job: NomadJob | None, now: int) -> int:
 
 
 async def launch_if_due(writer: JobWriter, work: WorkView, job_id: str) -> None:
-    """Launch a periodic job if it is due. Several missed launches result in a single one.
+    """Launch a periodic job if it is due. Missed launches are coalesced into one.
 
     Raises:
         OperationError: The launch could not be committed.

@@ -53,7 +53,7 @@ def ready_nodes(state: StateStore, job: NomadJob) -> list[Node]:
 
 
 def reason_to_move(state: StateStore, alloc: Allocation) -> str:
-    """Return why an allocation must leave its node, or an empty string if it can stay."""
+    """Return the reason to move an allocation off its node, or "" if there is none."""
     if not alloc.is_active:
         return ""
     node = state.node(alloc.node_id)
@@ -63,7 +63,7 @@ def reason_to_move(state: StateStore, alloc: Allocation) -> str:
 
 
 def is_drained(alloc: Allocation, node: Node) -> bool:
-    """Return whether a drain of its node applies to this allocation."""
+    """Return whether this allocation is affected by a node drain."""
     return node.drain and not (
         alloc.job_type == "system" and DrainStrategy.of(node).ignore_system_jobs
     )
@@ -72,7 +72,7 @@ def is_drained(alloc: Allocation, node: Node) -> bool:
 def uncovered_nodes(
     draft: JobDraft, job: NomadJob, group: TaskGroup, ready: list[Node]
 ) -> list[Node]:
-    """Return the `ready` nodes that lack an allocation of a system job's group, up to the limit."""
+    """Return the `ready` nodes that still need a system job's allocation, up to the limit."""
     wanted = draft.all(Allocation, lambda one: one.task_group == group.name and one.is_wanted)
     covered = {one.node_id for one in wanted}
     capacity = TASKS_MAX // sum(len(one.tasks) for one in job.task_groups) - len(covered)
@@ -247,7 +247,7 @@ class _GroupPlan:
             self._draft.put(previous, next_allocation=alloc.id)
 
     def _put(self, alloc: Allocation) -> None:
-        """Store an allocation as belonging to the current job version."""
+        """Store an allocation under the current job version."""
         deployment = self._deployment
         self._draft.put(
             alloc,

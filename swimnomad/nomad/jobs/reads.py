@@ -347,7 +347,7 @@ def look_up(work: WorkTables, kind: type[W], uuid: str) -> W | None:
 
 
 def _from_index_1(found: Found) -> Found:
-    """Raise a reply's index to at least 1, because clients cannot block on index 0."""
+    """Clamp a reply's index to at least 1, because clients cannot block on index 0."""
     return msgspec.structs.replace(found, index=found.index or 1)
 
 
@@ -377,7 +377,7 @@ def _stubs(
 
 
 def _with_related(work: WorkView, evaluation: Evaluation) -> Evaluation:
-    """Attach the evaluations that are linked to this one, directly or through others."""
+    """Attach all directly or transitively related evaluations."""
     others = {one.id: one for one in work.find(Evaluation, evaluation.job_id)}
     chain = [others.pop(evaluation.id)]
     for one in chain:

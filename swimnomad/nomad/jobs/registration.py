@@ -63,7 +63,7 @@ def register(request: JobRegister, draft: JobDraft, reason: str = "job-register"
 
 
 def _preserved(request: JobRegister, new: TaskGroup, old: TaskGroup) -> TaskGroup:
-    """Return the new group with the count and the task resources that the request preserves."""
+    """Return the new group, preserving the old count and task resources if requested."""
     if request.preserve_counts:
         new = replace(new, count=old.count)
     if not request.preserve_resources:

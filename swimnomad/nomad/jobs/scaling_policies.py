@@ -67,7 +67,7 @@ def with_whole_policies(job: NomadJob) -> NomadJob:
 
 
 def policy_problems(job: NomadJob, group: TaskGroup) -> Iterator[str]:
-    """Yield the validation errors in a task group's scaling policy."""
+    """Yield the validation errors for a task group's scaling policy."""
     policy = policy_of(job, group)
     if policy is None:
         return

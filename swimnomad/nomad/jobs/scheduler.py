@@ -122,7 +122,7 @@ class JobScheduler:
 
 
 def _waits(record: Work) -> bool:
-    """Return whether a record can change just because time passes."""
+    """Return whether a record has a pending time-based transition."""
     if isinstance(record, Allocation):
         return record.is_active and record.job_type == "batch"
     return isinstance(record, Deployment) and record.is_active

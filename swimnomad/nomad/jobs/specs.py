@@ -67,12 +67,12 @@ def resources_of(group: TaskGroup) -> dict[str, Any]:
 
 
 def child_id(parent_id: str, seconds: str) -> str:
-    """Return the ID of the child job that a periodic job launches at this Unix time."""
+    """Return the child job ID for a periodic launch at this Unix time."""
     return f"{parent_id}/periodic-{seconds}"
 
 
 def allows_datacenter(job: NomadJob, datacenter: str) -> bool:
-    """Return whether a datacenter matches one of the job's, in which `*` matches any text."""
+    """Return whether a datacenter matches any of the job's patterns (`*` is a wildcard)."""
     return any(_matches(pattern, datacenter) for pattern in job.datacenters)
 
 
@@ -99,7 +99,7 @@ def is_same_spec(one: NomadJob, other: NomadJob) -> bool:
 
 
 def job_problems(job: NomadJob) -> Iterator[str]:
-    """Yield a job's validation errors, in Nomad's wording where Nomad also rejects it."""
+    """Yield a job's validation errors, using Nomad's wording where applicable."""
     for what, value in (("ID", job.id), ("name", job.name), ("task groups", job.task_groups)):
         if not value:
             yield f"Missing job {what}"

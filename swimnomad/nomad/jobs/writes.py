@@ -232,7 +232,7 @@ class JobWrites:
         event_type: str,
         edit: Callable[[JobDraft], str],
     ) -> JobWritten:
-        """Commit `edit` on the leader. It returns the ID of any evaluation that it creates."""
+        """Commit `edit` on the leader. `edit` returns the ID of any evaluation it creates."""
 
         async def answer() -> JobWritten:
             eval_id, index = await self._writer.change(job_id, event_type, edit)
@@ -305,7 +305,7 @@ class JobWrites:
         edit: Callable[[JobDraft, Deployment], int | None],
         event_type: str = "DeploymentStatusUpdate",
     ) -> DeploymentWritten:
-        """Apply `edit` to an active deployment. It returns the reverted job version, if any."""
+        """Apply `edit` to an active deployment. `edit` returns any reverted job version."""
 
         def find() -> Deployment:
             deployment = look_up(self._state.work, Deployment, request.deployment_id)

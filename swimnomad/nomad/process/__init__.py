@@ -1,4 +1,4 @@
-"""The services that an agent needs from the process it runs in, and its graceful leave.
+"""Services that the host process provides to an agent, and graceful leave.
 
 Start with `services.py`.
 """

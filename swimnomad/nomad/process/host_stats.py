@@ -14,7 +14,7 @@ from swimnomad.nomad.process.services import CpuTimes, HostReading, Services
 SPAN_MIN = 0.5
 """Minimum seconds between the two readings. The OS counts CPU time in hundredths of a second."""
 SPAN_MAX = 5.0
-"""Maximum age in seconds of a reading that can still be used as the baseline."""
+"""Maximum age of the baseline reading, in seconds."""
 
 
 class HostMeter:

@@ -1,4 +1,4 @@
-"""Identification of the program and version that runs at a server's address.
+"""Detection of which program and version a server is running.
 
 Neither real Nomad servers nor the first swimnomad release implement the identity RPC. They are
 distinguished by the `Job` service, which only Nomad has.

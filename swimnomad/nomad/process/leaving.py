@@ -1,6 +1,6 @@
 """Graceful leave of a server, which gives up its vote so that the others keep their quorum.
 
-1. Record the leave, so that a server killed during it does not rejoin unless configured to.
+1. Record the leave, so that a server killed midway does not rejoin unless configured to.
 2. If leader, transfer leadership. If that fails, remove this server from Raft.
 3. Leave the gossip pool, which makes the leader remove this server from Raft.
 4. Wait for that removal, up to a timeout.
@@ -36,7 +36,7 @@ HANDOVER_TIME = 2.5
 Both fail without a quorum, and the agent still needs time to notify the gossip pool.
 """
 CHANGE_TIME = 5.0
-"""Timeout in seconds for removing itself if the server becomes leader during the leave."""
+"""Timeout in seconds for self-removal if the server becomes leader while leaving."""
 REMOVAL_TIME = 5.0
 """Seconds to wait for the leader to remove this server (Nomad's raftRemoveGracePeriod)."""
 LOOK_INTERVAL = 0.05

@@ -29,7 +29,7 @@ class EventsLost(Event, frozen=True):
 
 
 class FaultPort(Protocol):
-    """The fault injection interface of an agent that has it enabled."""
+    """An agent's fault injection interface."""
 
     def list_faults(self) -> dict[str, LinkFault]:
         """Return the active faults by name, oldest first."""
@@ -73,7 +73,7 @@ class LogLines(Protocol):
     """One reader's subscription to the agent's log, buffering up to `monitor.LINES_MAX` lines."""
 
     async def next_text(self, wanted: int, deadline: float) -> bytes:
-        """Return whole lines once `wanted` bytes are buffered, or whatever is there at `deadline`.
+        """Return complete lines once `wanted` bytes are buffered or `deadline` is reached.
 
         Args:
             wanted: The number of bytes, at least 1. Lines beyond that stay in the buffer.
@@ -93,7 +93,7 @@ class Profiler(Protocol):
         """Record a CPU profile for `seconds`.
 
         Raises:
-            RequestFailed: A CPU profile is already running, or this process cannot take one.
+            RequestFailed: A CPU profile is already running, or CPU profiling is unavailable.
         """
         ...
 
@@ -153,7 +153,7 @@ class Services(Protocol):
         ...
 
     async def run_sliced(self, work: Incremental[T]) -> T:
-        """Run a computation in time slices, between which the state may change."""
+        """Run a computation in time slices. The state may change between slices."""
         ...
 
     async def offload(self, call: Callable[[], T], subject: object, cost: int = 1) -> T:

@@ -1,4 +1,4 @@
-"""The handlers of Nomad's API operations, one file for each subject.
+"""Handlers for Nomad's API operations, grouped by topic.
 
 Start with `server.py`, which dispatches to the others.
 """

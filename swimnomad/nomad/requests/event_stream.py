@@ -1,4 +1,4 @@
-"""Nomad's event stream: the changes of the replicated state, one JSON object for each log entry.
+"""Nomad's event stream: changes to the replicated state, as one JSON object per log entry.
 
 Source: nomad v1.0.4, nomad/stream/subscription.go, filter; event_broker.go, aclAllowsSubscription;
 nomad/state/events.go, eventFromChange.
@@ -80,7 +80,7 @@ async def _check_rights(request: EventStream, access: Access) -> None:
 
 
 def _next_message(changes: Iterator[StateChange], request: EventStream) -> Incremental[bytes]:
-    """Consume changes until one has requested events, and return its JSON; empty at the end."""
+    """Return the JSON for the next change with matching events; empty if none remain."""
     for change in changes:
         if events := (yield from collect(change.records, partial(_event, change, request))):
             return b'{"Events":[%b],"Index":%d}' % (b",".join(events), change.at)
@@ -88,7 +88,7 @@ def _next_message(changes: Iterator[StateChange], request: EventStream) -> Incre
 
 
 def _event(change: StateChange, request: EventStream, record: Any) -> bytes | None:  # noqa: ANN401
-    """Return the JSON of the event for a record of any kind, or None if it was not requested."""
+    """Return the JSON event for a record, or None if the subscription excludes it."""
     topic, key_name, _ = _TOPICS[type(record)]
     key, namespace = getattr(record, key_name), getattr(record, "namespace", "")
     related = [name for name in ("job_id", "deployment_id") if name in record.__struct_fields__]

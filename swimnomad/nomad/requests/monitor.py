@@ -113,7 +113,7 @@ class Framer:
 
     @property
     def wanted(self) -> int:
-        """The number of buffered bytes at which to call `add` before `next_deadline`."""
+        """The byte threshold for calling `add` before `next_deadline`."""
         return 1 if self._flush_at is None else BURST_BYTES
 
     def add(self, text: bytes, now: float) -> list[bytes | None]:

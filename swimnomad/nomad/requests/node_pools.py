@@ -1,4 +1,4 @@
-"""The built-in node pools. Every node is in `default`, and `all` stands for all nodes.
+"""The built-in node pools. Every node is in `default`, and `all` includes every node.
 
 Source: nomad v1.11.3, nomad/node_pool_endpoint.go; nomad/structs/node_pool.go.
 """
@@ -97,7 +97,7 @@ class NodePoolRequests:
         return await self._forwarding.at_leader(request, answer)
 
     async def nodes(self, request: NodePoolListNodes) -> NodesFound:
-        """List the nodes of a pool; both pools contain all of them."""
+        """List the nodes in a pool. Both built-in pools contain every node."""
 
         async def answer() -> NodesFound:
             await self._require(request.token, request.name)

@@ -256,7 +256,7 @@ class NodeRequests:
         return NodeWritten(index=index, eval_ids=eval_ids, eval_create_index=at)
 
     async def evaluate(self, request: NodeEvaluate) -> NodeUpdate:
-        """Create evaluations for the jobs that a node affects."""
+        """Create evaluations for the jobs affected by a node."""
         return await self._forwarding.at_leader(request, lambda: self._evaluate(request))
 
     async def _evaluate(self, request: NodeEvaluate) -> NodeUpdate:
@@ -384,7 +384,7 @@ class NodeRequests:
 
 
 def stub_of(node: Node, *, resources: bool = False, os: bool = False) -> NodeStub:
-    """Return the summary of a node that appears in node lists."""
+    """Return the node summary used in list responses."""
     details: Mapping[str, object] = node.details
     return NodeStub(
         address=node.http_addr.rpartition(":")[0].strip("[]"),

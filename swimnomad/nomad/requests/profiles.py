@@ -1,7 +1,7 @@
 """Handlers for Nomad's pprof endpoints, which profile the agent's process.
 
 Where Go's runtime reports on goroutines, these profiles report on tasks. `Profiler` collects the
-data from the running process, and this module converts them to the requested format.
+data from the running process, and this module converts it to the requested format.
 
 Source: nomad v1.0.4, command/agent/pprof/pprof.go.
 """

@@ -7,7 +7,7 @@ from swimnomad.nomad.server_core.view import ConsensusView
 
 
 def voter_problem(consensus: ConsensusView, address: Address) -> str:
-    """Return why the server at this Raft address is not an up-to-date voter; empty if it is one."""
+    """Return the reason this server is not an up-to-date voter, or "" if it is."""
     if consensus.leader is None:
         return "no leader"
     # Until it has caught up, a restarted server has the configuration from before its restart.

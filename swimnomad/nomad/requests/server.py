@@ -119,7 +119,7 @@ class ServerRequests:
 
         Args:
             request: The request.
-            link: The connection it arrived on, if that supports requests in the other direction.
+            link: The connection it arrived on, if that connection is bidirectional.
 
         Raises:
             OperationError: The request was rejected or could not be forwarded.

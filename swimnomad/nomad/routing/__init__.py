@@ -1,4 +1,4 @@
-"""Decides where a request is answered: locally, by the leader, by a node or in another region.
+"""Request routing: to the local server, the leader, a client node or another region.
 
 Start with `forwarding.py`.
 """

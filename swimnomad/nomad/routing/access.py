@@ -60,9 +60,9 @@ logger = logging.getLogger("swimnomad.client")
 ANONYMOUS: Final = Token(
     accessor_id="anonymous", name="Anonymous Token", type=CLIENT, policies=("anonymous",)
 )
-"""The token used for requests that have none."""
+"""The anonymous token, used when a request has no token."""
 REMEMBERED_MAX = 64
-"""Maximum number of tokens, and of policies, in a client's cache."""
+"""Maximum number of entries in each of a client's token and policy caches."""
 
 Kept = TypeVar("Kept")
 
@@ -154,7 +154,7 @@ class Access:
 
 
 def _compile(texts: Sequence[str], namespace: str, pool: str) -> Rights:
-    """Return the permissions that the rules of some policies grant together."""
+    """Return the combined permissions granted by these policy rules."""
     named = [rule for text in texts for rule in namespace_rules(text)]
     pools = [rule for text in texts for rule in pool_rules(text)]
     allowed = combine(map(levels_of, texts)).allowed
@@ -227,7 +227,7 @@ class ClientTokens:
         self._policies: _Cache[Policy | None] = _Cache(clock, config.policy_ttl)
 
     async def token(self, secret_id: str) -> TokenFound:
-        """Look up a token by its secret, in the cache or at a server."""
+        """Look up a token by its secret, querying a server on a cache miss."""
         key = key_of(secret_id)
         if self._tokens.is_fresh(key):
             return self._tokens.value(key)

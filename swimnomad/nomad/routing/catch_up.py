@@ -1,4 +1,4 @@
-"""Tracking of whether a newly started server has caught up with the replicated state.
+"""Tracks whether a newly started server has caught up with the replicated state.
 
 Log entries are only applied once a leader confirms that they are committed. Until then a restarted
 server only has its last snapshot and a new server has nothing, so a record that is missing locally

@@ -36,7 +36,7 @@ Reply = TypeVar("Reply")
 
 
 class Forwarding:
-    """One server's request forwarding."""
+    """A server's request forwarder."""
 
     def __init__(
         self, core: NomadCore, services: Services, access: Access, catch_up: CatchUp
@@ -65,7 +65,7 @@ class Forwarding:
             answer: Produces the reply locally.
 
         Raises:
-            OperationError: The region is missing, unreachable or without a leader, or the remote
+            OperationError: The region is missing, is unreachable or has no leader, or the remote
                 server returned an error.
         """
         server = self.other_region(request)

@@ -1,4 +1,4 @@
-"""Finding the region's leader, and waiting for one during an election.
+"""Leader lookup, including waiting for an election to finish.
 
 Requests are held for about as long as an election takes.
 

@@ -30,7 +30,7 @@ READ_TIME = 5.0
 BLOCK_MAX = 300.0
 """Maximum and default wait time of a blocking query, in seconds."""
 BLOCK_JITTER = 16
-"""A blocking query waits up to 1/16 longer at random, so that clients do not synchronize."""
+"""Blocking queries add up to 1/16 of their wait as jitter, to desynchronize clients."""
 
 Found = TypeVar("Found", bound=Answered)
 Look: TypeAlias = Callable[[], Found | Incremental[Found]]

@@ -101,7 +101,7 @@ class Consensus(ConsensusView):
     async def restore_snapshot(self, data: bytes, deadline: float) -> None:
         """Replace the state on all servers in the region with a snapshot.
 
-        Cancelling the caller cancels the restore.
+        Cancelling the calling task cancels the restore.
 
         Raises:
             OperationError: The restore failed, or its outcome is unknown.
@@ -114,7 +114,7 @@ class Consensus(ConsensusView):
             waiting.clear()
 
     async def bootstrap(self, peers: Iterable[RaftPeer], deadline: float) -> None:
-        """Write the initial Raft configuration, which must be the same on all of its servers.
+        """Write the initial Raft configuration, which must be identical on all servers.
 
         Raises:
             OperationError: This server already has Raft state, or the configuration is invalid.

@@ -71,10 +71,10 @@ Handle = Callable[[Sequence[RaftInput], float], list[Effect]]
 
 
 class ServerProcess(Protocol):
-    """The process that hosts a server, which receives its events and provides its network."""
+    """The host process, which receives a server's events and provides network access."""
 
     def post(self, command: RaftInput) -> None:
-        """Schedule a call of `ConsensusCore.give` with this command."""
+        """Schedule a call to `ConsensusCore.give` with this command."""
         ...
 
     def announce(self, event: Value) -> None:
@@ -185,12 +185,12 @@ class ConsensusCore(ConsensusView):
         self._ask(lambda number, _: TransferLeadership(number, server_id), seconds, then)
 
     def bootstrap(self, peers: Iterable[RaftPeer], seconds: float, then: Then) -> None:
-        """Write the initial Raft configuration, which must be the same on all of its servers."""
+        """Write the initial Raft configuration, which must be identical on all servers."""
         configuration = Configuration(tuple(map(server_of, peers)))
         self._ask(lambda number, _: Bootstrap(number, configuration), seconds, then)
 
     def save(self, then: Then) -> None:
-        """Encode the local state as a `SavedSnapshot`, which is current right after a `read`."""
+        """Encode the local state as a `SavedSnapshot`. Call `read` first for a current one."""
         try:
             encode = self.applier.save(self.configuration)
         except OperationError as error:

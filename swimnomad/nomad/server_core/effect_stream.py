@@ -59,7 +59,7 @@ APPLIED_BYTES_PER_TURN: Final = 256 * 1024
 _AFTER_APPLY: Final = (Apply, TakeSnapshot, Emit)
 _AFTER_EVERYTHING: Final = (PersistSnapshot, Restore)
 RESULTS_MAX: Final = 8192
-"""Maximum number of apply results kept for the callers that proposed the entries."""
+"""Maximum number of apply results retained for proposers."""
 
 
 class Storage(Protocol):
@@ -90,7 +90,7 @@ class Storage(Protocol):
         ...
 
     def remember(self, marks: tuple[Mark, ...]) -> None:
-        """Store the marks about other servers. They do not have to be durable."""
+        """Store the marks for other servers. The write does not have to be durable."""
         ...
 
     def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
@@ -137,7 +137,7 @@ class EffectStream:
         self._queue: deque[Effect] = deque()
         self._is_running = self._is_waiting = self._has_ended = False
         self._held: deque[Effect] = deque()
-        """Effects that wait for the busy state machine; they precede those in the queue."""
+        """Effects deferred while the state machine is busy. They run before the queued ones."""
         self._is_machine_busy = False
         self._applied_in_turn = self._bytes_in_turn = 0
         self._results: OrderedDict[int, object] = OrderedDict()

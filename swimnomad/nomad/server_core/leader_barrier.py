@@ -45,7 +45,7 @@ class LeaderBarrier:
         return Propose(operation, b"", now + BARRIER_TIME, EntryKind.BARRIER)
 
     def passed(self, operation: Operation) -> int | None:
-        """Record a finished operation; return the current term if it was that term's barrier."""
+        """Record a finished operation; if it was the current barrier, return the term."""
         term = self._barriers.pop(operation, None)
         if term is None or term != self.term:
             return None

@@ -45,7 +45,7 @@ class ProcessTime(Protocol):
         ...
 
     def set_patience(self, operation: Operation, seconds: float, fire: Callable[[], None]) -> None:
-        """Set a timeout for an operation on the caller's clock.
+        """Set an operation timeout, measured on the caller's clock.
 
         Unlike a `set_timer` timer, it keeps running while this process is paused.
         """

@@ -1,4 +1,4 @@
-"""The replicated state of a region, to which Raft's log is applied.
+"""A region's replicated state, built by applying the Raft log.
 
 Start with `store.py`, which holds the tables. `commands` defines the changes and their encoding,
 and `snapshot` serializes the whole state. Nothing here uses randomness, waits or reads a clock, so

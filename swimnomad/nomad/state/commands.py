@@ -43,7 +43,7 @@ class BadCommand(SwimnomadError):
 
 
 class Command(Value, frozen=True):
-    """Base of all commands."""
+    """Base class of all commands."""
 
 
 class RegisterNode(Command, frozen=True):
@@ -105,7 +105,7 @@ class UpsertTokens(Command, frozen=True):
 
 
 class UpsertExpiringTokens(UpsertTokens, frozen=True):
-    """`UpsertTokens` for tokens that expire. Older servers skip it instead of losing the expiry."""
+    """`UpsertTokens` for tokens that expire. Older servers skip it rather than drop the expiry."""
 
 
 def upsert_tokens(tokens: tuple[Token, ...]) -> UpsertTokens:
@@ -121,7 +121,7 @@ class DeleteTokens(Command, frozen=True):
 
 
 class BootstrapAcl(Command, frozen=True):
-    """Create the initial token. To repeat this, `reset_index` must match the last bootstrap."""
+    """Create the initial token. Re-bootstrapping requires a matching `reset_index`."""
 
     token: Token
     reset_index: Index = 0

@@ -157,7 +157,7 @@ class Applier:
         return self._replace(self.machine, data, self.state_index)
 
     def save(self, configuration: tuple[RaftPeer, ...]) -> Callable[[], SavedSnapshot]:
-        """Return a function that encodes the current state as a backup, later and in any thread.
+        """Capture the current state; return a thread-safe function that encodes it as a backup.
 
         Raises:
             OperationError: No entry has been applied yet.
@@ -170,14 +170,14 @@ class Applier:
     # --- Raft's snapshots -------------------------------------------------------------------------
 
     def capture(self) -> Callable[[], bytes]:
-        """Return a function that encodes the state at `applied_index`, later and in any thread."""
+        """Capture the state at `applied_index`; return a thread-safe function to encode it."""
         assert not self._pieces, "cannot take a snapshot during a restore"
         encode, head = self.machine.capture(), _AHEAD.pack(_AHEAD_MAGIC, self.ahead)
         # Unlike `+`, `join` releases the GIL while it copies.
         return (lambda: b"".join((head, encode()))) if self.ahead else encode
 
     def read(self, contents: bytes) -> tuple[int, Any]:
-        """Decode a Raft snapshot for `adopt`. This is slow, but pure and safe in any thread.
+        """Decode a Raft snapshot for `adopt`. This is slow, but pure and thread-safe.
 
         Raises:
             SwimnomadError: The data is not a valid snapshot.

@@ -45,7 +45,7 @@ SNAPSHOT_BYTES_MAX: Final = 1 << 30
 """Maximum size of a snapshot, which is also Raft's limit."""
 
 INDEX_MAX: Final = 1 << 60
-"""Maximum index of a snapshot to restore, which leaves room for all future writes."""
+"""Maximum index of a restorable snapshot, leaving headroom for future writes."""
 
 _DIGEST_BYTES: Final = 32
 _TABLES: Final = frozenset(table.value for table in Table)
@@ -57,7 +57,7 @@ class DamagedSnapshot(SwimnomadError):
 
 
 class LaterTables(Value, frozen=True, kw_only=True):
-    """The `LATER_TABLES`, in a field that version 0.1.0 ignores. It would reject their indexes."""
+    """The `LATER_TABLES`, stored separately because version 0.1.0 would reject their indexes."""
 
     indexes: Mapping[str, Index] = {}
     scheduler: SchedulerConfig | None = None
@@ -67,7 +67,7 @@ class LaterTables(Value, frozen=True, kw_only=True):
 class Image(Value, frozen=True, kw_only=True):
     """The contents of all tables, with records in key order.
 
-    Tokens that expire have a field of their own, which older versions skip. In `tokens` those
+    Expiring tokens are stored in a separate field, which older versions skip. Otherwise those
     versions would treat them as permanent.
     """
 

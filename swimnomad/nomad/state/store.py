@@ -123,7 +123,7 @@ class StateStore:
             data: The entry's data.
 
         Returns:
-            The result to return to the proposer.
+            The result for the proposer.
 
         Raises:
             BadCommand: The data is not a valid command. The state is unchanged.
@@ -146,7 +146,7 @@ class StateStore:
         return self.capture()()
 
     def capture(self) -> Callable[[], bytes]:
-        """Return a function that encodes the current state, later and in any thread."""
+        """Capture the current state; return a thread-safe function that encodes it."""
         image = Image(
             last_index=self._last_index,
             indexes={},
@@ -179,7 +179,7 @@ class StateStore:
         self.adopt(self.read(data))
 
     def read(self, data: bytes) -> LoadedState:
-        """Decode a snapshot for `adopt`. This is slow, but pure and safe in any thread.
+        """Decode a snapshot for `adopt`. This is slow, but pure and thread-safe.
 
         Raises:
             DamagedSnapshot: The data is not a valid snapshot.

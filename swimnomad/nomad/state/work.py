@@ -140,7 +140,7 @@ class WorkView:
     def scan(
         self, kind: type[W], matches: Callable[[W], object] | None = None
     ) -> Incremental[list[W]]:
-        """Return the matching records of all jobs, in key order, as of the first step."""
+        """Return the matching records of all jobs in key order, as of the start of the scan."""
         found: list[W] = []
         for records in list(self._by_job.values()):
             found += filter(matches, records.of_kind(kind))

@@ -1,8 +1,8 @@
-"""Execution traces in the format of Go 1.23, which `go tool trace` opens from that version on.
+"""Execution traces in the Go 1.23 format, readable by `go tool trace` 1.23 and later.
 
-A file is a header and batches. A batch holds either the clock's frequency, strings, stacks, or
-events of one thread. An event is its type, the time since the previous event, and its arguments,
-all as varints. This writer has one thread and one generation.
+A file consists of a header followed by batches. A batch holds either the clock's frequency,
+strings, stacks, or events of one thread. An event consists of its type, the time since the previous
+event, and its arguments, all as varints. This writer has one thread and one generation.
 
 Source: Go 1.26, src/internal/trace: tracev2/events.go, batch.go (readBatch), generation.go.
 """
@@ -29,7 +29,7 @@ _Key = TypeVar("_Key", bound=Hashable)
 
 
 class GoEvent(enum.IntEnum):
-    """The types of events that are written here, with their arguments."""
+    """The event types that this module writes, with their arguments."""
 
     BATCH = 1  # generation, thread, time, length
     STACKS = 2

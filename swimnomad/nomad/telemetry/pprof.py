@@ -31,7 +31,7 @@ class CodeFrame(NamedTuple):
 
 
 Stack = tuple[CodeFrame, ...]
-"""The frames of a call stack, the innermost first."""
+"""The frames of a call stack, innermost first."""
 
 
 class Samples(Value, frozen=True):
@@ -59,7 +59,7 @@ class Activity(Value, frozen=True):
 
 
 def count_stacks(kind: str, activities: Iterable[Activity]) -> Samples:
-    """Count the tasks or threads that have each stack."""
+    """Count tasks or threads by stack."""
     counts: dict[Stack, int] = {}
     for activity in activities:
         counts[activity.stack] = counts.get(activity.stack, 0) + 1

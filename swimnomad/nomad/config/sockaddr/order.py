@@ -20,7 +20,7 @@ Compare = Callable[[IfAddr, IfAddr], int]
 """A comparison function: negative if the first address sorts first, positive if last."""
 
 INSERTION_MAX = 12
-"""Longest list that Go sorts by insertion; beyond it, the order of ties is unspecified."""
+"""Maximum length at which Go uses insertion sort; above it, tie order is unspecified."""
 
 
 def sort(clauses: str, addresses: Addresses, host: HostAddresses) -> Addresses:

@@ -88,7 +88,7 @@ class _Parser:
             raise self._error(token, f"unexpected {token.text!r}")
 
     def _nodes(self) -> tuple[tuple[Node, ...], TemplateToken | None]:
-        """Parse nodes up to the end of input or an `else` or `end`, which is also returned."""
+        """Parse nodes until `else`, `end` or EOF; return the nodes and the terminator."""
         nodes: list[Node] = []
         while self._next < len(self._tokens):
             token = self._peek()

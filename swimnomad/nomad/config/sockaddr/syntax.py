@@ -49,7 +49,7 @@ class TemplateCommand(Value, frozen=True):
 
 
 class Pipeline(Value, frozen=True):
-    """Commands separated by `|`, and the variables assigned the result.
+    """Commands separated by `|`, and the variables that receive the result.
 
     `declares` is true for `:=` and false for `=`.
     """

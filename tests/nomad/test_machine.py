@@ -159,7 +159,7 @@ def test_a_server_that_begins_with_a_snapshot_counts_on_as_the_others(
         each.write("after")
     assert other.applier.capture()() == log.applier.capture()()
     assert other.applier.state_index == log.applier.state_index == 52
-    with pytest.raises(DamagedSnapshot, match="is truncated"):
+    with pytest.raises(DamagedSnapshot, match="truncated data"):
         other.applier.read(log.applier.capture()()[:12])
 
 

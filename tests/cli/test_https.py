@@ -99,7 +99,9 @@ def test_a_certificate_that_is_wanted_is_named_with_what_to_set(
         outcome.assert_refusal("requires a client certificate")
         old = pki.issue(CertificateRole.CLI, validity=EXPIRED)
         shown = ["--client-cert", old.certificate, "--client-key", old.key]
-        swimnomad("members", *tls, *shown).assert_one_line("says that our certificate has expired")
+        swimnomad("members", *tls, *shown).assert_one_line(
+            "reports that our certificate has expired"
+        )
         assert agent.requests == []
 
 

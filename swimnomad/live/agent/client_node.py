@@ -58,7 +58,7 @@ ANSWER_TIMES: Final = {
     NodeCall.POLL: math.inf,
 }
 """Timeout in seconds for each kind of call."""
-NO_ANSWER: Final = "rpc error: i/o deadline reached: no answer within {:.0f} s"
+NO_ANSWER: Final = "rpc error: i/o deadline reached: no response within {:.0f} s"
 _OUTCOMES: Final[dict[NodeCall, Callable[[Any], NodeInput]]] = {
     NodeCall.REGISTER: Registered,
     NodeCall.BEAT: Beaten,

@@ -42,7 +42,7 @@ class Console:
         return f"{json_form(line)}\n" if self._as_json else f"    {text_form(line)}\n"
 
     def _loss(self, count: int) -> str:
-        text = "dropped log lines because standard output was not read in time"
+        text = "dropped log lines because standard output was blocked"
         return self._form(LogLine(time.time(), Level.WARN, "agent", text, {"count": count}))
 
     def say(self, text: str) -> None:

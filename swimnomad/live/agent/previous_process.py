@@ -40,7 +40,7 @@ async def previous_process_ended(
         while process := await _in_thread(path):
             if not has_logged:
                 has_logged = True
-                text = "another process uses the data directory, waiting for it to exit"
+                text = "another process is using the data directory, waiting for it to exit"
                 write_log(Level.WARN, "agent", text, file=str(path), process=process)
             await trio.sleep(INTERVAL)
 

@@ -23,7 +23,7 @@ MODULE = "agent.joiner"
 
 Join = Callable[[Sequence[str]], Awaitable[JoinReport]]
 """A function that makes one attempt to join all the addresses."""
-ALONE = "the join addresses lead only to this agent, waiting for others"
+ALONE = "all join addresses point to this agent, waiting for other agents"
 
 
 async def retry_join(

@@ -74,7 +74,7 @@ class LiveServices:
     async def execute(self, make_command: Callable[[Operation], SerfInput]) -> Event:
         """See `GossipEndpoint.execute`."""
         if self._endpoint is None:
-            raise OperationError("this agent does not gossip", may_have_happened=False)
+            raise OperationError("this agent is not in a gossip pool", may_have_happened=False)
         return await self._endpoint.execute(make_command)
 
     async def resolve(self, host: str, port: int) -> list[str]:

@@ -470,9 +470,9 @@ class LocalCluster:
         try:
             lines = last_lines(self.log_path(name), _TAIL_LINES)
         except OSError:
-            return "it has no log"
+            return "no log file found"
         said = [line.strip() for line in lines if line.strip()]
-        return said[-1] if said else "its log is empty"
+        return said[-1] if said else "the log is empty"
 
 
 def _make_empty_directory(directory: Path) -> None:

@@ -70,7 +70,7 @@ def plan_nodes(spec: ClusterSpec, directory: Path) -> dict[str, AgentRecord]:
         clients = f" and {spec.clients} clients" if spec.clients else ""
         raise UsageError(f"a local cluster needs 1 to {NODES_MAX} nodes, got {spec.count}{clients}")
     if spec.clients and not spec.elects:
-        raise UsageError("clients need servers that elect a leader")
+        raise UsageError("client nodes require Raft leader election to be enabled")
     hosts = spec.hosts or tuple(map(NodeHost, plan_places(spec.base, total, spec.ports)))
     labels = spec.labels or ("",) * spec.count
     if len(labels) != spec.count:

@@ -97,4 +97,6 @@ async def wait_for_answer(
             except NoAnswer:
                 await check_running(name)
                 await trio.sleep(_POLL)
-    raise OperationError(f"node {name} did not answer after {timeout:g} s", may_have_happened=True)
+    raise OperationError(
+        f"node {name} did not respond within {timeout:g} s", may_have_happened=True
+    )

@@ -57,7 +57,7 @@ def bind_pair(wanted: Address, buffer_bytes: int = SOCKET_BUFFER_BYTES) -> Bound
             raise
         enlarge_buffers(udp, buffer_bytes)
         return BoundSockets(udp, listener, address)
-    raise AssertionError("unreachable: the last try returns or raises")
+    raise AssertionError("unreachable: the last attempt returns or raises")
 
 
 class _PortTaken(UsageError):

@@ -76,7 +76,7 @@ class Connection:
         if self._is_over:
             return
         if self._output_bytes + len(data) > self.limits.write_bytes_max:
-            self._fail(f"write tcp {self._local}->{self.remote}: too many bytes waiting")
+            self._fail(f"write tcp {self._local}->{self.remote}: send buffer full")
             return
         self._output.append(data)
         self._output_bytes += len(data)
@@ -153,7 +153,7 @@ class Connection:
             total += len(data)
             self.counters.stream_bytes_in += len(data)
             if total > self.limits.read_bytes_max:
-                self._fail(f"read tcp {self._local}->{self.remote}: too many bytes")
+                self._fail(f"read tcp {self._local}->{self.remote}: read limit exceeded")
                 return
             if self.faults is not None:
                 await self.faults.hold_stream(True, self.remote.host, data)

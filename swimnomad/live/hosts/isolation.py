@@ -38,12 +38,12 @@ def check_possible(tools: Sequence[str] = ()) -> None:
         UsageError: If a requirement is not met.
     """
     if sys.platform != "linux":
-        raise UsageError("hosts are network namespaces, which require Linux")
+        raise UsageError("emulated hosts require Linux network namespaces")
     if os.geteuid() != 0:
-        raise UsageError("hosts are network namespaces, which require root: run it as root")
+        raise UsageError("emulated hosts require root to create network namespaces")
     for tool in ("unshare", "mount", *tools):
         if shutil.which(tool) is None:
-            raise UsageError(f"the program {tool} is missing; install it to run hosts")
+            raise UsageError(f"the program {tool} is missing; emulated hosts require it")
     tried = subprocess.run([*_ENTER, "true"], capture_output=True, text=True)
     if tried.returncode:
         why = tried.stderr.strip().removeprefix("unshare: ") or f"status {tried.returncode}"

@@ -136,7 +136,9 @@ def _needed(call: Call, parameter: str) -> str:
 def _number(call: Call, parameter: str) -> int:
     text = call.query.first(parameter) or "0"
     if not (text.isascii() and text.isdigit() and len(text) <= NUMBER_DIGITS_MAX):
-        raise RequestFailed(f"{parameter} must be a whole number, got {text[:40]!r}", status=400)
+        raise RequestFailed(
+            f"{parameter} must be a non-negative integer, got {text[:40]!r}", status=400
+        )
     return int(text)
 
 
@@ -185,5 +187,5 @@ def _live_fault(body: bytes) -> LinkFault:
     """
     fault = fault_from_json(body)
     for field, reason in find_simulated_only(fault).items():
-        raise UsageError(f"{field} works in the simulator only: {reason}")
+        raise UsageError(f"{field} is only supported in the simulator: {reason}")
     return fault

@@ -37,7 +37,7 @@ Json = dict[str, Any]
 PARAMETERS: Mapping[str, tuple[type, str]] = {
     "region": (str, "Target region; defaults to the agent's region."),
     "stale": (bool, "Allow any server to respond; true if given without a value."),
-    "voter": (bool, "If present, healthy only as an up-to-date Raft voter. Not in Nomad."),
+    "voter": (bool, "If present, require an up-to-date Raft voter. Not in Nomad."),
     "pretty": (str, "Indent the JSON, unless the value is 0."),
     "wait": (str, "Maximum time to wait for a change after `index`, such as 30s or 1m30s."),
     "index": (int, "Block until the index is greater than this value."),
@@ -47,7 +47,7 @@ PARAMETERS: Mapping[str, tuple[type, str]] = {
     "per_page": (int, "Maximum results per page; unlimited by default."),
     "next_token": (str, "Start of the page, from the X-Nomad-NextToken header."),
     "reverse": (bool, "Reverse the order; rows with random IDs are then sorted newest first."),
-    "os": (bool, "Include the attribute os.name."),
+    "os": (bool, "Include the os.name attribute."),
     "meta": (bool, "Include the metadata of each job."),
     "related": (bool, "Include the evaluations that precede and follow this one."),
     "status": (str, "Filter by status."),

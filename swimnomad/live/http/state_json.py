@@ -70,7 +70,9 @@ def read_autopilot(body: bytes) -> AutopilotConfig:
         raise RequestFailed(f"Error parsing autopilot config: {error}", status=400) from None
     config = msgspec.structs.replace(_ALL_OFF, **given)
     if min(config.max_trailing_logs, config.min_quorum) < 0:
-        raise RequestFailed("Error parsing autopilot config: a count is negative", status=400)
+        raise RequestFailed(
+            "Error parsing autopilot config: counts must not be negative", status=400
+        )
     stable_after = max(0.0, config.server_stabilization_time)
     return msgspec.structs.replace(config, server_stabilization_time=stable_after)
 

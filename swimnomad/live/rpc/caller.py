@@ -179,7 +179,7 @@ class SessionCaller:
         except _GONE as error:
             raise self._lost(line, error) from None
         except MalformedMessage as error:
-            text = f"rpc error: bad answer: {error}"
+            text = f"rpc error: invalid response: {error}"
             raise RpcFailed(text, may_have_happened=True) from None
         finally:
             self._settle(line, reply)
@@ -264,7 +264,7 @@ class SessionCaller:
                 except _GONE as error:
                     raise self._lost(line, error) from None
                 except MalformedMessage as error:
-                    raise RpcFailed(f"rpc error: bad answer: {error}") from None
+                    raise RpcFailed(f"rpc error: invalid response: {error}") from None
             if opening.cancelled_caught:
                 raise RpcFailed(DEADLINE_REACHED, may_have_happened=line.may_have_happened)
             yield line, rest
@@ -329,7 +329,7 @@ class StreamingCall:
             try:
                 self._ready = self._reader.receive(data)[::-1]
             except MalformedMessage as error:
-                text = f"rpc error: bad answer: {error}"
+                text = f"rpc error: invalid response: {error}"
                 raise RpcFailed(text, may_have_happened=True) from None
         match self._ready.pop():
             case StreamPayload(payload):

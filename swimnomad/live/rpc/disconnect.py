@@ -20,7 +20,7 @@ class Disconnect:
     @contextmanager
     def watch(self, grace: float, *, is_gone: bool, has_ended: bool) -> Iterator[trio.CancelScope]:
         """Cancel the block when the peer is gone, or `grace` seconds after it half-closes."""
-        assert self._scope is None, "one body at a time"
+        assert self._scope is None, "only one handler may be active at a time"
         with trio.CancelScope() as scope:
             self._scope, self._grace = scope, grace
             self.update(is_gone=is_gone, has_ended=has_ended)

@@ -116,7 +116,7 @@ class MuxStream(trio.abc.HalfCloseableStream):
         if max_bytes is not None and operator.index(max_bytes) < 1:
             raise ValueError("max_bytes must be >= 1")
         if self._receiving.is_taken:
-            raise trio.BusyResourceError("another task is receiving on this stream")
+            raise trio.BusyResourceError("another task is already receiving on this stream")
         if self._chunks or self._ended or self._lost or self._closed:
             await trio.lowlevel.checkpoint()
         else:

@@ -83,7 +83,7 @@ class RpcServer:
                 self._unfinished_bytes += now_held - held
                 held = now_held
                 if self._unfinished_bytes > self.limits.unfinished_bytes_max:
-                    raise MalformedMessage("too many bytes of unfinished requests")
+                    raise MalformedMessage("too much data buffered for incomplete requests")
                 for call in received:
                     if not await self._serve_call(calls, call, line, peer):
                         return
@@ -143,7 +143,7 @@ class RpcServer:
                 held += len(data)
                 self._unfinished_bytes += len(data)
                 if self._unfinished_bytes > self.limits.unfinished_bytes_max:
-                    raise MalformedMessage("too many bytes of unfinished requests")
+                    raise MalformedMessage("too much data buffered for incomplete requests")
                 for event in handshake.receive(data):
                     match event:
                         case MethodAsked(method):
@@ -315,7 +315,7 @@ class _Transfer:
         self.held += len(data)
         self._server._unfinished_bytes += len(data)
         if self._server._unfinished_bytes > self._server.limits.unfinished_bytes_max:
-            raise _Stalled("too many bytes of unfinished requests")
+            raise _Stalled("too much data buffered for incomplete requests")
         return data
 
     async def send(self, data: bytes) -> None:

@@ -143,7 +143,7 @@ async def _read_reply(call: FileTransfer, kind: type[SnapshotReply]) -> tuple[Sn
                 reply = codec_of(kind).decode_untrusted(found[0])
                 break
     except MalformedMessage as error:
-        raise RpcFailed(f"rpc error: bad answer: {error}", may_have_happened=True) from None
+        raise RpcFailed(f"rpc error: invalid response: {error}", may_have_happened=True) from None
     if reply.error:
         status = reply.code if 400 <= reply.code < 600 else 500
         happened = status >= 500 and not was_refused(reply.error)

@@ -78,7 +78,7 @@ class Inbox:
         if self._items or deadline <= trio.current_time():
             await trio.lowlevel.checkpoint()
             return
-        assert self._taker is None, "one task owns the core"
+        assert self._taker is None, "only one task may wait on the inbox"
         self._taker = trio.lowlevel.current_task()
         self.hasten(deadline)
         await trio.lowlevel.wait_task_rescheduled(self._give_up_waiting)

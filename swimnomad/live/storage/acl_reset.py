@@ -35,7 +35,7 @@ def reset_index(config: AgentConfig, write_log: Callable[..., None]) -> int:
         return 0
     found = re.match(r"\s*\+?([0-9]{1,20})(?![0-9])", text)
     if found is None or int(found[1]) > _INDEX_MAX:
-        problem = "expected the reset index from the bootstrap error, got no number"
+        problem = "expected an integer: the reset index from the bootstrap error"
         write_log(
             Level.ERROR, "nomad.acl", "failed to parse bootstrap file", path=path, error=problem
         )

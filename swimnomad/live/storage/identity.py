@@ -135,7 +135,7 @@ def _read_keyring(path: Path) -> Keyring:
     except (OSError, msgspec.DecodeError) as error:
         raise UsageError(f"cannot read the keyring {path}: {error}") from None
     if not 0 < len(texts) <= _KEYS_MAX:
-        raise UsageError(f"the keyring {path} must hold 1 to {_KEYS_MAX} keys, got {len(texts)}")
+        raise UsageError(f"the keyring {path} must contain 1 to {_KEYS_MAX} keys, got {len(texts)}")
     return _ring_of(texts)
 
 
@@ -163,7 +163,7 @@ def _kept_uuid(path: Path, mode: int) -> str:
         return str(uuid.UUID(text))
     except ValueError:
         shown = "something else" if path.name == "secret-id" else repr(text[:60])
-        raise UsageError(f"{path} must hold a UUID, got {shown}") from None
+        raise UsageError(f"{path} must contain a UUID, got {shown}") from None
 
 
 def _server_dir(config: AgentConfig) -> Path:

@@ -166,7 +166,7 @@ class MemoryStore:
 
     def open_contents(self, snapshot: Snapshot) -> BinaryIO:
         if self._newest is None or self._newest[0] != snapshot:
-            raise OSError(f"the snapshot at {snapshot.last_index} is not kept any more")
+            raise OSError(f"the snapshot at index {snapshot.last_index} no longer exists")
         return io.BytesIO(self._newest[1])
 
     def close(self) -> None:

@@ -116,7 +116,7 @@ def recover_peers(directory: Path, config: RaftConfig, protocol: int, write_log:
     text = f"deleted {PEERS} file after successful recovery"
     write_log(Level.INFO, _MODULE, text, configuration=configuration)
     if configuration.by_id(config.id) is None:
-        text = f"this server is not in {PEERS} and takes no part in Raft until a leader adds it"
+        text = f"this server is not in {PEERS} and will not join Raft until a leader adds it"
         write_log(Level.WARN, _MODULE, text, id=config.id)
 
 
@@ -145,7 +145,7 @@ def read_peers(path: Path, protocol: int, servers_max: int) -> Configuration:
         with path.open("rb") as file:
             data = file.read(BYTES_MAX + 1)
         if len(data) > BYTES_MAX:
-            raise UsageError(f"it has more than {BYTES_MAX} bytes")
+            raise UsageError(f"the file is larger than {BYTES_MAX} bytes")
         data = decode_text(data, PEERS).encode()
         servers = _records(data) if by_uuid else _addresses(data)
         for server in servers:

@@ -178,7 +178,7 @@ class SnapshotFile:
             await trio.to_thread.run_sync(write, abandon_on_cancel=True, limiter=self._thread)
             self._is_whole = True
         except OSError as error:
-            self._warn("the snapshot cannot be written", error=error_text(error))
+            self._warn("failed to write the snapshot", error=error_text(error))
         if self.note_write is not None:
             self.note_write(what, trio.current_time() - began)
 

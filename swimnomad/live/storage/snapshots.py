@@ -206,13 +206,13 @@ class SnapshotFiles:
             with path.open("rb") as file:
                 whole = os.fstat(file.fileno()).st_size
                 if whole < _TAIL.size:
-                    self._refuse(path, f"it has only {whole} bytes")
+                    self._refuse(path, f"it is only {whole} bytes long")
                 file.seek(-_TAIL.size, os.SEEK_END)
                 magic, length, size, digest = _TAIL.unpack(file.read())
                 if magic != _MAGIC or size + length + _TAIL.size != whole:
                     self._refuse(path, "its trailer is missing or invalid")
                 if length > _DESCRIPTION_BYTES_MAX:
-                    self._refuse(path, f"its description has {length} bytes")
+                    self._refuse(path, f"its metadata is too large ({length} bytes)")
                 file.seek(0)
                 found = hashlib.sha256()
                 left = size + length
@@ -232,12 +232,12 @@ class SnapshotFiles:
             found = msgspec.json.decode(description, type=_Description)
             configuration = decode_configuration_untrusted(found.configuration)
         except (msgspec.DecodeError, MalformedMessage) as error:
-            self._refuse(path, f"its description cannot be read: {error}")
+            self._refuse(path, f"its metadata cannot be read: {error}")
         snapshot = Snapshot(
             found.last_index, found.last_term, configuration, found.configuration_index, size
         )
         if self._path(snapshot) != path:
-            self._refuse(path, f"it describes itself as {self._path(snapshot).name}")
+            self._refuse(path, f"its metadata belongs to {self._path(snapshot).name}")
         return snapshot
 
     def _refuse(self, path: Path, what: str) -> NoReturn:

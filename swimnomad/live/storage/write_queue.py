@@ -142,7 +142,7 @@ class StoreWorker:
             while left:
                 piece = await in_thread(store, partial(file.read, min(left, PIECE_BYTES)))
                 if not piece:
-                    raise OSError(f"the snapshot ends {left} bytes too early")
+                    raise OSError(f"the snapshot is truncated: {left} bytes are missing")
                 left -= len(piece)
                 yield piece
 

@@ -215,7 +215,7 @@ def _configure(context: ssl.SSLContext, tls: TlsConfig, authorities: str) -> Non
         elif suites:
             context.set_ciphers(suites)
     except ssl.SSLError:
-        text = "tls.tls_cipher_suites has no suite that this machine's OpenSSL allows"
+        text = "tls.tls_cipher_suites has no suite supported by the local OpenSSL"
         raise ConfigError(text) from None
     try:
         # Passing a password callback stops OpenSSL from prompting on the terminal.

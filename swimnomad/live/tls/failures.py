@@ -29,7 +29,7 @@ CLOSED = "the peer closed the connection during the TLS handshake"
 # `cli.common.https` picks its hints by matching phrases in these messages.
 _BY_VERIFY_CODE: Mapping[int, str] = {
     7: UNKNOWN_AUTHORITY,  # the CA name matches but the signature does not
-    18: "the peer's certificate is signed by itself, not by a trusted authority",
+    18: "the peer's certificate is self-signed and not trusted",
     19: UNKNOWN_AUTHORITY,
     20: UNKNOWN_AUTHORITY,
     21: UNKNOWN_AUTHORITY,
@@ -60,8 +60,8 @@ _BY_REASON: Mapping[str, str] = {
     "TLSV1_ALERT_UNKNOWN_CA": "the peer does not trust the authority that signed our certificate",
     "TLSV13_ALERT_CERTIFICATE_REQUIRED": "the peer requires a client certificate",
     "SSLV3_ALERT_BAD_CERTIFICATE": "the peer refused our certificate",
-    "SSLV3_ALERT_CERTIFICATE_EXPIRED": "the peer says that our certificate has expired",
-    "SSLV3_ALERT_CERTIFICATE_REVOKED": "the peer says that our certificate is revoked",
+    "SSLV3_ALERT_CERTIFICATE_EXPIRED": "the peer reports that our certificate has expired",
+    "SSLV3_ALERT_CERTIFICATE_REVOKED": "the peer reports that our certificate is revoked",
     "SSLV3_ALERT_CERTIFICATE_UNKNOWN": "the peer refused our certificate",
     "SSLV3_ALERT_UNSUPPORTED_CERTIFICATE": "the peer does not support our certificate type",
     "SSLV3_ALERT_HANDSHAKE_FAILURE": "the peer refused the handshake: it requires a client "

@@ -133,5 +133,5 @@ def _check_pair(tls: TlsConfig, certificate: x509.Certificate, key_data: bytes) 
     if not any(("_ECDSA_" in name) == is_ecdsa for name in suites):
         kind = "an ECDSA" if is_ecdsa else "an RSA"
         raise ConfigError(
-            f"tls.tls_cipher_suites has no suite for {kind} key, which {tls.cert_file} has"
+            f"tls.tls_cipher_suites has no suite for {kind} key, as used by {tls.cert_file}"
         )

@@ -282,7 +282,7 @@ async def test_a_client_only_agent_has_an_api_and_no_gossip() -> None:
             assert agent.endpoint is None
             shown = msgspec.json.decode(await ask(agent.http, "/v1/agent/servers"))
             assert shown == ["127.0.0.250:4647"]
-            with pytest.raises(OperationError, match="does not gossip"):
+            with pytest.raises(OperationError, match="not in a gossip pool"):
                 await agent.services.execute(lambda number: pytest.fail("asked for a command"))
 
 

@@ -200,7 +200,7 @@ def test_a_data_directory_is_one_node_at_a_time(tmp_path: Path) -> None:
 def test_a_damaged_secret_is_named_and_not_shown(tmp_path: Path) -> None:
     client_ids(config(tmp_path))
     (tmp_path / "client" / "secret-id").write_text("almost a secret")
-    with pytest.raises(UsageError, match=r"secret-id must hold a UUID") as caught:
+    with pytest.raises(UsageError, match=r"secret-id must contain a UUID") as caught:
         client_ids(config(tmp_path))
     assert "almost" not in str(caught.value)
 

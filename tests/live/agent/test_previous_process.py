@@ -46,7 +46,7 @@ async def test_a_restart_waits_for_the_process_before(
     told: list[str] = []
 
     def note(line: LogLine) -> None:
-        if "another process uses the data directory" in line.message:
+        if "another process is using the data directory" in line.message:
             told.append(text_form(line))
             before.kill()
 

@@ -68,7 +68,7 @@ def test_a_cluster_that_is_just_starting_keeps_its_addresses() -> None:
     [
         ({"count": 0}, "1 to 250 nodes, got 0"),
         ({"clients": 249, "elects": True}, "1 to 250 nodes, got 2 and 249 clients"),
-        ({"clients": 1}, "clients need servers that elect a leader"),
+        ({"clients": 1}, "client nodes require Raft leader election to be enabled"),
     ],
 )
 def test_what_cannot_be_a_cluster_is_refused(changes: dict, why: str, home: Path) -> None:

@@ -127,7 +127,7 @@ async def test_endless_streams_do_not_stop_others_and_end_at_the_limit() -> None
             await assert_alive(endpoint)
     failures = core.seen(StreamFailed)
     assert len(failures) == 10
-    assert all("too many bytes" in one.reason or "reset" in one.reason for one in failures)
+    assert all("read limit" in one.reason or "reset" in one.reason for one in failures)
 
 
 async def test_slow_senders_cost_a_task_each_and_end_at_the_deadline_of_the_core() -> None:

@@ -230,7 +230,7 @@ async def test_too_much_waiting_output_breaks_the_connection() -> None:
             await peer.send_all(b"x")
             failed = await server.wait_for(StreamFailed)
     assert failed.reason.startswith("write tcp ")
-    assert failed.reason.endswith(": too many bytes waiting")
+    assert failed.reason.endswith(": send buffer full")
 
 
 async def test_a_peer_that_resets_is_reported_once_with_both_addresses() -> None:

@@ -285,7 +285,10 @@ async def test_faults_are_set_shown_and_removed() -> None:
             'invalid link fault: the input is empty; expected JSON such as {"hosts": [',
         ),
         (b'{"lss": 0.5}', "unknown field lss: expected one of hosts, direction, "),
-        (b'{"bandwidth": {"rate": 10}}', "bandwidth works in the simulator only: live agents"),
+        (
+            b'{"bandwidth": {"rate": 10}}',
+            "bandwidth is only supported in the simulator: live agents",
+        ),
         (b"{", "invalid link fault: "),
         (b"[]", "invalid link fault: "),
         (b'{"loss": 2}', "loss must be 0 to 1, got 2"),
@@ -375,7 +378,7 @@ async def test_a_query_is_told_with_all_that_an_answer_needs() -> None:
     [
         ("query", "missing name"),
         ("query?name=q&tag=role", "tag must be NAME=EXPRESSION, got 'role'"),
-        ("query?name=q&relay=x", "relay must be a whole number, got 'x'"),
+        ("query?name=q&relay=x", "relay must be a non-negative integer, got 'x'"),
         ("query?name=q&timeout=soon", "timeout: "),
         ("query?name=_serf_list-keys", "Queries cannot contain the '_serf_' prefix"),
         ("answer", "missing ltime"),

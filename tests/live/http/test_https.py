@@ -146,7 +146,7 @@ async def test_a_certificate_is_asked_for_with_verify_https_client(
         assert describe_failure(error).startswith("the peer does not trust the authority")
         old = user_context(pki.ca, pki.issue(CertificateRole.CLI, validity=EXPIRED, name="old"))
         error = await failure_on(await one.secure(old))
-        assert describe_failure(error) == "the peer says that our certificate has expired"
+        assert describe_failure(error) == "the peer reports that our certificate has expired"
         assert await answer_on(await one.secure(known))
     assert handshake_lines(caplog) == [
         "the peer presented no certificate",

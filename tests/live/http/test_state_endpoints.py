@@ -407,7 +407,7 @@ async def test_names_in_a_body_are_taken_in_any_case_and_null_as_nothing() -> No
     [
         ("?cas=x", {}, 'Error parsing cas value: strconv.ParseUint: parsing "x": invalid syntax'),
         ("", {"LastContactThreshold": "soon"}, "Error parsing autopilot config: 'soon' is not"),
-        ("", {"MinQuorum": -1}, "Error parsing autopilot config: a count is negative"),
+        ("", {"MinQuorum": -1}, "Error parsing autopilot config: counts must not be negative"),
         ("", {"MinQuorum": "x"}, "Error parsing autopilot config: Expected `int`"),
         ("", b"{", "Error parsing autopilot config: unexpected EOF"),
     ],

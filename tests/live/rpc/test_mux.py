@@ -361,7 +361,7 @@ async def test_a_peer_that_pings_and_does_not_read_is_cut_off(autojump_clock: Mo
                 sent += 100
         except trio.BrokenResourceError:
             pass
-    assert session.reason == "the peer does not read its answers"
+    assert session.reason == "the peer is not reading responses"
     assert sent < 30_000
 
 

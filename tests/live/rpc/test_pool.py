@@ -296,9 +296,12 @@ async def test_a_call_is_never_made_twice() -> None:
 @pytest.mark.parametrize(
     ("answer", "text"),
     [
-        (data(an_answer("Status.Ping", 9)), "bad answer: unexpected response with sequence 9"),
-        (data(b"\xc1"), "bad answer"),
-        (data(b"\x80\x80"), "bad answer"),
+        (
+            data(an_answer("Status.Ping", 9)),
+            "invalid response: unexpected response with sequence 9",
+        ),
+        (data(b"\xc1"), "invalid response"),
+        (data(b"\x80\x80"), "invalid response"),
         (data(an_answer("Status.Ping", 1)[:-1]) + fin(), "rpc error: EOF"),
         (fin(), "rpc error: EOF"),
         (rst(), "rpc error: stream reset"),
@@ -572,11 +575,11 @@ async def _await(call: Coroutine[object, object, bytes]) -> None:
 @pytest.mark.parametrize(
     ("answer", "text", "happened"),
     [
-        (data(b"\xc1"), "bad answer", False),
+        (data(b"\xc1"), "invalid response", False),
         (fin(), "rpc error: EOF", False),
         (rst(), "rpc error: stream reset", False),
         (data(b"\x81\xa5Error\xa0") + rst(), "rpc error: stream reset", True),
-        (data(b"\x81\xa5Error\xa0\xc1"), "bad answer", True),
+        (data(b"\x81\xa5Error\xa0\xc1"), "invalid response", True),
     ],
 )
 async def test_a_streaming_call_with_a_bad_answer(answer: bytes, text: str, happened: bool) -> None:

@@ -238,7 +238,7 @@ async def test_an_answer_that_makes_no_sense_ends_the_connection() -> None:
         made.send(VOTE, 1)
         (failed,) = await made.inbox.until(1)
         assert failed.failure is Failure.LOST
-        assert "bad answer: expected a record" in failed.reason
+        assert "invalid response: expected a record" in failed.reason
 
 
 # --- the side that is asked -----------------------------------------------------------------------

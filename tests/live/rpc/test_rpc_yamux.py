@@ -384,7 +384,7 @@ def test_answers_nobody_reads_have_a_limit(provoking: bytes) -> None:
     assert session.receive(provoking * 2, 0.0) == []
     assert session.output_bytes == 24
     assert session.receive(provoking * 5, 0.0) == [
-        SessionEnded("the peer does not read its answers")
+        SessionEnded("the peer is not reading responses")
     ]
 
 

@@ -164,7 +164,7 @@ def test_with_protocol_3_servers_are_listed_with_their_ids(disk: Disk) -> None:
         (3, f'[{{"id": "x", "address": "{A}", "non_voter": true}}]', "need at least one voter"),
         (2, "[]", "need at least one voter in configuration"),
         (2, f'["{A}", "{A}"]', "two servers share one id"),
-        (2, '["10.0.0.1"]', "address 10.0.0.1: no IP address with a port"),
+        (2, '["10.0.0.1"]', "address 10.0.0.1: expected IP:port"),
         (2, '["server-1:4647"]', "'server-1'"),
         (2, f'["{A}"]' + " " * 1024 * 1024, "more than 1048576 bytes"),
     ],

@@ -444,8 +444,8 @@ def test_the_two_newest_snapshots_are_kept(tmp_path: Path) -> None:
         (lambda path: overwrite(path, 5010, b"X"), "checksum does not match"),
         (lambda path: cut(path, path.stat().st_size - 1), "its trailer is missing"),
         (lambda path: cut(path, 3000), "its trailer is missing"),
-        (lambda path: cut(path, 10), "it has only 10 bytes"),
-        (lambda path: path.rename(path.with_name("3-9.snapshot")), "describes itself as 3-8"),
+        (lambda path: cut(path, 10), "it is only 10 bytes long"),
+        (lambda path: path.rename(path.with_name("3-9.snapshot")), "metadata belongs to 3-8"),
     ],
     ids=["contents", "description", "end", "half", "head", "name"],
 )
@@ -484,7 +484,7 @@ def test_a_log_that_is_missing_beside_a_snapshot_is_noticed(tmp_path: Path) -> N
 
 @pytest.mark.parametrize(
     ("description", "what"),
-    [(b"no JSON", "its description cannot be read"), (bytes(2**21), "its description has 2097152")],
+    [(b"no JSON", "its metadata cannot be read"), (bytes(2**21), "too large (2097152")],
 )
 def test_a_whole_snapshot_of_something_else_is_refused(
     tmp_path: Path, description: bytes, what: str
@@ -554,7 +554,7 @@ def test_a_store_in_memory_keeps_the_newest_snapshot() -> None:
     keep(store, first, b"abc")
     keep(store, second, b"def")
     assert store.open_contents(second).read() == b"def"
-    with pytest.raises(OSError, match="not kept any more"):
+    with pytest.raises(OSError, match="no longer exists"):
         store.open_contents(first)
     store.close()
 

@@ -188,7 +188,7 @@ async def test_a_disk_that_works_again_has_everything(tmp_path: Path) -> None:
             folder.mkdir()
             await until(lambda: "event-clock: 1\n" in kept.text())
     assert kept.text().startswith("alive: a 127.0.0.1:7946\n")
-    assert kept.lines[0].message == "serf: the snapshot cannot be written"
+    assert kept.lines[0].message == "serf: failed to write the snapshot"
     assert kept.lines[0].pairs["error"] == "no such file or directory"
 
 

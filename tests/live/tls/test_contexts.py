@@ -99,7 +99,7 @@ def test_expired_certificates_are_named_at_both_ends(pki: Pki) -> None:
     good = AgentTls(pki.config(pki.issue()))
     old = AgentTls(pki.config(pki.issue(validity=EXPIRED, name="old")))
     expired = "the peer's certificate has expired"
-    ours = "the peer says that our certificate has expired"
+    ours = "the peer reports that our certificate has expired"
     assert rpc_call(good, old) == (expired, ours)
     assert rpc_call(old, good) == (ours, expired)
     early = AgentTls(pki.config(pki.issue(validity=NOT_YET_VALID, name="early")))
@@ -377,7 +377,7 @@ def test_an_encrypted_key_is_refused_and_no_password_asked_for(pki: Pki) -> None
 def test_suites_must_fit_the_key_of_the_certificate(pki: Pki) -> None:
     suites = "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256"
     text = problem(pki.config(pki.issue(), tls_cipher_suites=suites))
-    assert text.startswith("tls.tls_cipher_suites has no suite for an ECDSA key, which ")
+    assert text.startswith("tls.tls_cipher_suites has no suite for an ECDSA key, as used by ")
 
 
 def test_a_key_that_openssl_finds_too_short_is_refused(pki: Pki, tmp_path: Path) -> None:

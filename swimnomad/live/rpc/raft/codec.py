@@ -228,7 +228,7 @@ def _append_from_wire(found: _WireAppend, limits: RaftWireLimits) -> Asked:
     if found.entries is not None:
         if len(found.entries) > limits.entries_max:
             raise MalformedMessage(
-                f"{len(found.entries)} entries, at most {limits.entries_max} are allowed"
+                f"too many entries: {len(found.entries)} (limit {limits.entries_max})"
             )
         entries = tuple(
             entry_from_data_untrusted(
@@ -252,7 +252,7 @@ def _append_from_wire(found: _WireAppend, limits: RaftWireLimits) -> Asked:
 def _snapshot_from_wire(found: _WireSnapshot, limits: RaftWireLimits) -> Asked:
     if found.size > limits.snapshot_bytes_max:
         raise MalformedMessage(
-            f"a snapshot of {found.size} bytes, at most {limits.snapshot_bytes_max} are allowed"
+            f"snapshot too large: {found.size} bytes (limit {limits.snapshot_bytes_max})"
         )
     if found.version > SNAPSHOT_VERSION:
         raise MalformedMessage(f"unsupported snapshot version {found.version}")

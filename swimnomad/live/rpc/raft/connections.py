@@ -136,7 +136,7 @@ class RaftLine:
         """Queue a request for sending."""
         assert not self.is_over
         if len(self._waiting) >= self._limits.waiting_max:
-            reason = f"too many requests wait for {self._to}"
+            reason = f"too many pending requests to {self._to}"
             self._report(self._waiting.popleft(), LineFailed(Failure.UNREACHABLE, reason))
         self._waiting.append(call)
         self._more.set()
@@ -184,7 +184,7 @@ class RaftLine:
         except trio.ClosedResourceError:
             reason = "closed"
         except MalformedMessage as error:
-            reason = f"bad answer: {error}"
+            reason = f"invalid response: {error}"
         self._reason = self._reason or f"connection to {self._to}: {reason}"
 
     async def _write(self, connection: trio.abc.Stream) -> None:

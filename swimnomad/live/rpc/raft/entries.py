@@ -46,7 +46,7 @@ def _read_name(value: object) -> str:
     name: str = TEXT.read(value)
     # Names are logged, compared and re-encoded, so accept only printable ASCII.
     if len(name) > TEXT_BYTES_MAX or not (name.isprintable() and name.isascii()):
-        raise MalformedMessage(f"expected an id or address of at most {TEXT_BYTES_MAX} characters")
+        raise MalformedMessage(f"expected an ID or address of at most {TEXT_BYTES_MAX} characters")
     return name
 
 
@@ -99,7 +99,7 @@ def decode_configuration_untrusted(
         raise MalformedMessage(f"configuration too large: {len(data)} bytes")
     servers = _CONFIGURATION.decode_untrusted(data).servers or ()
     if len(servers) > servers_max:
-        raise MalformedMessage(f"{len(servers)} servers, at most {servers_max} are allowed")
+        raise MalformedMessage(f"too many servers: {len(servers)} (limit {servers_max})")
     if any(server.suffrage > max(Suffrage) for server in servers):
         raise MalformedMessage("unknown suffrage value in configuration")
     return Configuration(
@@ -117,7 +117,7 @@ def decode_peers_untrusted(data: bytes, servers_max: int) -> Configuration:
     """Decode a legacy configuration: voter addresses that also serve as IDs."""
     peers: tuple[bytes | None, ...] = _PEERS.read(load_untrusted(data)) or ()
     if len(peers) > servers_max:
-        raise MalformedMessage(f"{len(peers)} servers, at most {servers_max} are allowed")
+        raise MalformedMessage(f"too many servers: {len(peers)} (limit {servers_max})")
     addresses = [_read_name(peer) for peer in peers]
     return Configuration(tuple(Server(address, address) for address in addresses))
 
@@ -210,5 +210,5 @@ def marks_from_wire(found: tuple[WireMark, ...] | None, marks_max: int) -> tuple
     """
     marks = found or ()
     if len(marks) > marks_max:
-        raise MalformedMessage(f"{len(marks)} marks, at most {marks_max} are allowed")
+        raise MalformedMessage(f"too many marks: {len(marks)} (limit {marks_max})")
     return tuple(Mark(mark.server, mark.index, mark.term) for mark in marks)

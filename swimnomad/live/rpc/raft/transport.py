@@ -195,7 +195,7 @@ def address_of(server: ServerAddress) -> Address:
     """
     address = split_address(server)
     if address is None:
-        raise DialFailed(f"dial tcp: address {server}: no IP address with a port")
+        raise DialFailed(f"dial tcp: address {server}: expected IP:port")
     return address
 
 
@@ -318,7 +318,7 @@ class _Incoming:
     async def _take_contents(self, slot: _Slot, size: int) -> None:
         """Read snapshot data, writing it to the sink if the node accepted it."""
         sink, ticket = slot.sink, slot.ticket
-        missing: str | None = f"the connection ended before all {size} bytes were there"
+        missing: str | None = f"the connection closed before all {size} bytes were received"
         try:
             while True:
                 piece = await self._next()
@@ -329,7 +329,7 @@ class _Incoming:
                     try:
                         await sink.write(piece.data)
                     except OSError as error:  # keep reading to reach the next request
-                        missing, sink = f"cannot keep the snapshot: {error}", None
+                        missing, sink = f"cannot store the snapshot: {error}", None
                 if piece.is_last:
                     if sink is not None:
                         missing = None

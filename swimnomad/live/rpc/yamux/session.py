@@ -273,7 +273,7 @@ class YamuxSession:
         """
         if self._end:
             return
-        assert self._backlog > 0, "a stream is accepted once"
+        assert self._backlog > 0, "a stream can only be accepted once"
         self._backlog -= 1
         entry = self._streams.get(stream)
         if entry is not None and entry.owes_ack:
@@ -313,7 +313,7 @@ class YamuxSession:
         entry = self._streams.get(stream)
         if entry is None:
             return
-        assert 0 <= count <= entry.unread, "more was consumed than received"
+        assert 0 <= count <= entry.unread, "consumed more bytes than were received"
         entry.unread -= count
         self._unread -= count
         entry.returnable += count
@@ -552,7 +552,7 @@ class YamuxSession:
         """Queue a frame triggered by the peer; return False if the session has ended."""
         self._answers_bytes += HEADER_BYTES
         if self._answers_bytes > self._limits.answers_bytes_max:
-            self._break(events, "the peer does not read its answers", INTERNAL_ERROR)
+            self._break(events, "the peer is not reading responses", INTERNAL_ERROR)
             return False
         self._write(kind, flags, stream, length)
         return True

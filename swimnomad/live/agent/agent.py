@@ -332,7 +332,7 @@ class LiveAgent:
             self.stop.request(leave=False, status=1)
 
     async def _find_servers(self, addresses: Sequence[str]) -> JoinReport:
-        """Join as a client, by keeping the servers that respond."""
+        """Join as a client: replace the server list with the servers that respond."""
         try:
             await self.facade.set_servers(addresses)
         except OperationError as error:

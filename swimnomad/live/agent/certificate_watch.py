@@ -16,9 +16,9 @@ from swimnomad.live.tls.contexts import AgentTls
 MODULE: Final = "agent"
 LOOK_INTERVAL: Final = 60.0
 SOON_FRACTION: Final = 0.05
-"""Fraction of a certificate's lifetime, at its end, in which renewal counts as overdue."""
+"""Renewal is overdue once less than this fraction of a certificate's lifetime remains."""
 SOON_MAX: Final = timedelta(days=30)
-"""The earliest that an expiry warning is logged before the expiry date."""
+"""Maximum advance notice of a certificate's expiry."""
 SOON_INTERVAL: Final = 86_400.0
 EXPIRED_INTERVAL: Final = 3_600.0
 """Seconds between repeated warnings."""

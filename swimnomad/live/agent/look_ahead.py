@@ -33,7 +33,7 @@ LOOK_TIME: Final = 3.0
 """Timeout in seconds for the whole check; a pool that does not respond in time is joined."""
 TARGETS_MAX: Final = 3
 SERVERS_MAX: Final = 3
-"""Maximum servers to query; a few suffice because a region is never mixed."""
+"""Maximum number of servers to query; a few suffice because a region is never mixed."""
 _READ_BYTES: Final = 65_536
 
 

@@ -26,7 +26,7 @@ LEAVE_BUDGET = 5.0
 """Seconds allowed for a graceful leave before the agent stops anyway."""
 
 GC_THRESHOLDS = (20_000, 5, 2_500)
-"""A young collection examines at most 120,000 objects, and a full one is very rare."""
+"""GC thresholds: young collections scan at most 120,000 objects; full ones are very rare."""
 SWITCH_INTERVAL = 0.001
 """The GIL switch interval in seconds; the event loop waits this long after each system call."""
 
@@ -38,7 +38,7 @@ GO_NAMES = {
 
 
 def run_agent(config: AgentConfig, reload: Callable[[], AgentConfig] | None = None) -> int:
-    """Run one agent until it is stopped; print what Nomad prints.
+    """Run one agent until it is stopped, with the same console output as Nomad.
 
     Args:
         config: The merged and validated configuration.

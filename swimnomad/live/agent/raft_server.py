@@ -116,7 +116,7 @@ class RaftServer:
         self._write_log = log.write
         self._nursery: trio.Nursery | None = None
         self._known: tuple[RegionIsForeign, ...] = ()
-        """Facts about the region carried over from a previous run."""
+        """Region information carried over from a previous run."""
         self._guest_file = GuestFile(config.durable_dir, log.write)
         self.replicated = self._make_replicated(config, heartbeats, cluster_id, log)
 

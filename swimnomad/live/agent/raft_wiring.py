@@ -47,12 +47,12 @@ from swimnomad.protocol.raft.node import RaftNode
 INBOX_ITEMS: Final = 4096
 INBOX_BYTES: Final = 64 * 1024 * 1024
 INPUTS_PER_TURN: Final = 256
-"""Maximum inputs, and maximum timers, handled before yielding to other tasks."""
+"""Maximum number of inputs (and of timers) handled before yielding to other tasks."""
 LATE: Final = 0.1
 """Seconds by which a timer must be overdue to indicate that the process was paused."""
 CATCH_UP_TURNS: Final = 100
 QUIET_TURNS: Final = 3
-"""Consecutive turns without input after which the backlog is considered read."""
+"""Consecutive idle loop iterations after which the backlog is considered drained."""
 
 
 class LiveConsensus(Consensus):
@@ -141,7 +141,7 @@ class LiveConsensus(Consensus):
     # --- the owner --------------------------------------------------------------------------------
 
     async def serve(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run Raft until cancelled, reporting as started after the node's first input.
+        """Run Raft until cancelled, signalling readiness after the node's first input.
 
         On exit the node is shut down, waiting callers get an error and the store is closed.
         """

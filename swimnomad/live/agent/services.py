@@ -34,7 +34,7 @@ from swimnomad.protocol.swim.effects import Event
 T = TypeVar("T")
 
 CALLS_AT_ONCE = 64
-"""Maximum concurrent calls in `all_of`."""
+"""Maximum number of concurrent calls in `all_of`."""
 
 
 class LiveServices:
@@ -65,7 +65,7 @@ class LiveServices:
         self._stop = stop
         self._log = log or AgentLog()
         self.on_leave_step: Callable[[LeaveStep], Awaitable[None]] | None = None
-        """Awaited before each step of a leave."""
+        """A callback that is awaited before each step of a graceful leave."""
         self.remote = remote
         self.rng = rng or random.Random()
         self.profiler = ProcessProfiler()
@@ -104,7 +104,7 @@ class LiveServices:
         return [results[number] for number in range(len(calls))]
 
     async def compute(self, work: Callable[[], T]) -> T:
-        """Run work in a thread, one at a time, so that Raft's writes always find a thread."""
+        """Run work in a thread, one call at a time, to keep threads free for Raft's writes."""
         return await trio.to_thread.run_sync(work, limiter=self._computing)
 
     async def run_sliced(self, work: Incremental[T]) -> T:

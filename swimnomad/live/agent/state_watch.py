@@ -1,4 +1,4 @@
-"""Waiting for changes to the replicated state, the basis of blocking queries."""
+"""Change notifications for the replicated state, used by blocking queries."""
 
 from __future__ import annotations
 

@@ -73,7 +73,7 @@ async def registration(http: Address, name: str) -> str:
 
 
 async def node_statuses(http: Address, *, stale: bool = False) -> dict[str, str]:
-    """Return the status of each client node by name; of duplicate names, a ready one wins.
+    """Return each client node's status by name, preferring a ready node if names collide.
 
     Args:
         http: The agent to query.

@@ -33,14 +33,14 @@ class StreamLimits(Value, frozen=True):
     """Per-connection and overall limits for TCP connections."""
 
     streams_max: int = 1024
-    """Maximum concurrent inbound connections; any more are closed immediately."""
+    """Maximum number of concurrent inbound connections; any more are closed immediately."""
     chunk_bytes: int = 65_536
-    """Maximum bytes per read."""
+    """Maximum number of bytes per read."""
     read_bytes_max: int = 64 * 1024 * 1024
     """Maximum bytes a peer may send on one connection. Well above any protocol message, so that
     the core's own limits apply first."""
     write_bytes_max: int = 64 * 1024 * 1024
-    """Maximum bytes queued for writing on one connection."""
+    """Maximum number of bytes queued for writing on one connection."""
     linger: float = 10.0
     """Seconds that a closed connection may take to flush its output."""
     hold_max: float = 60.0

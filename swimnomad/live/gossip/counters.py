@@ -32,7 +32,7 @@ class EndpointCounters:
     """Number of `InputDropped` events, for peer input that the core rejected."""
     timers_fired: int = 0
     turns: int = 0
-    """Wake-ups of the task that owns the core."""
+    """Number of times the task that owns the core has woken up."""
 
     def as_dict(self) -> dict[str, int]:
         """Return the counters by name."""

@@ -67,9 +67,9 @@ class EndpointLimits(Value, frozen=True):
     inbox_items: int = 4096
     inbox_bytes: int = 16 * 1024 * 1024
     datagrams_per_wake: int = 64
-    """Maximum datagrams read before yielding to other tasks."""
+    """Maximum number of datagrams read before yielding to other tasks."""
     inputs_per_turn: int = 256
-    """Maximum inputs, and maximum timers, handled before yielding to other tasks."""
+    """Maximum number of inputs (and of timers) handled before yielding to other tasks."""
     streams: StreamLimits = StreamLimits()
 
 
@@ -170,7 +170,7 @@ class GossipEndpoint:
     # The endpoint's tasks.
 
     async def serve(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run until cancelled, reporting as started after the core's first inputs.
+        """Run until cancelled, signalling readiness after the core's first inputs.
 
         On exit the core is shut down, waiting callers get an error, event subscriptions end and the
         sockets are closed.

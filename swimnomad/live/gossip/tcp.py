@@ -19,7 +19,7 @@ from swimnomad.protocol.swim.remarks import NoteRemark
 ACCEPT_PAUSE_MIN = 0.005
 ACCEPT_PAUSE_MAX = 1.0
 _ACCEPTS_PER_WAKE = 4
-"""Accepts per wake-up, kept low because each may be an expensive join that delays probes."""
+"""Connections accepted per wake-up; kept low because expensive joins would delay probes."""
 
 
 class StreamTable:

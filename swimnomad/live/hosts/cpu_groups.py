@@ -86,7 +86,7 @@ class CpuGroup:
 
 @contextmanager
 def group_folder(mounts: Path = Path("/proc/self/mountinfo")) -> Iterator[Path]:
-    """Provide a directory for `CpuGroup`s that is removed however this process exits.
+    """Provide a directory for `CpuGroup`s that is removed even if this process is killed.
 
     Raises:
         UsageError: If CPU cgroups cannot be created on this machine.
@@ -183,7 +183,7 @@ def _parent(mounts: Path) -> Path:
 
 
 def _own_group(root: str) -> str:
-    """Return this process's version 1 group, relative to the group `root` that is mounted.
+    """Return this process's version 1 group, relative to the mounted group `root`.
 
     A container without a cgroup namespace mounts only its own subtree, but sees full paths.
     """

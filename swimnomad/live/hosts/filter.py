@@ -17,7 +17,7 @@ TABLE = "ip swimnomad"
 MARK = 1
 """The firewall mark that routes a packet to the forwarder."""
 _PARTS = 1_000_000
-"""The denominator with which probabilities are expressed as integers."""
+"""The scale factor for expressing probabilities as integers."""
 
 
 def first_rules(hosts: Sequence[str], router: str, device: str) -> str:

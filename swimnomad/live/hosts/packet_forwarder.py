@@ -28,7 +28,7 @@ from swimnomad.base.names import Value
 from swimnomad.live.hosts.packets import IpPacket, parse_packet
 
 UNDER_WAY_MAX = 100_000
-"""Maximum packets delayed at once; any more are dropped."""
+"""Maximum number of packets delayed at once; any more are dropped."""
 _READ_AT_ONCE = 64
 _PACKET_BYTES_MAX = 65_536
 _TUNSETIFF = 0x400454CA

@@ -16,7 +16,7 @@ from swimnomad.nomad.interfaces.failures import ACL_REFUSALS, RequestFailed
 from swimnomad.nomad.interfaces.identifiers import uuid_problem
 
 QUERY_FIELDS_MAX = 1000
-"""Maximum parameters in a query string; any more are ignored."""
+"""Maximum number of parameters in a query string; any more are ignored."""
 
 _SEPARATOR = re.compile(rb"[&;]")
 BROKEN_ESCAPE = re.compile(rb"%(?![0-9A-Fa-f]{2})")

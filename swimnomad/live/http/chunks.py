@@ -1,4 +1,4 @@
-"""Cuts long response bodies into chunks that can be produced and sent without stalling."""
+"""Splits long response bodies into chunks that can be produced and sent without stalling."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from typing import Final
 from swimnomad.base.incremental import Incremental
 
 CHUNK_BYTES: Final = 256 * 1024
-"""Size from which a body is sent in chunks, and the approximate size of each."""
+"""Size threshold for sending a body in chunks, and the approximate chunk size."""
 PART_BYTES: Final = 32 * 1024
-"""Maximum bytes compressed in one step, which takes about a millisecond."""
+"""Maximum number of bytes compressed in one step, which takes about a millisecond."""
 
 
 def small_parts(parts: Iterable[bytes]) -> Iterator[bytes]:

@@ -35,7 +35,7 @@ def encode_json(value: object, *, pretty: bool = False, keep_order: bool = False
 
 
 def encode_json_list(rows: Iterable[object], *, pretty: bool) -> Iterator[bytes]:
-    """Yield what `encode_json` returns for a list, one row at a time."""
+    """Encode a list like `encode_json`, yielding one row at a time."""
     is_empty = True
     for row in rows:
         data = encode_json(row, pretty=pretty)

@@ -45,7 +45,7 @@ if TYPE_CHECKING:
 
 
 PORTION = 8 * 1024
-"""Maximum bytes per read."""
+"""Maximum number of bytes per read."""
 
 
 class HypercornConnection(TCPServer):

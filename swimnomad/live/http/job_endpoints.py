@@ -62,7 +62,7 @@ async def _ask_about_job(kind: type[JobRegister | JobPlan], agent: Agent, call: 
 
 
 async def validate(agent: Agent, call: Call) -> object:
-    """PUT /v1/validate/job: check whether a job can be faked."""
+    """PUT /v1/validate/job: check whether a job can run as a fake job."""
     try:
         request = await offload(partial(_request, JobValidate, agent, call), call.body)
     except UnsupportedFeature as error:
@@ -110,12 +110,12 @@ async def versions(agent: Agent, call: Call) -> object:
 
 
 async def plugins(agent: Agent, call: Call) -> object:
-    """GET /v1/plugins: list plugins of one type; there are none."""
+    """GET /v1/plugins: list plugins of one type (always empty)."""
     return await _list_csi(CSIPluginList, agent, call)
 
 
 async def volumes(agent: Agent, call: Call) -> object:
-    """GET /v1/volumes: list volumes of one type; there are none."""
+    """GET /v1/volumes: list volumes of one type (always empty)."""
     return await _list_csi(CSIVolumeList, agent, call)
 
 

@@ -15,7 +15,7 @@ from swimnomad.live.http.unsupported import reject_fields
 from swimnomad.nomad.api.fields import NANOSECONDS, Json
 
 PARTS_MAX: Final = 500
-"""Maximum task groups, and tasks, per job. With defaults, even `{}` takes a kilobyte."""
+"""Maximum number of task groups or tasks per job. Defaults expand even `{}` to a kilobyte."""
 _WORD_MAX: Final = 64
 """Maximum length of fields such as `Mode`, which are copied into every group and task."""
 

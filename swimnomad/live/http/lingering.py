@@ -11,7 +11,7 @@ import trio
 LINGER_MAX = 1.0
 """Seconds that a client has to read the last response and close the connection."""
 _UNREAD_BYTES_MAX = 8 * 1024 * 1024
-"""Maximum bytes to drain; a rejected client has often sent its whole request already."""
+"""Maximum number of bytes to drain; a rejected client has often sent its whole request already."""
 
 
 async def linger(stream: trio.abc.Stream, last_words: bytes = b"") -> None:

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
     from swimnomad.nomad.agent import Agent
 
 _KINDS = {"cmdline": "cmdline", "profile": "cpu", "trace": "trace"}
-"""The request kinds of the profiles that are not looked up by name."""
+"""Request types for the special profiles, which are not looked up by name."""
 
 _PLAIN = {"x-content-type-options": "nosniff"}
 _INTEGER = re.compile(r"[+-]?[0-9]+")

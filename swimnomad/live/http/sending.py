@@ -36,7 +36,7 @@ _FIRST_FRAME_SECONDS: Final = 1.0
 async def send_answer(
     scope: Scope, send: Send, answer: HttpAnswer, extra: Mapping[str, str]
 ) -> None:
-    """Send a short response; `extra` are additional headers."""
+    """Send a short response; `extra` holds additional headers."""
     body, headers = answer.body, _headers(answer, extra)
     if body and answer.content_type != GZIP and _accepts_gzip(scope):
         body = gzip(body)
@@ -85,7 +85,7 @@ async def send_long_answer(
 
 
 async def close_websocket(receive: Receive, send: Send, failure: HttpAnswer) -> None:
-    """Accept a WebSocket and close it with a failure as the reason.
+    """Accept a WebSocket, then close it with the error as the close reason.
 
     Source: nomad v1.0.4, command/agent/alloc_endpoint.go, execStreamImpl, toWsCode.
     """

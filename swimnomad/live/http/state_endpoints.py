@@ -1,4 +1,4 @@
-"""Endpoints on the replicated state: nodes, Raft and autopilot, ACL policies and tokens.
+"""Endpoints for the replicated state: nodes, Raft and autopilot, ACL policies and tokens.
 
 Source: nomad v1.0.4, command/agent/node_endpoint.go, operator_endpoint.go, acl_endpoint.go.
 """

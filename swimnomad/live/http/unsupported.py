@@ -1,4 +1,4 @@
-"""Endpoints and request fields that are rejected by name, mostly of Nomad versions after 1.0.4.
+"""Explicitly rejected endpoints and request fields, mostly from Nomad versions after 1.0.4.
 
 A field that changes the meaning of a request is never ignored. Its zero value is accepted, because
 current clients send every field.
@@ -63,7 +63,7 @@ async def _reject(feature: str, agent: Agent, call: Call) -> object:
 
 
 def unsupported_endpoints() -> Iterator[HttpEndpoint]:
-    """Yield an endpoint that answers with status 501 for each path of an unsupported feature."""
+    """Yield an endpoint that returns status 501 for each path of an unsupported feature."""
     for feature, paths in PATHS.items():
         for path in paths:
             full = path if path.startswith("/") else f"/v1/{path}"

@@ -34,7 +34,7 @@ QUIET: Final = 1.0
 
 
 class MemberBatch(Value, frozen=True):
-    """A group of members that had the same kind of event."""
+    """A batch of members with the same event type."""
 
     kind: type[MemberEvent]
     members: tuple[Member, ...]

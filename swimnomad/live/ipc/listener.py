@@ -16,7 +16,7 @@ from swimnomad.live.ipc.commands import IpcContext
 from swimnomad.live.ipc.session import Session
 
 CLIENTS_MAX: Final = 256
-"""Maximum concurrent connections; further ones are closed immediately."""
+"""Maximum number of concurrent connections; further ones are closed immediately."""
 
 _log = logging.getLogger("swimnomad.ipc.listener")
 

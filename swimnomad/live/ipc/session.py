@@ -32,7 +32,7 @@ OUTBOX_MAX: Final = 512
 LINGER: Final = 1.0
 """Seconds allowed for flushing the last responses when a session ends."""
 STREAMS_MAX: Final = 64
-"""Maximum concurrent streams per client."""
+"""Maximum number of concurrent streams per client."""
 
 StreamHandler = Callable[..., Awaitable[None]]
 """A stream handler from `streams.py`."""

@@ -53,7 +53,7 @@ SendRecord = Callable[[Record | None], Awaitable[None]]
 LEVELS: Final = {"TRACE": "trace", "DEBUG": "debug", "INFO": "info", "WARN": "warn", "ERR": "error"}
 """The swimnomad log level for each Serf log level."""
 QUERIES_MAX: Final = 1024
-"""Maximum pending queries per client; the oldest are evicted."""
+"""Maximum number of pending queries per client; the oldest are evicted."""
 NANOSECONDS: Final = 1_000_000_000
 
 

@@ -59,7 +59,7 @@ _LINES: Mapping[type[Value], tuple[Level, str, str]] = {
     PublicWithoutKey: (Level.WARN, "Binding to public address without encryption!", "address"),
     SelfRefuted: (Level.WARN, "Refuting a {0.claim} message (from: {0.accuser})", ""),
 }
-"""Level, memberlist's message and the extra field for events that are always logged."""
+"""The log level, memberlist message and extra field for events that are always logged."""
 _TROUBLE: Mapping[type[Value], tuple[Level, str, str]] = {
     AcceptFailed: (Level.ERROR, "{0.reason}", "Error accepting TCP connection: {0.reason}"),
     DatagramDropped: (Level.WARN, "", "handler queue full, dropping message from={0.source}"),
@@ -186,7 +186,7 @@ class EventLog:
     def _trouble(
         self, event: Value, cause: str, text: str, level: Level = Level.WARN, **pairs: object
     ) -> None:
-        """Log a problem that may last, unless it was logged recently."""
+        """Log a potentially persistent problem, unless it was logged recently."""
         throttle = self._throttles.get(type(event))
         if throttle is None:
             throttle = self._throttles[type(event)] = Throttle(TROUBLE_INTERVAL, CAUSES_MAX)

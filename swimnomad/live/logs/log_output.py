@@ -19,7 +19,7 @@ import trio
 from swimnomad.live.logs.log import AgentLog, Level, LogLine
 
 HELD_LINES_MAX: Final = 8192
-"""Maximum queued lines; further lines are dropped and counted."""
+"""Maximum number of queued lines; further lines are dropped and counted."""
 PATIENCE: Final = 1.0
 """Seconds allowed for a slow target to flush at shutdown."""
 

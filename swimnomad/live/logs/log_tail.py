@@ -12,7 +12,7 @@ from swimnomad.base.texts import printable
 
 _BLOCK_BYTES = 64 * 1024
 _LINE_BYTES_MAX = 1024 * 1024
-"""A longer line is shown in pieces."""
+"""Maximum line length; longer lines are split."""
 
 
 class LogReader:

@@ -135,7 +135,7 @@ class GoroutineTrace(trio.abc.Instrument):
             self._emit(GoEvent.PROC_START, _PROC, next(self._proc_starts))
 
     def _caller_stack(self) -> int:
-        """Return the stack that creates or wakes a task, which Go charges the delay to."""
+        """Return the stack that creates or wakes a task; Go attributes the delay to it."""
         is_task = trio.lowlevel.in_trio_task()
         outermost = trio.lowlevel.current_task().coro.cr_frame if is_task else None
         # Skips this method, the hook, and trio's dispatch to instruments.

@@ -34,7 +34,7 @@ from swimnomad.nomad.telemetry.pprof import Activity, CodeFrame, Samples, Stack
 SAMPLING_PERIOD = 0.01
 """CPU seconds between samples, the same as in Go."""
 STACKS_MAX = 20_000
-"""Maximum distinct stacks per profile; any more are merged into one."""
+"""Maximum number of distinct stacks per profile; any more are merged into one."""
 
 _OTHER_THREADS = (CodeFrame("(other threads)"),)
 _OTHER_STACKS = (CodeFrame("(other stacks)"),)

@@ -10,7 +10,7 @@ from trio.lowlevel import Task, current_root_task
 from swimnomad.nomad.telemetry.pprof import CodeFrame, Stack
 
 DEPTH_MAX = 200
-"""Maximum frames per stack; outer frames beyond that are dropped."""
+"""Maximum number of frames per stack; outer frames beyond that are dropped."""
 
 
 def all_tasks() -> Iterator[Task]:

@@ -17,7 +17,7 @@ import trio
 from trio.lowlevel import Task
 
 EVENTS_MAX = 60_000
-"""Maximum events kept (the rest are only counted), since agents accept up to 16 MiB."""
+"""Maximum number of events kept (the rest are only counted), since agents accept up to 16 MiB."""
 
 _LOOP, _TASKS = 1, 2
 """Track IDs in the trace viewer."""

@@ -130,7 +130,7 @@ class RpcFailed(OperationError):
 
 
 class UnknownMethod(RpcFailed):
-    """The peer called a method that is not offered; it is sent an error and the stream closed."""
+    """The peer called an unknown method. An error is sent and the stream is closed."""
 
     ends_conversation = True
 
@@ -150,7 +150,7 @@ def unknown_method(method: str, services: Container[str]) -> UnknownMethod:
 
 
 class BadArguments(RpcFailed):
-    """The arguments of a call do not decode; the peer is sent an error and the stream closed.
+    """A call's arguments cannot be decoded. An error is sent and the stream is closed.
 
     Args:
         detail: The decoding error.
@@ -178,7 +178,7 @@ class StreamsExhausted(RpcFailed):
 
 
 class StreamClosed(RpcFailed):
-    """The stream is gone: reset by the peer, or its session ended."""
+    """The stream was reset by the peer, or its session has ended."""
 
     def __init__(self, text: str = "stream closed") -> None:
         super().__init__(text, may_have_happened=True)

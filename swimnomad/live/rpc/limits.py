@@ -19,7 +19,7 @@ STREAMING_RESERVE: Final = 20
 REPLY_FACTOR: Final = 16
 """Ratio of the maximum reply size to the maximum request size."""
 REPLY_BYTES_MAX: Final = REPLY_FACTOR * OBJECT_BYTES_MAX
-"""Largest list that a server sends; it fits the allocations of 1,000 fake jobs."""
+"""Maximum size of a list reply, enough for the allocations of 1,000 fake jobs."""
 
 
 class RpcLimits(Value, frozen=True):
@@ -28,15 +28,15 @@ class RpcLimits(Value, frozen=True):
     handshake_timeout: float = 5.0
     """Timeout for the protocol byte, and again for the TLS handshake; 0 disables it."""
     connections_per_client: int = 100
-    """Maximum connections from one client address; 0 for no limit."""
+    """Maximum number of connections from one client address; 0 for no limit."""
     connections_max: int = 4096
-    """Maximum connections from all clients combined."""
+    """Maximum number of connections from all clients combined."""
     handshakes_max: int = 1024
-    """Maximum connections that have not yet completed the handshake."""
+    """Maximum number of connections that have not yet completed the handshake."""
     streams_per_session: int = 1024
-    """Maximum open streams per session; further ones are reset."""
+    """Maximum number of open streams per session; further ones are reset."""
     unread_bytes_max: int = 64 * 1024 * 1024
-    """Maximum unread bytes per session; exceeding it ends the session."""
+    """Maximum number of unread bytes per session; exceeding it ends the session."""
     message_bytes_max: int = OBJECT_BYTES_MAX
     """Maximum size of a request or stream chunk; replies may be `REPLY_FACTOR` times larger."""
     unfinished_bytes_max: int = 256 * 1024 * 1024
@@ -63,7 +63,7 @@ class RpcLimits(Value, frozen=True):
 
     @property
     def streaming_per_client(self) -> int:
-        """Maximum streaming connections from one client address; 0 for no limit."""
+        """Maximum number of streaming connections from one client address; 0 for no limit."""
         limit = self.connections_per_client
         return max(limit - STREAMING_RESERVE, 1) if limit else 0
 

@@ -54,7 +54,7 @@ class SessionLink:
 
     @property
     def is_open(self) -> bool:
-        """Whether the session has not ended."""
+        """Whether the session is still open."""
         return not self._session.ended.is_set()
 
     @property

@@ -23,7 +23,7 @@ from swimnomad.protocol.wire.go_dialect import Record, pack_list_head, pack_map_
 from swimnomad.protocol.wire.long_lists import extract_lists_untrusted
 
 _FEW_ROWS: Final = 8
-"""Most rows that are encoded together with the other fields, as a job's versions and diffs are."""
+"""Maximum number of rows encoded in one step with the other fields, such as job versions."""
 
 
 class _Rows(NamedTuple):

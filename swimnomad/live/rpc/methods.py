@@ -87,7 +87,7 @@ class AgentMethods:
         self._snapshots = SnapshotMethods(agent)
 
     async def answer(self, method: str, arguments: bytes, peer: Peer) -> bytes:
-        """Carry out a call.
+        """Handle an RPC call.
 
         Args:
             method: The `Service.Method` name that the peer sent.
@@ -99,7 +99,7 @@ class AgentMethods:
 
         Raises:
             UnknownMethod: There is no such method; the stream is closed.
-            BadArguments: The arguments do not decode; the stream is closed.
+            BadArguments: The arguments cannot be decoded; the stream is closed.
             RpcFailed: The agent returned an error; the stream stays open.
         """
         self._on_call()

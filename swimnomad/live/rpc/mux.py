@@ -50,7 +50,7 @@ from swimnomad.live.rpc.yamux.session import (
 
 READ_BYTES: Final = 65_536
 WRITE_BYTES: Final = 262_144
-"""Maximum bytes per write; each write must finish within `write_timeout`."""
+"""Maximum number of bytes per write; each write must finish within `write_timeout`."""
 OUTPUT_BYTES_MAX: Final = 524_288
 """Size of the output queue at which senders block."""
 FRAME_BYTES: Final = 65_536
@@ -58,9 +58,9 @@ FRAME_BYTES: Final = 65_536
 END_LINGER: Final = 1.0
 """Seconds allowed for flushing queued frames after the session ends."""
 CLOSE_LINGER: Final = 10.0
-"""Seconds after which a stream that only we have closed is reset."""
+"""Seconds to wait for the peer to close its side of a stream before resetting it."""
 CLOSING_MAX: Final = 4096
-"""Maximum half-closed streams awaiting that reset; the oldest is reset early."""
+"""Maximum number of half-closed streams; beyond this, the oldest is reset early."""
 
 
 class MuxStream(trio.abc.HalfCloseableStream):
@@ -147,7 +147,7 @@ class MuxStream(trio.abc.HalfCloseableStream):
     # --- sending ----------------------------------------------------------------------------------
 
     async def send_all(self, data: bytes | bytearray | memoryview) -> None:
-        """Send all of `data`; waits for the peer's window and for the connection."""
+        """Send all of `data`, blocking while the send window or the output queue is full."""
         self._begin_sending()
         try:
             await trio.lowlevel.checkpoint_if_cancelled()
@@ -210,7 +210,7 @@ class MuxStream(trio.abc.HalfCloseableStream):
     # --- the end ----------------------------------------------------------------------------------
 
     async def send_eof(self) -> None:
-        """Send no more; what the peer sends can still be received."""
+        """Half-close the stream; data from the peer can still be received."""
         if self._is_sending:
             raise trio.BusyResourceError("another task is sending on this stream")
         if self._closed:
@@ -324,7 +324,7 @@ class MuxSession:
     # --- public interface -------------------------------------------------------------------------
 
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run the session until it ends, then close the connection. Peer errors do not raise."""
+        """Run the session until it ends, then close the connection. Peer errors are not raised."""
         try:
             async with trio.open_nursery() as nursery:
                 nursery.start_soon(self._write_until_ended)
@@ -336,10 +336,10 @@ class MuxSession:
             await trio.aclose_forcefully(self._connection)
 
     async def open(self) -> MuxStream:
-        """Open a stream; waits while too many are not acknowledged.
+        """Open a stream, blocking while too many streams are unacknowledged.
 
         Raises:
-            SessionClosed: The session has ended or the peer takes no new streams.
+            SessionClosed: The session has ended or the peer accepts no new streams.
         """
         await trio.lowlevel.checkpoint_if_cancelled()
         while True:
@@ -370,7 +370,7 @@ class MuxSession:
         return stream
 
     def refuse_streams(self) -> None:
-        """Tell the peer to open no more streams."""
+        """Send a go-away, which tells the peer to stop opening streams."""
         self._core.go_away()
         self._wake_writer()
 

@@ -59,7 +59,7 @@ class PoolRemote:
     async def ask(self, server: Address, region: str, request: Request[Reply]) -> Reply:
         """Send a request to one server; see `Remote.ask`.
 
-        There is no deadline: blocking queries take long by design, and the pool detects dead peers.
+        There is no deadline: blocking queries are slow by design, and the pool detects dead peers.
 
         Raises:
             RpcFailed: The server was unreachable or returned an error.

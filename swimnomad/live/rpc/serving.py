@@ -246,7 +246,7 @@ class RpcServer:
         await self._serve_stream(serve, stream, peer)
 
     async def serve_called_back(self, session: MuxSession, peer: Peer) -> None:
-        """Serve the streams that the other side opens on a session which we dialled."""
+        """Serve the streams that the peer opens on an outgoing session."""
         async with trio.open_nursery() as nursery:
             try:
                 while True:
@@ -297,11 +297,11 @@ class RpcServer:
 
 
 class _Stalled(trio.BrokenResourceError):
-    """The peer makes no progress."""
+    """The peer has stalled."""
 
 
 class _Transfer:
-    """The server side of a file transfer; its bytes count as unfinished until it ends."""
+    """The server side of a file transfer; its data counts toward the buffer limit until it ends."""
 
     def __init__(self, server: RpcServer, line: ByteStream, rest: bytes) -> None:
         self._server = server

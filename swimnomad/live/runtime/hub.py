@@ -14,7 +14,7 @@ from swimnomad.protocol.swim.effects import Event
 
 BUFFER_DEFAULT = 1024
 KEPT_MAX = 1000
-"""Number of past events that a hub keeps, which all fit in a subscriber's default buffer."""
+"""Number of past events that a hub keeps; no larger than the default subscriber buffer."""
 
 
 class Subscription:

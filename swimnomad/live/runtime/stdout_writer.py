@@ -15,7 +15,7 @@ from typing import Final, TextIO
 import trio
 
 HELD_BYTES_MAX: Final = 1024 * 1024
-"""Maximum bytes buffered for a stalled reader; further lines are dropped and counted."""
+"""Maximum number of bytes buffered for a stalled reader; further lines are dropped and counted."""
 PATIENCE: Final = 1.0
 """Seconds allowed for a slow reader to catch up at shutdown."""
 

@@ -28,7 +28,7 @@ class TimerHeap:
         return len(self._tokens)
 
     def set(self, timer: Hashable, at: float) -> None:
-        """Arm `timer` for `at` (seconds, the node's clock)."""
+        """Set `timer` to fire at `at`, in seconds on the node's clock."""
         self._last_token = token = self._last_token + 1
         self._tokens[timer] = token
         heapq.heappush(self._heap, (at, token, timer))

@@ -23,11 +23,11 @@ from swimnomad.base.incremental import Incremental
 T = TypeVar("T")
 
 FIRST_SLICE: Final = 0.0005
-"""Seconds that a computation runs before it has to queue; short requests finish within them."""
+"""Length of a computation's first time slice in seconds, enough for short requests."""
 UNQUEUED_FRACTION: Final = 0.5
-"""Fraction of the time that all first slices may take; beyond it, computations queue at once."""
+"""Maximum fraction of time spent on first slices; beyond this, new work is queued immediately."""
 SLICE: Final = 0.005
-"""Seconds that a queued computation runs at a time."""
+"""Length of a queued computation's time slice, in seconds."""
 PAUSE_FRACTION: Final = 0.2
 """Pause after a slice, relative to its duration. A mere checkpoint would leave other tasks one step
 per slice, and could starve the threads that write the Raft log, which need the GIL."""
@@ -38,13 +38,13 @@ SMALL_INPUT_BYTES: Final = 16 * 1024
 
 
 class _Queues:
-    """The state that all agents of one event loop share."""
+    """State shared by all agents on one event loop."""
 
     def __init__(self) -> None:
         self.slices = trio.Lock()
         self.thread = trio.Lock()
         self.unqueued_until = 0.0
-        """Leaky bucket: the time at which the first slices so far are within their fraction."""
+        """The time at which the leaky bucket that rate-limits first slices will be empty."""
 
     def count_first_slice(self, start: float, end: float) -> None:
         until = max(self.unqueued_until, start) + (end - start) / UNQUEUED_FRACTION

@@ -180,7 +180,7 @@ def _made_dir(path: Path, mode: int) -> Path:
 
 
 def _write_private(path: Path, text: str, mode: int = 0o600) -> None:
-    """Write a file only its owner may read."""
+    """Write a file that is readable only by its owner."""
     try:
         write_whole(path, text.encode("ascii"), mode)
     except OSError as error:

@@ -53,7 +53,7 @@ class SnapshotFile:
     """Reads the Serf snapshot and then keeps it up to date.
 
     Args:
-        path: The file, which need not exist; its directory must.
+        path: The snapshot file, which may be missing; its directory must exist.
         log: Receives warnings.
         rejoins_after_leave: Whether a node that left rejoins the members it knew.
 
@@ -102,7 +102,7 @@ class SnapshotFile:
             self._has_joined.set()
 
     async def serve(self, serf: SerfNode) -> None:
-        """Keep the file up to date with what `serf` knows, until cancelled."""
+        """Keep the file in sync with the state of `serf` until cancelled."""
         try:
             while True:
                 # Clocks can also advance without an event, for example on other nodes' intents.

@@ -32,7 +32,7 @@ _MAGIC: Final = b"SnRsnap1"
 _TAIL: Final = struct.Struct(">8sIQ32s")
 _PIECE: Final = 1024 * 1024
 _SYNC_BYTES: Final = 4 * 1024 * 1024
-"""Bytes written between two syncs; one large sync would delay those of the Raft log."""
+"""Bytes written between syncs; a single large sync would delay Raft log writes."""
 _DESCRIPTION_BYTES_MAX: Final = 1024 * 1024
 
 

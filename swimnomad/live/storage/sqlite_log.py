@@ -49,7 +49,7 @@ FORMAT_WITH_RESTORES: Final = 2
 """The format version once the log has a restore entry, which older versions cannot read."""
 CHECKPOINT_BYTES: Final = 4 * 1024 * 1024
 COMPACTION_BYTES: Final = 1024 * 1024
-"""Bytes of compacted entries that one write deletes, in addition to as many as it adds. Heartbeats
+"""Bytes of compacted entries deleted per write, on top of the number of bytes written. Heartbeats
 wait for writes, and deleting a restored state at once takes seconds."""
 _MAGIC: Final = b"SQLite format 3\0"
 _BOLT_MAGIC: Final = bytes.fromhex("edda0ced")

@@ -147,7 +147,7 @@ class StoreWorker:
                 yield piece
 
     def remember(self, marks: tuple[Mark, ...]) -> None:
-        """Store the marks in the background; during a write, only the newest are queued."""
+        """Store the marks in the background, queuing only the latest if a write is in progress."""
         if self._nursery is None:
             return
         is_writing = self._marks is not None
@@ -165,7 +165,7 @@ class StoreWorker:
         self._marks = None
 
     def work(self, task: Callable[[], T], then: Callable[[T], None]) -> None:
-        """Run a computation in a thread, one at a time because each competes for the GIL."""
+        """Run a computation in a thread. Only one runs at a time, to limit GIL contention."""
         if self._compute_inline or self._nursery is None:
             then(task())
         else:

@@ -66,7 +66,7 @@ class RequestType(IntEnum):
 
 
 def protocol_refusal(protocol: int, own: int) -> Refusal | None:
-    """Return a refusal if `protocol` is incompatible with version `own`, else None.
+    """Return a rejection if `protocol` is incompatible with version `own`, else None.
 
     Source: hashicorp/raft v1.1.3, raft.go, checkRPCHeader.
     """

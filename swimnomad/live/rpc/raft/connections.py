@@ -63,9 +63,9 @@ class RaftLimits(Value, frozen=True):
     idle_timeout: float = IDLE_TIMEOUT
     idle_connections: int = IDLE_CONNECTIONS
     waiting_max: int = 256
-    """Maximum requests queued per connection; the oldest fails when the queue is full."""
+    """Maximum number of requests queued per connection; the oldest fails when the queue is full."""
     in_flight_max: int = 128
-    """Maximum unanswered requests per incoming connection before reading pauses."""
+    """Maximum number of unanswered requests per incoming connection before reading pauses."""
     stall_timeout: float = 60.0
     """How long a peer may stall while sending a request or reading responses."""
     unanswered_bytes_max: int = 256 * 1024 * 1024

@@ -20,7 +20,7 @@ from swimnomad.protocol.wire.dialect import BYTES, TEXT, U8, Kind, load_untruste
 from swimnomad.protocol.wire.go_dialect import NIL, list_of
 
 PROTOCOL_MAX: Final = 3
-"""Newest version of Raft's protocol; an agent speaks 2 or 3."""
+"""The latest Raft protocol version; agents support versions 2 and 3."""
 
 
 class RaftWireLimits(Value, frozen=True):
@@ -28,14 +28,14 @@ class RaftWireLimits(Value, frozen=True):
 
     message_bytes_max: int = 16 * 1024 * 1024
     entries_max: int = 1024
-    """Maximum log entries per message."""
+    """Maximum number of log entries per message."""
     servers_max: int = 64
-    """Maximum servers in a configuration."""
+    """Maximum number of servers in a configuration."""
     snapshot_bytes_max: int = 1 << 30
 
     @property
     def objects_max(self) -> int:
-        """Maximum MessagePack objects per message; each log entry has eleven."""
+        """Maximum number of MessagePack objects per message; each log entry has eleven."""
         return 16 * (self.entries_max + self.servers_max) + 256
 
 

@@ -205,7 +205,7 @@ class _Slot:
     Attributes:
         ticket: None if it was answered without asking the node.
         size: Bytes of the request.
-        reply: The answer, once there is one.
+        reply: The response, once it is available.
         decided: For a snapshot, set once the node has accepted or declined the data.
         sink: The destination for accepted snapshot data.
     """
@@ -243,7 +243,7 @@ class _Incoming:
         self._held = 0  # bytes that count as unanswered
 
     async def run(self) -> None:
-        """Read requests and write answers until either side ends."""
+        """Read requests and write responses until either side closes the connection."""
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._write, nursery.cancel_scope)
             try:
@@ -345,7 +345,7 @@ class _Incoming:
     # --- answers ----------------------------------------------------------------------------------
 
     async def _write(self, scope: trio.CancelScope) -> None:
-        """Write answers in the order of requests."""
+        """Write responses in request order."""
         try:
             while True:
                 await self._answered.wait()

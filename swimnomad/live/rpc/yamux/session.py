@@ -70,11 +70,11 @@ class YamuxLimits(Value, frozen=True):
     streams_max: int = 4096
     """Live streams opened by the peer, accepted or not; further ones are reset."""
     unacked_max: int = 256
-    """Maximum streams that we have opened and the peer has not acknowledged."""
+    """Maximum number of streams that we have opened and the peer has not acknowledged."""
     unread_bytes_max: int = 64 * 1024 * 1024
     """Maximum payload delivered but not yet consumed, across all streams."""
     answers_bytes_max: int = 256 * 1024
-    """Maximum bytes of peer-triggered frames between two calls to `take_output`."""
+    """Maximum number of bytes of peer-triggered frames between two calls to `take_output`."""
     ping_interval: float = 30.0
     ping_timeout: float = 10.0
 
@@ -86,7 +86,7 @@ class PeerOpened(Value, frozen=True):
 
 
 class DataReceived(Value, frozen=True):
-    """Payload of a stream, never empty; call `consumed` once it is read."""
+    """Data received on a stream, never empty; call `consumed` once it is read."""
 
     stream: int
     data: bytes
@@ -153,7 +153,7 @@ class YamuxSession:
     Args:
         role: Whether we dialled or accepted the connection.
         limits: See `YamuxLimits`.
-        now: Seconds, monotonic; the first keep-alive goes out one interval later.
+        now: The monotonic time in seconds; the first keep-alive is sent one interval later.
     """
 
     def __init__(
@@ -246,8 +246,8 @@ class YamuxSession:
         """Open a stream and return its ID.
 
         Raises:
-            SessionClosed: If the session has ended or the peer takes no new streams.
-            StreamsExhausted: If too many wait for their ACK, or there are no more ids.
+            SessionClosed: If the session has ended or the peer accepts no new streams.
+            StreamsExhausted: If too many streams are unacknowledged, or the IDs have run out.
         """
         if self._end:
             raise SessionClosed("session shutdown")
@@ -269,7 +269,7 @@ class YamuxSession:
     def accepted(self, stream: int) -> None:
         """Remove a peer's stream from the backlog and acknowledge it.
 
-        To be called once for each `PeerOpened`, even if the stream is gone by then.
+        Call this once for each `PeerOpened`, even if the stream has already closed.
         """
         if self._end:
             return
@@ -287,7 +287,7 @@ class YamuxSession:
         reference; mutable data is copied.
 
         Raises:
-            StreamClosed: If the stream is gone or was finished.
+            StreamClosed: If the stream is closed or half-closed.
         """
         entry = self._streams.get(stream)
         if entry is None or entry.is_finished:
@@ -345,14 +345,14 @@ class YamuxSession:
             entry.unread = 0
 
     def reset(self, stream: int) -> None:
-        """End the stream in both directions at once (RST)."""
+        """Abort the stream in both directions immediately (RST)."""
         entry = self._streams.get(stream)
         if entry is not None:
             self._forget(entry)
             self._write(WINDOW_UPDATE, RST, stream, 0)
 
     def go_away(self, code: int = NORMAL) -> None:
-        """Tell the peer to open no more streams, and reset any that it still opens."""
+        """Send a go-away, and reset any streams that the peer opens afterwards."""
         if not self._end:
             self._refuses = True
             self._write(GO_AWAY, 0, 0, code)
@@ -367,7 +367,7 @@ class YamuxSession:
     # --- time -------------------------------------------------------------------------------------
 
     def on_time(self, now: float) -> list[YamuxEvent]:
-        """Send the keep-alive that is due, or end the session if the last one got no answer."""
+        """Send a keep-alive ping if one is due, or end the session if the last one timed out."""
         events: list[YamuxEvent] = []
         if now < self.next_deadline:
             return events
@@ -558,7 +558,7 @@ class YamuxSession:
         return True
 
     def _due_flags(self, entry: StreamState) -> int:
-        """Return the ACK flag if the stream still owes one, to piggyback on the next frame."""
+        """Return the ACK flag to piggyback on the next frame, if it has not been sent yet."""
         if entry.owes_ack:
             entry.owes_ack = False
             return ACK

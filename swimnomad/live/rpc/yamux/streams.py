@@ -8,7 +8,7 @@ from __future__ import annotations
 from typing import Final
 
 WINDOW_BYTES: Final = 262_144
-"""Credit of a new stream in each direction, fixed by the protocol."""
+"""The initial window size of a stream in each direction, fixed by the protocol."""
 
 
 class StreamState:

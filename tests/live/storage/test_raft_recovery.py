@@ -166,7 +166,7 @@ def test_with_protocol_3_servers_are_listed_with_their_ids(disk: Disk) -> None:
         (2, f'["{A}", "{A}"]', "two servers share one id"),
         (2, '["10.0.0.1"]', "address 10.0.0.1: expected IP:port"),
         (2, '["server-1:4647"]', "'server-1'"),
-        (2, f'["{A}"]' + " " * 1024 * 1024, "more than 1048576 bytes"),
+        (2, f'["{A}"]' + " " * 1024 * 1024, "larger than 1048576 bytes"),
     ],
 )
 def test_a_list_that_cannot_be_followed_stops_the_start(

@@ -37,7 +37,7 @@ TRACE_LENGTH_MAX = 1_000_000
 QUANTILES_MAX = 1000
 """Maximum number of quantiles in a measured distribution."""
 LINES_MAX = 65_536
-"""Maximum number of hosts with their own link state per fault. Further hosts share one."""
+"""Maximum number of per-host link states in a fault. Additional hosts share one state."""
 RETRANSMISSION_TIMEOUT = 0.2
 """TCP's initial retransmission timeout in seconds (Linux's minimum). Doubles on each loss."""
 LOSSES_IN_A_ROW_MAX = 5
@@ -120,12 +120,14 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
         return values[place - 1] + part * (values[place] - values[place - 1])
 
     def validate(self, where: str = "latency") -> None:
-        """Raise `UsageError` if a field is invalid, naming it with the prefix `where`."""
+        """Raise `UsageError` if a field is invalid, with `where` as the field's path."""
         _check_range(f"{where}.a", self.a, 0.0, DELAY_MAX)
         if self.kind not in ("trace", "quantiles") and (self.values or self.shuffled):
-            raise UsageError(f"{where}.values and shuffled must be absent when kind is {self.kind}")
+            raise UsageError(
+                f"{where}.values and shuffled must be omitted when kind is {self.kind}"
+            )
         if self.kind != "quantiles" and self.shares is not UNSET:
-            raise UsageError(f"{where}.shares must be absent when kind is {self.kind}")
+            raise UsageError(f"{where}.shares must be omitted when kind is {self.kind}")
         match self.kind:
             case "trace":
                 self._validate_trace(where)
@@ -134,7 +136,7 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
             case "constant":
                 if self.b != 0:
                     raise UsageError(
-                        f"{where}.b must be absent when kind is constant, got {self.b}"
+                        f"{where}.b must be omitted when kind is constant, got {self.b}"
                     )
             case "uniform":
                 _check_range(f"{where}.b", self.b, self.a, DELAY_MAX)
@@ -148,10 +150,10 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
     def _validate_quantiles(self, where: str) -> None:
         shares = self.shares or ()
         if self.a or self.b or self.shuffled:
-            raise UsageError(f"{where}.a, b and shuffled must be absent when kind is quantiles")
+            raise UsageError(f"{where}.a, b and shuffled must be omitted when kind is quantiles")
         if not 2 <= len(shares) <= QUANTILES_MAX or len(shares) != len(self.values):
             found = f"{len(shares)} shares and {len(self.values)} values"
-            raise UsageError(f"{where} needs 2 to {QUANTILES_MAX} share-value pairs, got {found}")
+            raise UsageError(f"{where}: expected 2 to {QUANTILES_MAX} quantiles, got {found}")
         for name, row, most in (("shares", shares, 1.0), ("values", self.values, DELAY_MAX)):
             for place, value in enumerate(row):
                 _check_range(f"{where}.{name}[{place}]", value, 0.0, most)
@@ -161,7 +163,7 @@ class Latency(Value, frozen=True, forbid_unknown_fields=True):
 
     def _validate_trace(self, where: str) -> None:
         if self.a or self.b:
-            raise UsageError(f"{where}.a and b must be absent when kind is trace")
+            raise UsageError(f"{where}.a and b must be omitted when kind is trace")
         if not 0 < len(self.values) <= TRACE_LENGTH_MAX:
             count = len(self.values)
             raise UsageError(
@@ -187,7 +189,7 @@ class Burst(Value, frozen=True, forbid_unknown_fields=True):
     loss_good: Share = 0.0
 
     def validate(self, where: str = "burst") -> None:
-        """Raise `UsageError` if a field is invalid, naming it with the prefix `where`."""
+        """Raise `UsageError` if a field is invalid, with `where` as the field's path."""
         for field in self.__struct_fields__:
             _check_range(f"{where}.{field}", getattr(self, field), 0.0, 1.0)
 
@@ -202,7 +204,7 @@ class Bandwidth(Value, frozen=True, forbid_unknown_fields=True):
     queue_bytes: int = 262_144
 
     def validate(self, where: str = "bandwidth") -> None:
-        """Raise `UsageError` if a field is invalid, naming it with the prefix `where`."""
+        """Raise `UsageError` if a field is invalid, with `where` as the field's path."""
         _check_range(f"{where}.rate", self.rate, 1.0, RATE_MAX)
         _check_range(f"{where}.queue_bytes", self.queue_bytes, 0, RATE_MAX)
 
@@ -232,7 +234,7 @@ class Line:
     def retransmissions(
         self, loss: float, burst: Burst | None, rng: random.Random
     ) -> Iterator[float]:
-        """Yield the timeout, in seconds, for each loss of the next TCP segment."""
+        """Yield a retransmission timeout in seconds each time the next TCP segment is lost."""
         for attempt in range(LOSSES_IN_A_ROW_MAX):
             is_lost = bool(loss) and rng.random() < loss
             if not is_lost and (burst is None or not self.loses(burst, rng)):
@@ -282,7 +284,7 @@ class LinkFault(Value, frozen=True, forbid_unknown_fields=True):
     latency: Latency | None = None
     duplicate: Share = 0.0
     reorder: Share = 0.0
-    """Probability of delaying a packet by up to `reorder_delay` seconds, so others overtake it."""
+    """Probability that a packet is reordered by delaying it up to `reorder_delay` seconds."""
     corrupt: Share = 0.0
     """Probability that one bit is flipped."""
     reorder_delay: Seconds = 0.05
@@ -419,7 +421,7 @@ class FaultTable:
         rng: random.Random,
         now: float | None = None,
     ) -> tuple[Delivery, ...]:
-        """Apply the faults to a packet or TCP write: no deliveries is a loss, two a duplicate.
+        """Apply the faults to a packet or TCP write and return zero or more deliveries.
 
         For TCP, the driver must keep a stream's writes in order regardless of the delays.
 
@@ -567,7 +569,7 @@ def fault_to_json(fault: LinkFault) -> bytes:
 def partition_faults(
     first: Mapping[str, str], second: Mapping[str, str], *, one_way: bool = False
 ) -> dict[str, LinkFault]:
-    """Return the fault for each node that partitions two groups. Either side alone suffices.
+    """Return per-node faults that partition two groups. Applying one side's is enough.
 
     Args:
         first: The IP addresses of one group, by node name.

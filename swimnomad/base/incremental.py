@@ -32,7 +32,7 @@ def run_now(work: Incremental[T]) -> T:
 
 
 def one_step(call: Callable[[], T]) -> Incremental[T]:
-    """Wrap a call that must be atomic, so that at least several of them do not run in one turn."""
+    """Wrap an atomic call as a single step, so that other tasks can run between such calls."""
     yield from ()
     return call()
 
@@ -48,7 +48,7 @@ def collect(items: Iterable[T], convert: Callable[[T], U | None]) -> Incremental
 
 
 def sort(items: Sequence[T], key: Callable[[T], str]) -> Incremental[list[T]]:
-    """Return what `sorted` would."""
+    """Sort incrementally, with the same result as `sorted`."""
     runs = []
     for start in range(0, len(items), _SORT_RUN):
         runs.append(sorted(items[start : start + _SORT_RUN], key=key))

@@ -14,7 +14,7 @@ _READ: ContextVar[set[Path] | None] = ContextVar("files_read", default=None)
 
 @contextmanager
 def files_read(*known: Path | None) -> Iterator[set[Path]]:
-    """Yield a set with `known` and every file that `note_input` reports inside the block."""
+    """Yield a set that collects `known` and the files passed to `note_input` in the block."""
     read = {path for path in known if path is not None}
     token = _READ.set(read)
     try:
@@ -34,7 +34,7 @@ def check_outputs(inputs: Iterable[Path], outputs: Mapping[str, Path | None]) ->
 
     Args:
         inputs: The files that were read.
-        outputs: Option name to its path. None, `-` and devices such as `/dev/null` are ignored.
+        outputs: Output paths by option name. None, `-` and devices such as `/dev/null` are ignored.
 
     Raises:
         UsageError: If two paths name the same file, directly or through a link.
@@ -54,7 +54,7 @@ def check_outputs(inputs: Iterable[Path], outputs: Mapping[str, Path | None]) ->
 
 
 def _identity(path: Path) -> object:
-    """Return a value that is equal for all paths to one file; None if it is not a regular file."""
+    """Return a key that identifies the file at a path, or None if it is not a regular file."""
     try:
         if not path.exists():
             return path.resolve()

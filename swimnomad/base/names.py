@@ -114,4 +114,4 @@ class Stream(Value, frozen=True):
 
 
 Operation = int
-"""A caller-chosen command ID, which is repeated in the event that reports the outcome."""
+"""A caller-chosen command ID, echoed in the event that reports the outcome."""

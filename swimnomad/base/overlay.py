@@ -26,7 +26,7 @@ class Overlay(MutableMapping[K, V]):
         self.base = base
         self._own: dict[K, V] = {}
         self._removed: dict[K, None] = {}
-        """Keys removed from `base`. A re-added key stays here, because it moves to the end."""
+        """Keys removed from `base`. Includes re-added keys, which move to the end of the order."""
         self._length = len(base)
 
     def __getitem__(self, key: K) -> V:
@@ -85,5 +85,5 @@ class Overlay(MutableMapping[K, V]):
 
 
 def flattened(mapping: Mapping[K, V]) -> Mapping[K, V]:
-    """Return the mapping in the form that is fastest for looking up all of its keys."""
+    """Return an equivalent mapping that is optimized for bulk lookups."""
     return mapping.as_dict() if isinstance(mapping, Overlay) else mapping

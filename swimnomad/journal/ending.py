@@ -50,7 +50,7 @@ class JournalEnding:
                 " written by an early version"
             )
         if self._marked != self.count:
-            return f"the journal was closed with {self._marked} lines, but now has {self.count}"
+            return f"the journal had {self._marked} lines when closed, but now has {self.count}"
         return None
 
 

@@ -43,7 +43,7 @@ class Recipe(Value, frozen=True):
 class RaftRecipe(Value, frozen=True):
     """The settings, random seed and stored state needed to rebuild a Raft core.
 
-    `entries` start after index `base`. `marks` hold what the server knew about its peers.
+    `entries` start after index `base`. `marks` record what its peers had acknowledged.
     """
 
     config: RaftConfig
@@ -85,7 +85,7 @@ def make_raft_node(recipe: RaftRecipe, *, recalls: bool = True) -> RaftNode:
 
 
 def generator(seed: str) -> random.Random:
-    """Return the random generator for a Nomad server's core, in the state a replay expects.
+    """Return the random generator for a Nomad server's core, in a reproducible state.
 
     The bits of the node ID are always consumed first, even if the server already has an ID.
     """

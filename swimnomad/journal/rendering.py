@@ -87,7 +87,7 @@ def _render_struct(value: object) -> str:
 
 
 def _render_sparse(value: msgspec.Struct) -> str:
-    """Render a struct without its unset fields, so that new fields leave journals unchanged."""
+    """Render a struct, omitting unset fields so that adding one does not change journals."""
     fields = "".join(
         f',"{field}":{render(found)}'
         for field in value.__struct_fields__

@@ -4,7 +4,7 @@ A journal records each core's recipe and every input with its time. A core depen
 so it must reproduce the recorded effects exactly. A difference means that the code has changed or
 that the core has a source of nondeterminism.
 
-A truncated journal is compared as far as it goes.
+A truncated journal is compared up to its last complete line.
 """
 
 from __future__ import annotations
@@ -33,7 +33,7 @@ LATEST = 1e10
 
 
 class Difference(Value, frozen=True):
-    """The first line at which a replay differs from the journal; None is a missing line."""
+    """The first mismatch between a replay and the journal. None means that a line is missing."""
 
     line: int
     expected: str | None
@@ -64,7 +64,7 @@ ReadInput = Callable[[dict[str, Any], str], object]
 
 
 class _Player:
-    """A core being replayed, and its effects that are not yet matched to journal lines."""
+    """A core being replayed, with the effects that have yet to be matched to journal lines."""
 
     def __init__(self, name: str, line_of: LineOfEffect) -> None:
         self.name = name
@@ -86,7 +86,7 @@ class _Player:
         except UsageError as error:
             raise UsageError(f"{where}: the core rejected this input: {error}") from None
         except Exception as error:
-            error.add_note(f"{where} of the journal: node {self.name} given {incoming!r}"[:2000])
+            error.add_note(f"journal {where}: node {self.name} was handling {incoming!r}"[:2000])
             raise
         self.inputs += 1
         self.pending.extend(filter(None, (self.line_of(now, self.name, one) for one in effects)))
@@ -142,7 +142,7 @@ class _Node:
 
     def _boot(self, line: dict[str, Any], where: str) -> None:
         if line.get("recipe") is None:
-            raise UsageError(f"{where}: cannot replay this node: it has no recipe")
+            raise UsageError(f"{where}: cannot replay this node: its settings were not recorded")
         with _errors_at(where):
             self.gossip.core = make_core(read_struct(Recipe, line["recipe"]))
         self.boots += 1
@@ -165,7 +165,7 @@ class _Node:
 
 
 def _time(value: float) -> float:
-    """Validate a timestamp; a core cannot compute its next tick from an extreme value."""
+    """Validate a timestamp. Extreme values would break the core's tick calculation."""
     time = float(value)
     if not abs(time) <= LATEST:
         raise ValueError(f"{value!r} is not a valid time in seconds")

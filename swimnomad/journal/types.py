@@ -67,7 +67,7 @@ def hints(kind: type) -> Mapping[str, Any]:
 
 
 def subclasses(kind: type) -> Iterator[type]:
-    """Yield `kind` and its subclasses that a core can use, sorted by name, without base classes."""
+    """Yield the concrete classes that a core can use as a `kind`, sorted by name."""
     found: dict[str, type] = {}
     todo: list[type] = [kind]
     while todo:

@@ -1,4 +1,4 @@
-"""Journals of earlier versions: which version wrote one, and what it did differently.
+"""Compatibility with journals written by earlier versions.
 
 format 2, commit 08ce260   Raft without the check for lost entries (`raft.memory`)
 format 2, commit c984ef2   Raft recipes have `marks`
@@ -22,7 +22,7 @@ _VERSION_CHARACTERS_MAX = 100
 
 
 def writer_of(header: Mapping[str, Any]) -> str:
-    """Return the version that wrote a journal, as far as its first line shows.
+    """Return the version that wrote a journal, based on its header.
 
     Raises:
         UsageError: If this version cannot read the journal's format.
@@ -43,7 +43,7 @@ def is_before_marks(raft_recipe: Mapping[str, Any]) -> bool:
 
 
 def line_before_marks(now: float, node: str, effect: object) -> str | None:
-    """Render a Raft effect as commit 08ce260 did; return None for an event that it lacked."""
+    """Render a Raft effect in the format of commit 08ce260. Return None for newer events."""
     if isinstance(effect, Emit) and isinstance(effect.event, ElectionAborted | VoteFailed):
         return None
     return line_of_raft_effect(now, node, effect).replace(',"if_unanimous":false', "")

@@ -31,13 +31,13 @@ FLUSH_LINES = 512
 class Journal:
     """A journal that hashes its lines and optionally writes them to an owner-only file.
 
-    A process that is killed loses what was written since the last `flush`, at most `FLUSH_LINES`.
+    If the process is killed, up to `FLUSH_LINES` unflushed lines are lost.
 
     With `on_disk_full`, a full disk is not an error: the partial file is removed to free its
     space, the function is called, and hashing continues.
 
     Raises:
-        OSError: If the file cannot be written. Nothing more is written then.
+        OSError: If the file cannot be written. All further writes are skipped.
     """
 
     def __init__(
@@ -58,13 +58,13 @@ class Journal:
         self._lines: list[str] = [f"{{{header}}}\n"]
         self._flushed = 0
         self._last_start = -1.0, "", ""
-        """Time, node and prefix of the last line, cached because effects reuse their input's."""
+        """Time, node and prefix of the last line. An input and its effects share a prefix."""
         self._rosters: dict[Roster, int] = {}
 
     def input(self, now: float, node: str, incoming: object, clock: float | None = None) -> None:
         """Record an input that is about to be passed to a core.
 
-        `clock` is the time that the core is given, if that is not `now`.
+        `clock` is the time passed to the core, if it differs from `now`.
         """
         start = self._start(now, node)
         if clock is not None:
@@ -116,7 +116,7 @@ class Journal:
         self._write(data)
 
     def close(self) -> None:
-        """Write what is left and the end mark, and close the file."""
+        """Flush the remaining lines, write the end marker and close the file."""
         self.flush()
         self._write(self._end_line())
         if self._file:

@@ -202,7 +202,7 @@ def test_delays_are_never_negative_and_never_above_the_limit() -> None:
         ('{"latency": {"mean": 1}}', "unknown field latency.mean: expected one of kind, a, b"),
         ('{"latency": {"kind": "uniform", "a": 2, "b": 1}}', "latency.b must be 2 to 3600"),
         ('{"latency": {"kind": "pareto", "a": 2}}', "latency.b must be 0.1 to 1000"),
-        ('{"latency": {"kind": "constant", "a": 2, "b": 1}}', "latency.b must be absent"),
+        ('{"latency": {"kind": "constant", "a": 2, "b": 1}}', "latency.b must be omitted"),
         ('{"latency": {"a": 1e9}}', "latency.a must be 0 to 3600"),
         ('{"reorder_delay": -1}', "reorder_delay must be 0 to 3600"),
         ("[]", "invalid link fault"),
@@ -374,8 +374,8 @@ def test_beyond_so_many_hosts_the_rest_share_a_line(monkeypatch: pytest.MonkeyPa
         ),
         ({"mtu": 20}, "mtu must be 68 to 65575, got 20"),
         ({"latency": {"kind": "trace"}}, "latency.values must have 1 to"),
-        ({"latency": {"kind": "trace", "a": 1, "values": [1]}}, "latency.a and b must be absent"),
-        ({"latency": {"values": [1]}}, "latency.values and shuffled must be absent"),
+        ({"latency": {"kind": "trace", "a": 1, "values": [1]}}, "latency.a and b must be omitted"),
+        ({"latency": {"values": [1]}}, "latency.values and shuffled must be omitted"),
     ],
 )
 def test_new_fields_are_checked_by_name(value: object, problem: str) -> None:

@@ -110,7 +110,7 @@ def test_a_journal_that_was_cut_off_is_equal_as_far_as_it_goes_and_says_so(
         ([*eventful[:at], eventful[at][:-1]], f"truncated at line {at + 1}"),
         ([*eventful[:at], eventful[at][:9]], f"truncated at line {at + 1}"),
         ([*eventful[:at], "\0" * 99], f"truncated at line {at + 1}"),
-        ([*eventful[:-3], eventful[-1]], f"closed with {len(eventful) - 1} lines, but now has"),
+        ([*eventful[:-3], eventful[-1]], f"had {len(eventful) - 1} lines when closed, but now"),
     ):
         part = replay(lines, "node-4")
         assert part.difference is None

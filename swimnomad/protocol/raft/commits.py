@@ -9,7 +9,7 @@ from swimnomad.protocol.raft.proposals import Proposals
 
 
 class Commits:
-    """The only component that advances the commit index over log entries."""
+    """Commits log entries. No other component may do so."""
 
     def __init__(self, context: RaftContext, proposals: Proposals) -> None:
         self._context = context

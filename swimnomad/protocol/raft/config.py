@@ -24,21 +24,21 @@ class RaftConfig(Value, frozen=True):
     address: ServerAddress
 
     heartbeat_timeout: float = 1.0
-    """Leader silence after which a follower starts an election, randomized up to double.
+    """Time without leader contact before a follower starts an election (1x to 2x jitter).
 
     A follower also refuses to vote for this long after hearing from a leader.
     """
     election_timeout: float = 1.0
-    """Time after which a candidate starts a new election, randomized up to double."""
+    """Time after which a candidate starts a new election (1x to 2x jitter)."""
     leader_lease: float = 0.5
     """Time without contact from a quorum after which a leader steps down."""
     commit_interval: float = 0.05
-    """Delay before idle followers are sent a new commit index, randomized up to double."""
+    """Delay before idle followers are sent a new commit index (1x to 2x jitter)."""
     retry_backoff: float = 0.01
     """Initial delay after a replication failure. It doubles with each further failure."""
     retry_backoff_max: float = 1.0
     snapshot_interval: float = 120.0
-    """Interval between checks for whether a snapshot is due, randomized up to double."""
+    """Interval between snapshot checks (1x to 2x jitter)."""
     snapshot_threshold: int = 8192
     """Number of new entries that triggers a snapshot."""
     trailing_entries: int = 10_240
@@ -68,7 +68,7 @@ class RaftConfig(Value, frozen=True):
     servers_max: int = 64
     """Maximum number of servers in a configuration."""
     introduced_max: int = 4096
-    """Maximum number of addresses kept from an `Introduce`, for local and foreign servers each."""
+    """Maximum number of addresses kept from each `Introduce` list (local and foreign)."""
     apply_entries_max: int = 256
     """Maximum number of entries in one `Apply` effect."""
 
@@ -128,11 +128,11 @@ def timings(multiplier: float = 1.0) -> dict[str, float]:
     """Return Nomad's timings for a `raft_multiplier`, as `RaftConfig` fields.
 
     Raises:
-        UsageError: If the multiplier is not above 0 and at most 10. Nomad takes 1 to 10; smaller
-            ones are for demonstrations.
+        UsageError: If the multiplier is outside (0, 10]. Nomad accepts 1 to 10; smaller values are
+            for demos.
     """
     if not 0 < multiplier <= MULTIPLIER_MAX:
         raise UsageError(
-            f"raft multiplier must be above 0 and at most {MULTIPLIER_MAX}, got {multiplier}"
+            f"raft multiplier must be greater than 0 and at most {MULTIPLIER_MAX}, got {multiplier}"
         )
     return {name: seconds * multiplier for name, seconds in NOMAD_TIMINGS.items()}

@@ -18,7 +18,7 @@ _SCAN_ENTRIES = 512
 
 
 class Configurations:
-    """The newest committed configuration and those after it.
+    """The latest committed configuration and any uncommitted ones.
 
     Attributes:
         latest: The configuration in effect.

@@ -209,7 +209,7 @@ class RaftContext:
     def append_own(
         self, kind: EntryKind, data: bytes = b"", configuration: Configuration | None = None
     ) -> int:
-        """Append an entry in the current term as leader, and return its index."""
+        """Append an entry in the current term and return its index. Leader only."""
         index = self.log.last_index + 1
         self.append([LogEntry(index, self.term, kind, data, configuration)])
         return index
@@ -260,12 +260,12 @@ class RaftContext:
     def last_term(self) -> int:
         """Term of the last entry."""
         term = self.term_at(self.log.last_index)
-        assert term is not None, "the log ends where no snapshot does"
+        assert term is not None, "the last index is in neither the log nor the snapshot"
         return term
 
     @property
     def hears_leader(self) -> bool:
-        """Whether a leader was heard from recently enough that votes must be withheld."""
+        """Whether votes must be withheld because of recent contact with a leader."""
         if self.state is State.LEADER:
             return True
         return (

@@ -45,7 +45,7 @@ class Answer(Value, frozen=True):
 
 
 class SetTimer(Value, frozen=True):
-    """Deliver `TimerFired(timer)` at time `at` on the node's clock. Replaces an equal timer."""
+    """Deliver `TimerFired(timer)` at time `at` on the node's clock. Resets it if already set."""
 
     timer: Timer
     at: float
@@ -58,7 +58,7 @@ class CancelTimer(Value, frozen=True):
 
 
 class PersistTerm(Value, frozen=True):
-    """Persist the current term and the candidate voted for in it, if any."""
+    """Persist the current term and this node's vote in that term, if any."""
 
     term: int
     voted_for: ServerAddress | None
@@ -77,7 +77,7 @@ class PersistTruncation(Value, frozen=True):
 
 
 class PersistCompaction(Value, frozen=True):
-    """Delete the entries up to index `last` from the durable log, which may end earlier.
+    """Delete the entries up to index `last` from the durable log. `last` may be past its end.
 
     This needs no fsync of its own, because entries that reappear after a crash are harmless.
     """
@@ -97,7 +97,7 @@ class PersistSnapshot(Value, frozen=True):
 
 
 class ReceiveSnapshot(Value, frozen=True):
-    """Read the `snapshot.size` bytes of data that follow this request into temporary storage.
+    """Receive this request's snapshot data (`snapshot.size` bytes) into temporary storage.
 
     The driver reports `SnapshotReceived` or `SnapshotNotReceived`. If it gets an `Answer` without
     this effect, it discards the data.
@@ -120,7 +120,7 @@ class Apply(Value, frozen=True):
 
 
 class Restore(Value, frozen=True):
-    """Restore the state machine from this snapshot, which is the latest."""
+    """Restore the state machine from the latest snapshot."""
 
     snapshot: Snapshot
 

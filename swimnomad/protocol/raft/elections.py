@@ -3,7 +3,7 @@
 See `node` for the state diagram. Raft guarantees at most one leader per term, because each server
 votes once per term, a leader needs a majority, and votes are persisted before they are sent.
 
-A partitioned server hears no leader, and each election it started would raise its term. On its
+A partitioned server has no leader contact, and every election would increment its term. On its
 return, that higher term would depose a healthy leader. A server therefore first runs a pre-vote,
 which changes no terms and is denied by voters that still hear from a leader.
 
@@ -172,7 +172,7 @@ class Elections:
 
     @property
     def _obstacle(self) -> str:
-        """Return why this voter must not start an election, or "" if it may."""
+        """Return the reason this voter cannot start an election, or "" if it can."""
         if self._context.aside or not self._memory.has_lost:
             return self._context.aside
         return INCOMPLETE if self._memory.copied is None else COPIED_LOG
@@ -268,7 +268,7 @@ class Elections:
             self._count()
 
     def on_vote_failure(self, sent: Outgoing, failure: Failure, reason: str) -> None:
-        """Handle a failed vote request. A peer without pre-vote support counts as granting it."""
+        """Handle a failed vote request. An unsupported pre-vote counts as granted."""
         if failure is not Failure.UNSUPPORTED:
             self._context.emit(VoteFailed(sent.to, self._context.term, reason))
         elif self._context.state is State.PRE_CANDIDATE and sent.kind is PreVote:

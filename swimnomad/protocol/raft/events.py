@@ -38,7 +38,7 @@ class ElectionStarted(Event, frozen=True):
 
 
 class ElectionAborted(Event, frozen=True):
-    """The election timer expired, but this node may not start an election for `reason`."""
+    """The election timer expired, but this node cannot start an election; `reason` says why."""
 
     reason: str
 

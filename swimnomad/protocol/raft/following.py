@@ -55,7 +55,7 @@ class Follower:
         self._memory = memory
 
     def on_append(self, ticket: Ticket, request: AppendEntries) -> None:
-        """Handle entries or a heartbeat. `untrusted` has checked the limits."""
+        """Handle an append or a heartbeat that `untrusted` has already validated."""
         context = self._context
         if request.term < context.term:
             context.refuse(request.leader, request, f"the term here is {context.term}")

@@ -59,7 +59,7 @@ class Failure(enum.Enum):
 
 
 class RequestFailed(Value, frozen=True):
-    """The `Send` with this number will get no reply. `reason` is a human-readable explanation.
+    """The `Send` with this number failed. `reason` is a human-readable explanation.
 
     Every `Send` results in exactly one `RequestFailed` or `ReplyReceived`.
     """
@@ -145,8 +145,9 @@ class Introduce(Value, frozen=True):
     A server that was down during a configuration change may not know the current leader and would
     reject it forever. An agent therefore introduces all servers of its region known through gossip.
 
-    Requests from `foreign` addresses (servers of other regions) are always rejected. A server with
-    no configuration accepts any other sender, and its address may once have belonged to their peer.
+    Requests from `foreign` addresses (servers of other regions) are always rejected. This matters
+    because a server with no configuration accepts any other sender, and it may have inherited the
+    address of a server in another region.
     """
 
     addresses: frozenset[ServerAddress]

@@ -21,15 +21,15 @@ from swimnomad.protocol.raft.messages import (
 )
 
 IO_TIMEOUT: Final = 10.0
-"""Request timeout in seconds. A snapshot gets this much per `SNAPSHOT_SCALE` bytes."""
+"""Request timeout in seconds. For snapshots, it applies per `SNAPSHOT_SCALE` bytes."""
 IDLE_TIMEOUT: Final = 120.0
 """Seconds after which an idle connection is closed."""
 IDLE_CONNECTIONS: Final = 3
 """Maximum number of pooled idle connections per server."""
 OURS: Final = (PreVote, Recall)
-"""Request types that are our own extensions, which some servers do not support."""
+"""Request types specific to swimnomad, which other servers may not support."""
 HANG_UPS_MAX: Final = 2
-"""Hang-ups on fresh connections after which a request type counts as unsupported by a peer."""
+"""Number of times a peer may close a new connection before a request is deemed unsupported."""
 SNAPSHOT_SCALE: Final = 256 * 1024
 """Bytes of snapshot data allowed per request timeout."""
 

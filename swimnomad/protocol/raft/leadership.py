@@ -94,7 +94,7 @@ class LeaderRole:
             context.set_timer(LeaseCheck(), max(end, context.now + LEASE_CHECK_MIN))
 
     def on_commit_tick(self) -> None:
-        """Send the commit index to followers that do not know it."""
+        """Send the commit index to followers that have not received it."""
         if self._context.state is State.LEADER:
             self._replication.send_commit()
 

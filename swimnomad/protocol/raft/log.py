@@ -61,7 +61,7 @@ class RaftLog(Protocol):
     def entries(
         self, first: int, count_max: int, bytes_max: int | None = None
     ) -> Sequence[LogEntry]:
-        """Return entries from index `first`, which must exist, up to the limits but at least one.
+        """Return one or more entries within the limits, starting at the existing index `first`.
 
         Each entry counts as its data plus `ENTRY_OVERHEAD_BYTES` towards `bytes_max`.
         """
@@ -73,7 +73,7 @@ class RaftLog(Protocol):
         """Delete the entries from index `first` onwards."""
 
     def compact(self, last: int) -> None:
-        """Delete the entries up to index `last`. A shorter log resumes at `last` + 1."""
+        """Delete the entries up to index `last`. If none remain, the next index is `last` + 1."""
 
 
 class MemoryLog:

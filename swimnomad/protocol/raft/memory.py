@@ -41,7 +41,7 @@ from swimnomad.protocol.raft.servers import ServerAddress, ServerId
 from swimnomad.protocol.raft.stats import State
 
 COPIED: Final[ServerId] = ""
-"""Server ID of the special on-disk mark that flags a copied log, set one past its end."""
+"""Server ID of the on-disk mark that flags a copied log. The mark points just past the log."""
 
 
 class Memory:
@@ -101,7 +101,7 @@ class Memory:
     # --- asking -----------------------------------------------------------------------------------
 
     def start(self) -> None:
-        """Check the log against the marks on disk, then ask the peers for theirs."""
+        """Check the log against the stored marks, then request the peers' marks."""
         if not self._context.log.last_index:
             # The log was removed but not the marks: this may be the start of a new region.
             self.copied = None
@@ -112,7 +112,7 @@ class Memory:
         self.ask()
 
     def ask(self) -> None:
-        """Request marks from servers not yet asked, unless a leader has made contact."""
+        """Request marks from the remaining servers, unless a leader has made contact."""
         context = self._context
         if self._is_settled:
             return
@@ -224,7 +224,7 @@ class Memory:
     # --- leading ----------------------------------------------------------------------------------
 
     def _own_marks(self) -> tuple[Mark, ...]:
-        """Return marks for the committed entries that each server has acknowledged to us."""
+        """Return a mark for the last committed entry that each server has acknowledged."""
         context = self._context
         commit = context.commit_index
         reached = [(context.config.id, commit)]

@@ -86,7 +86,7 @@ class PreVoteReply(Value, frozen=True):
 
 
 class InstallSnapshot(Value, frozen=True):
-    """The leader's request to install a snapshot, sent when it has compacted the needed entries."""
+    """A request to install a snapshot, sent when a follower needs compacted entries."""
 
     term: int
     leader: ServerAddress
@@ -117,7 +117,7 @@ class Mark(Value, frozen=True):
 
 
 class Recall(Value, frozen=True):
-    """A request for a server's marks, carrying the sender's own. Not part of hashicorp/raft."""
+    """A request to exchange marks with another server. Not part of hashicorp/raft."""
 
     server: ServerAddress
     marks: tuple[Mark, ...] = ()

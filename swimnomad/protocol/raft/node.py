@@ -46,7 +46,7 @@ Differences from the Raft thesis:
 Differences from hashicorp/raft in Nomad 1.0.4:
 
 * Elections start with a pre-vote. A peer that does not support it counts as granting it.
-* A voter stays loyal to a leader for the heartbeat timeout, not for its own randomized timeout.
+* A voter withholds votes for the heartbeat timeout after leader contact, without jitter.
 * The commit index advances only as far as the message contains or matches entries, not to the end
   of the log, which may include entries that the leader is about to replace.
 * A deposed leader's writes wait for their outcome instead of failing with "leadership lost".
@@ -164,7 +164,7 @@ _Command = (
 
 
 class RaftNode:
-    """One server of a region, without I/O.
+    """The Raft state machine of one server. Performs no I/O.
 
     Args:
         config: Settings; validated here.
@@ -331,7 +331,7 @@ class RaftNode:
                 self._on_start()
             case _ if not is_stopped:
                 raise UsageError(
-                    f"cannot handle {type(incoming).__name__}: the node is not started"
+                    f"cannot handle {type(incoming).__name__}: the node has not been started"
                 )
             case (
                 Propose()

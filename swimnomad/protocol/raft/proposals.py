@@ -125,7 +125,7 @@ class Proposals:
                 pending = pending.older
 
     def skip(self, last: int) -> None:
-        """Give up on writes up to `last`, whose outcome is hidden by an installed snapshot."""
+        """Report writes up to `last` as indeterminate, because a snapshot has replaced them."""
         for index in [index for index in self._pending if index <= last]:
             self._drop(index, OVERWRITTEN)
 

@@ -68,7 +68,7 @@ class Reads:
             read.round = self._round_asked = number
 
     def settle(self) -> None:
-        """Complete confirmed reads, and start a heartbeat round if others need one."""
+        """Complete the confirmed reads, and start a heartbeat round for the rest if needed."""
         waiting = self._waiting
         if not waiting:
             return

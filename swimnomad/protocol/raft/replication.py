@@ -50,7 +50,7 @@ class Followers:
     # --- followers --------------------------------------------------------------------------------
 
     def begin(self) -> None:
-        """Start tracking every server in the configuration, with no knowledge of its log."""
+        """Start tracking every server in the configuration, with its progress reset."""
         self._peers.clear()
         self._batch = (0, 0, ())
         self.follow_configuration()
@@ -89,7 +89,7 @@ class Followers:
     # --- sending ----------------------------------------------------------------------------------
 
     def send_all(self) -> None:
-        """Send each follower the entries that it lacks, as far as its window allows."""
+        """Send each follower its missing entries, up to the flow control limit."""
         last = self._context.log.last_index
         for peer in self._peers.values():
             if peer.mode is Mode.REPLICATE:
@@ -181,7 +181,7 @@ class Followers:
                 self._send_append(peer)
 
     def send_commit(self) -> None:
-        """Send the commit index to followers that lack it and do not have it in flight."""
+        """Send the commit index to followers that need it, unless it is already in flight."""
         context = self._context
         for peer in self._peers.values():
             if peer.mode is not Mode.REPLICATE or peer.known_commit >= context.commit_index:
@@ -350,7 +350,7 @@ class Followers:
 
     @property
     def quorum_round(self) -> int:
-        """Newest round of heartbeats that a quorum of voters has answered."""
+        """The latest heartbeat round acknowledged by a quorum of voters."""
         return int(self._quorum_value(self._round, "round"))
 
     @property
@@ -366,7 +366,7 @@ class Followers:
 
 
 def _remove(peer: Progress, number: int) -> bool:
-    """Remove an answered message from the lists; return whether it was still awaited."""
+    """Stop tracking an answered request, and return whether it was still pending."""
     if peer.appends and peer.appends[0] == number:
         peer.appends.popleft()
         return True

@@ -58,13 +58,13 @@ class Server(Value, frozen=True):
 
 
 class Configuration(Value, frozen=True):
-    """The servers of a region in joining order. Empty until the cluster is bootstrapped."""
+    """The servers of a region, in join order. Empty until the cluster is bootstrapped."""
 
     servers: tuple[Server, ...] = ()
 
     @property
     def voters(self) -> tuple[Server, ...]:
-        """The servers that have a vote."""
+        """The voting servers."""
         return tuple(server for server in self.servers if server.is_voter)
 
     @property

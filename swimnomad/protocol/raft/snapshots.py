@@ -36,7 +36,7 @@ _LOOK_ENTRIES = 512
 
 
 class Snapshots:
-    """Manages at most one snapshot being taken and one being received."""
+    """Takes and receives snapshots, at most one of each at a time."""
 
     def __init__(self, context: RaftContext, elections: Elections, proposals: Proposals) -> None:
         self._context = context
@@ -107,7 +107,7 @@ class Snapshots:
     # --- receiving --------------------------------------------------------------------------------
 
     def on_install(self, ticket: Ticket, request: InstallSnapshot) -> None:
-        """Handle a leader's snapshot. `untrusted` has checked the limits."""
+        """Handle a snapshot request that `untrusted` has already validated."""
         context = self._context
         if request.term < context.term:
             context.refuse(request.leader, request, f"the term here is {context.term}")
@@ -127,7 +127,7 @@ class Snapshots:
         context.effects.append(ReceiveSnapshot(ticket, request.snapshot))
 
     def _abort_receiving(self) -> None:
-        """Abandon the current snapshot transfer, which a new one has superseded."""
+        """Abort the current snapshot transfer because a new one has started."""
         if self._receiving is not None:
             ticket, _ = self._receiving
             self._receiving = None

@@ -1,4 +1,4 @@
-"""The figures behind Nomad's `raft` stats block."""
+"""Statistics for Nomad's `raft` stats block."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ class NodeStats(Value, frozen=True):
 
     Attributes:
         num_peers: The number of other voters, or 0 if this node is not a voter.
-        last_contact: Seconds since the leader was heard: 0 on the leader, None if never.
+        last_contact: Seconds since the last leader contact: 0 on the leader, None if never.
         voter_contacts: On the leader, the seconds since each other voter last replied.
         applied_index: Equal to `commit_index`, because entries are applied once committed.
         owns_id: Whether no other server is known to have this node's ID.

@@ -70,7 +70,7 @@ class Stored:
         if log.first_index > covered + 1:
             raise UsageError(
                 f"the log begins at entry {log.first_index}, but the snapshot ends at {covered}:"
-                " entries between are missing"
+                " the entries in between are missing"
             )
         newest = log.term_at(log.last_index) or 0
         if not max(newest, 0 if snapshot is None else snapshot.last_term) <= self.term <= INDEX_MAX:

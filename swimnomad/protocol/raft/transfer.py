@@ -24,7 +24,7 @@ TIMED_OUT = "leadership transfer timeout"
 
 
 class LeadershipTransfer:
-    """Tracks the current leadership transfer, which may briefly outlast our leadership."""
+    """Tracks the current leadership transfer, which may finish after this node steps down."""
 
     def __init__(self, context: RaftContext, replication: Followers, proposals: Proposals) -> None:
         self._context = context

@@ -34,7 +34,7 @@ def problem_with_sender(context: RaftContext, sender: ServerAddress) -> str | No
 
     A server with an old configuration must accept leaders and candidates that are not in it, or it
     would never get the new one (Ongaro 2014, §4.1). `Introduce` names them. A server without any
-    configuration accepts all but those of other regions.
+    configuration accepts any sender except servers of other regions.
     """
     if context.aside:
         return context.aside
@@ -55,7 +55,7 @@ def problem_with_sender(context: RaftContext, sender: ServerAddress) -> str | No
 
 
 def problem_with_request(context: RaftContext, request: Request) -> str | None:
-    """Return why no correct peer would send this request, or None if it is plausible."""
+    """Return the reason a request is invalid, or None if it passes the sanity checks."""
     match request:
         case AppendEntries():
             return _problem_with_append(context, request)

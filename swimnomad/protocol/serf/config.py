@@ -32,7 +32,7 @@ class SerfConfig(Value, frozen=True):
     broadcast_timeout: float = 5.0
     """Maximum time to wait for an intent's broadcast to finish."""
     leave_propagate_delay: float = 1.0
-    """Time for which a node keeps answering probes after leaving, while the news spreads."""
+    """How long a node keeps answering probes while its leave propagates."""
     event_buffer: int = 512
     query_buffer: int = 512
     query_timeout_mult: int = 16
@@ -44,13 +44,13 @@ class SerfConfig(Value, frozen=True):
     reap_interval: float = 15.0
     """Seconds between sweeps for expired members and intents. 0 disables reaping."""
     recent_intent_timeout: float = 300.0
-    """Seconds for which intents about unknown nodes are buffered; see `intents`."""
+    """How long to buffer intents about unknown nodes; see `intents`."""
     reconnect_interval: float = 30.0
     """Seconds between attempts to reconnect to a failed member. 0 disables them."""
     reconnect_timeout: float = 86_400.0
-    """Seconds for which reconnection to a failed member is attempted before it is reaped."""
+    """How long to try reconnecting to a failed member before reaping it."""
     tombstone_timeout: float = 86_400.0
-    """Seconds for which members that left are remembered, so that a delayed message cannot bring
+    """How long to remember members that left, so that a delayed message cannot bring
     them back."""
     flap_timeout: float = 60.0
     """A failed member that returns within this many seconds counts as a flap."""
@@ -75,7 +75,7 @@ class SerfConfig(Value, frozen=True):
     """Whether to resolve node name conflicts by a vote, as Serf does; see `name_vote`."""
 
     def validate(self) -> None:
-        """Check every field, those of the gossip layer included.
+        """Validate all fields, including the gossip settings.
 
         Raises:
             UsageError: If a field is invalid. The message names it and the valid range.

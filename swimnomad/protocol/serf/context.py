@@ -22,7 +22,7 @@ from swimnomad.protocol.swim.effects import CancelTimer, Effect, Emit, Event, Se
 from swimnomad.protocol.swim.inputs import SwimInput
 
 COUNTERS_MAX = 512
-"""Maximum number of counters per node. Further event and query names get no counter."""
+"""Maximum number of counters per node. Additional event and query names are not counted."""
 COUNTED_NAME_MAX = 128
 
 

@@ -37,7 +37,7 @@ class Departures:
     # -- leaving the pool
 
     def leave(self, operation: Operation, now: float) -> None:
-        """Leave the pool. Emits `LeaveFinished` once the news has had time to spread."""
+        """Leave the pool. Emits `LeaveFinished` after the propagation delay."""
         context = self._context
         if context.lifecycle is Lifecycle.LEFT:
             context.emit(LeaveFinished(operation, heard=True))

@@ -30,8 +30,8 @@ class Status(enum.IntEnum):
 class Member(Value, frozen=True, gc=False):
     """An immutable snapshot of a Serf member.
 
-    `ip` is 4 or 16 bytes, `versions` PMin PMax PCur DMin DMax DCur; `leave_time` is the node's
-    clock (seconds) when it failed or left, None before.
+    `ip` is 4 or 16 bytes. `versions` holds PMin, PMax, PCur, DMin, DMax and DCur. `leave_time` is
+    the local time in seconds at which the member failed or left, or None.
     """
 
     name: str
@@ -82,7 +82,7 @@ class UserEventReceived(Event, frozen=True):
 
 
 class NameConflict(Event, frozen=True):
-    """Two nodes claim `name`, and the second was rejected. `is_ours` if it is the local name."""
+    """A second node claimed `name` and was rejected. `is_ours` is true for the local name."""
 
     name: str
     is_ours: bool
@@ -91,7 +91,7 @@ class NameConflict(Event, frozen=True):
 
 
 class NameVoteFinished(Event, frozen=True):
-    """Result of a vote on this node's name: `matching` of the `answers` named this node.
+    """Result of a name conflict vote, in which this node got `matching` of `answers` votes.
 
     If `is_lost` is true, the node shuts down without leaving, because a leave would also remove
     the other node with that name.
@@ -171,7 +171,7 @@ class AnswerFinished(Outcome, frozen=True):
 
 
 class RejoinFinished(Event, frozen=True):
-    """A restarted node rejoined its pool, or found that no known member answered.
+    """A restarted node finished trying to rejoin its pool.
 
     Attributes:
         by: The member that answered, or None.

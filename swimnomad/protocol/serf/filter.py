@@ -36,7 +36,7 @@ class MemberFilter(Protocol):
 
 
 _admitted: Final[dict[NodeView, type]] = {}
-"""Cache of accepted nodes and the fixed filter class that accepted each, shared by all nodes."""
+"""Process-wide cache that maps each accepted node to the filter class that accepted it."""
 
 
 def why_name_is_invalid(name: str) -> str:

@@ -62,7 +62,7 @@ class IntentTraffic:
             self._contradict(now)
 
     def _send_tied_leave(self, intent: JoinIntent) -> None:
-        """Send a leaving member its own leave intent if a join may have the same Lamport time.
+        """Forward a leave intent to the member it names, in case a join has the same Lamport time.
 
         A push/pull lists status times but not their kind. If a member's last join ties with a leave
         that it never received, no exchange reveals the difference. Only the member can resolve

@@ -42,7 +42,7 @@ class IntentBuffer:
         return len(self._intents)
 
     def upsert(self, name: str, kind: IntentKind, ltime: int, now: float) -> bool:
-        """Store an intent if it is newer than the buffered one, and return whether it was."""
+        """Store an intent if it is newer than the buffered one. Return whether it was stored."""
         known = self._intents.get(name)
         if known is None:
             if len(self._intents) >= self._limit:

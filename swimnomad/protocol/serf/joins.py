@@ -69,7 +69,7 @@ class SerfJoins:
                 self._context.orders.append(join)
 
     def refuse(self, join: Join, reason: str) -> None:
-        """Report a join as failed without trying it."""
+        """Fail a join without attempting it."""
         failures = tuple((target, reason) for target in join.targets)
         self._context.emit(JoinFinished(join.operation, joined=0, failures=failures))
 

@@ -89,7 +89,7 @@ class KeyHolder:
         return KeyResponse(not error_text, error_text)
 
     def _list(self, query: Query) -> tuple[bytes, str]:
-        """Return a response listing as many keys as fit, and an error message or ""."""
+        """Return a key list response, truncated if necessary, and an error message or ""."""
         ring = self._ring
         if ring is None or not ring.enabled:
             reason = "Keyring is empty (encryption not enabled)"

@@ -47,7 +47,7 @@ class LamportClock:
 
 
 class Ltimes(NamedTuple):
-    """The latest Lamport time that a node has seen on each clock, or 0 if none."""
+    """The latest Lamport time observed for each clock, or 0 if none."""
 
     member: int = 0
     event: int = 0

@@ -71,17 +71,17 @@ class BroadcastWaits:
         return len(self._purposes)
 
     def open(self, purpose: Purpose) -> int:
-        """Register a wait and return the ticket to attach to its broadcast."""
+        """Register a waiter and return the ticket to attach to its broadcast."""
         self._last_ticket += 1
         self._purposes[self._last_ticket] = purpose
         return self._last_ticket
 
     def close(self, ticket: int) -> Purpose | None:
-        """End a wait and return its purpose, or None if it had already ended."""
+        """Remove a waiter and return its purpose, or None if it was already removed."""
         return self._purposes.pop(ticket, None)
 
     def close_all(self) -> list[Purpose]:
-        """End all waits and return their purposes in order."""
+        """Remove all waiters and return their purposes in order."""
         purposes = list(self._purposes.values())
         self._purposes.clear()
         return purposes

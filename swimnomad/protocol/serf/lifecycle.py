@@ -1,4 +1,4 @@
-"""Life cycle of the local node in the Serf layer."""
+"""Lifecycle of the local node in the Serf layer."""
 
 from __future__ import annotations
 

@@ -81,7 +81,7 @@ class SerfMemberTable:
         return {name: member.status_ltime for name, member in self._members.items()}
 
     def not_covered(self, ltimes: Mapping[str, int]) -> list[str]:
-        """Return the names that a join at the given time may affect: unknown, older or leaving."""
+        """Return the names of unknown, outdated or leaving members, which a join may affect."""
         members, leaving = flattened(self._members), Status.LEAVING
         return [
             name
@@ -138,7 +138,7 @@ class SerfMemberTable:
         return self._members.pop(name, None)
 
     def oldest_gone(self) -> str | None:
-        """Return the name to evict from a full table: the oldest left, else the oldest failed."""
+        """Return the name to evict from a full table: the earliest to leave, or else to fail."""
         for side_list in (self._left, self._failed):
             for name in side_list:
                 return name

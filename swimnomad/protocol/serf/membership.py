@@ -107,12 +107,12 @@ class SerfMembership:
         self.flaps = 0
         """Number of failed members that returned within the flap timeout."""
         self.ghosts: dict[str, Member] = {}
-        """Members pruned while the gossip layer still had them alive, by name."""
+        """Members that were pruned while still alive in the gossip layer, by name."""
         self.departed: Member | None = None
         """The local node's last record, kept after it has left and been reaped."""
 
     def converge(self, roster: Roster) -> None:
-        """Start converged, with all members of `roster` and their joins already known."""
+        """Initialize the table as if all members of `roster` had already joined."""
         self._clock.witness(JOINED_AT)
         self.table.fill(members_of(roster))
 

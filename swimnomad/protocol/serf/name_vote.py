@@ -1,4 +1,4 @@
-"""Name conflict resolution: of two nodes with one name, the less widely known shuts down.
+"""Name conflict resolution: if two nodes share a name, the one that loses a vote shuts down.
 
 Member tables are keyed by name, so each member sees only one of the two nodes, and not always the
 same one. Both nodes ask all members which address they have for the name. Serf enables this by
@@ -42,7 +42,7 @@ class NameVote:
         self._is_running = not error
 
     def _count(self, sent: SentQuery, error: str) -> None:
-        """Count the responses. The node loses its name unless a majority has its address."""
+        """Count the responses. The node keeps its name only if a majority report its address."""
         self._is_running = False
         if error:  # The node has already shut down.
             return

@@ -110,7 +110,7 @@ def read_state_untrusted(data: bytes) -> MemberState:
 
 
 def witness_clocks(state: MemberState, clocks: Clocks) -> None:
-    """Advance the local clocks past the latest messages that the sender has seen.
+    """Advance the local Lamport clocks to catch up with the sender's.
 
     The sender's clock is one ahead of its latest message. 0 means that the clock was never used.
     """

@@ -23,7 +23,7 @@ from swimnomad.protocol.wire.serf_messages import encode_serf
 UNANSWERED_MAX = 1024
 """Maximum number of queries awaiting the application's response. The oldest are evicted."""
 RELAYS_SINCE_PROTOCOL = 5
-"""Protocol version that a relay must support. Like Serf, we check its gossip-layer maximum."""
+"""Protocol version required of a relay. As in Serf, compared with its maximum gossip version."""
 _PROTOCOL_MAX = 1
 """Index of the maximum gossip protocol version in `Member.versions`."""
 

@@ -69,7 +69,7 @@ class BroadcastQueues:
         return [ticket for ticket in self.intents.take_finished() if isinstance(ticket, int)]
 
     def check(self, members: int) -> list[QueueTooLong]:
-        """Trim each queue to its limit, and return events for those at the warning depth."""
+        """Trim the queues to their limits, and return a warning event for each deep queue."""
         depth_max = queue_depth_max(self._config, members)
         warnings: list[QueueTooLong] = []
         for name, queue in self._in_order:

@@ -38,7 +38,7 @@ class QueryReception(Enum):
 
 
 class QuerySlot(NamedTuple):
-    """The IDs of the queries at one Lamport time. The set is never iterated, so order is moot."""
+    """The query IDs seen at one Lamport time. The set is used only for membership tests."""
 
     ltime: int
     ids: set[int]

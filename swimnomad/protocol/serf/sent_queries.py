@@ -33,7 +33,7 @@ INTERNAL_PREFIX = "_serf_"
 PING = "_serf_ping"
 """The only internal query that callers may send. Every member acknowledges it."""
 CONFLICT = "_serf_conflict"
-"""The internal query that asks which node each member knows by a disputed name."""
+"""The internal query that asks each member for its record of a conflicting name."""
 QUERIES_SINCE_PROTOCOL = 4
 TIMEOUT_MAX = 86_400.0
 """Maximum timeout of an outgoing query, in seconds."""
@@ -127,7 +127,7 @@ class SentQueries:
     def ask(
         self, request: QueryRequest, finish: Finish, now: float, command: Operation | None = None
     ) -> str:
-        """Send a query; `finish` is called at the end, possibly before this returns.
+        """Send a query and call `finish` on completion, possibly before returning.
 
         Args:
             request: The query.

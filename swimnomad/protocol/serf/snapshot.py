@@ -42,7 +42,7 @@ class PoolSnapshot:
 
         Args:
             text: The file's text.
-            rejoins_after_leave: Whether lines before a `leave` still count.
+            rejoins_after_leave: Whether to keep the records that precede a `leave`.
 
         Returns:
             The malformed lines that were skipped, each with its line number.

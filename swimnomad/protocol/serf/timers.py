@@ -34,7 +34,7 @@ class QueryClosed(SerfTimer, frozen=True):
 
 
 class PropagationOver(SerfTimer, frozen=True):
-    """End of the delay that lets the local node's leave propagate."""
+    """Timer for the propagation delay after the local node leaves."""
 
 
 class PruneDue(SerfTimer, frozen=True):

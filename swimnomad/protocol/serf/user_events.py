@@ -49,7 +49,7 @@ def size_of(name: str, payload: bytes) -> int:
 
 
 def why_too_large(name: str, payload: bytes, message: bytes, limit: int) -> str:
-    """Return an error message if an outgoing event is too large, raw or encoded, else "".
+    """Return an error message if an event's raw or encoded size exceeds the limit, or "".
 
     Args:
         name: Name of the event.
@@ -156,7 +156,7 @@ class UserEvents:
             self._context.queues.events.queue(payload)
 
     def receive(self, event: UserEvent) -> bool:
-        """Witness an event, deliver it if it is new, and return whether it was."""
+        """Witness an event and deliver it unless it is a duplicate. Return whether it was new."""
         context = self._context
         clock = context.clocks.event
         clock.witness(event.ltime)

@@ -1,4 +1,4 @@
-"""Graceful leaves and metadata updates, and the callers waiting for them to finish.
+"""Broadcasts graceful leaves and metadata updates, and reports when they finish.
 
 Both take effect locally at once, but peers learn of them by gossip, which is not acknowledged. An
 operation therefore finishes when its broadcast reaches the retransmit limit or `leave_timeout`

@@ -21,7 +21,7 @@ DATAGRAM_BYTES_MAX = 65_507
 
 
 class SwimConfig(Value, frozen=True):
-    """Settings of the gossip layer. Durations are seconds; defaults are those for a LAN.
+    """Settings of the gossip layer. Durations are in seconds, and the defaults suit a LAN.
 
     Source: memberlist v0.5.1, config.go; `paper` follows the SWIM and Lifeguard papers instead.
     """
@@ -31,7 +31,7 @@ class SwimConfig(Value, frozen=True):
     meta: bytes = b""
 
     tcp_timeout: float = 10.0
-    """Time limit for a TCP connection, from connect or accept. Restarts when a reply is sent."""
+    """TCP timeout, measured from connect or accept. It is reset when a reply is sent."""
     indirect_checks: int = 3
     """Number of peers asked to probe a node that did not answer a direct ping."""
     retransmit_mult: int = 4
@@ -55,7 +55,7 @@ class SwimConfig(Value, frozen=True):
     """Number of peers to gossip to in each interval. 0 disables gossip."""
     gossip_interval: float = 0.2
     gossip_to_the_dead_time: float = 30.0
-    """Seconds for which dead members stay in the table and still receive gossip. This lets a member
+    """How long dead members stay in the table and continue to receive gossip. This lets a member
     that was wrongly declared dead find out and refute."""
     dead_node_reclaim_time: float = 0.0
     """Seconds after which another address may reclaim a dead node's name. 0 means never.
@@ -63,7 +63,7 @@ class SwimConfig(Value, frozen=True):
     Without a delay, a second node with the name of a paused one would replace it immediately."""
     compression: bool = True
     compress_when_late: bool = False
-    """Whether a node keeps compressing while its gossip ticks run late; see `gossip`."""
+    """Whether to keep compression enabled when the node is overloaded; see `gossip`."""
     packet_bytes_max: int = 1400
     """Maximum packet size in bytes, before compression. 1,400 fits in an Ethernet frame, which
     avoids fragmentation: losing any fragment loses the whole packet."""
@@ -83,14 +83,14 @@ class SwimConfig(Value, frozen=True):
     lha_suspicion: bool = True
     """Lifeguard: start with a long suspicion timeout and shrink it with each confirmation."""
     buddy: bool = True
-    """Lifeguard's buddy system: the ping to a suspect carries the suspicion, so it can refute."""
+    """Lifeguard's buddy system: notify a suspect in each ping, so it can refute sooner."""
     nack_fraction: float = 1.0
     """Fraction of the probe timeout after which a helper nacks (memberlist 1, paper 0.8)."""
     round_robin: bool = True
     """Whether to probe members in shuffled round-robin order, which bounds the detection time.
     If false, each target is picked at random, as in the basic SWIM protocol."""
     suspicion_confirmations: int | None = None
-    """Confirmations needed to reach the minimum suspicion timeout. None: `suspicion_mult` - 2."""
+    """Confirmations needed for the minimum suspicion timeout (default `suspicion_mult` - 2)."""
     suspicion_min_fixed: float | None = None
     """Fixed minimum suspicion timeout in seconds, for reproducing published experiments."""
     compat: Literal["safe", "upstream"] = "safe"
@@ -99,15 +99,15 @@ class SwimConfig(Value, frozen=True):
     inflight_push_pulls_max: int = 127
     """Maximum number of concurrent inbound push/pulls. Each may buffer a full state in memory."""
     streams_max: int = 512
-    """Maximum number of open inbound TCP connections. Further ones are dropped."""
+    """Maximum number of open inbound TCP connections. Excess connections are dropped."""
     nodes_max: int = 1_048_576
     """Maximum number of records in a push/pull, and of entries in the member table."""
     user_state_bytes_max: int = 20 * 1024 * 1024
     decompressed_bytes_max: int = 40 * 1024 * 1024
     broadcasts_max: int = 65_536
-    """Capacity of the membership broadcast queue. The most transmitted are dropped first."""
+    """Capacity of the membership broadcast queue. The most-sent messages are dropped first."""
     relays_max: int = 4096
-    """Maximum number of pending indirect pings on behalf of peers. Further ones are dropped."""
+    """Maximum number of pending indirect pings for peers. Excess requests are dropped."""
     name_bytes_max: int = 1024
     """Maximum length of a peer's name in bytes. A longer name would not fit in a packet."""
 
@@ -143,17 +143,17 @@ _LIMITS: tuple[tuple[str, Callable[[Any], bool], str], ...] = (
         "push_pull_interval probe_interval gossip_interval gossip_to_the_dead_time"
         " dead_node_reclaim_time leave_timeout",
         lambda value: 0 <= value < math.inf,
-        "a number of seconds, 0 or more",
+        "a non-negative number of seconds",
     ),
     (
         "tcp_timeout probe_timeout",
         lambda value: 0 < value < math.inf,
-        "a number of seconds above 0",
+        "a positive number of seconds",
     ),
     (
         "suspicion_min_fixed",
         lambda value: value is None or 0 <= value < math.inf,
-        "a number of seconds, 0 or more, or none",
+        "a non-negative number of seconds or None",
     ),
     (
         "indirect_checks gossip_nodes user_state_bytes_max relays_max",
@@ -172,8 +172,12 @@ _LIMITS: tuple[tuple[str, Callable[[Any], bool], str], ...] = (
         lambda value: len(value.encode(errors="surrogateescape")) <= LABEL_BYTES_MAX,
         f"at most {LABEL_BYTES_MAX} bytes",
     ),
-    ("suspicion_confirmations", lambda value: value is None or value >= 0, "0 or more, or none"),
-    ("nack_fraction", lambda value: 0 < value <= 1, "a number above 0 and at most 1"),
+    (
+        "suspicion_confirmations",
+        lambda value: value is None or value >= 0,
+        "a non-negative number or None",
+    ),
+    ("nack_fraction", lambda value: 0 < value <= 1, "a number greater than 0 and at most 1"),
     ("compat", lambda value: value in ("safe", "upstream"), "safe or upstream"),
     (
         "packet_bytes_max",
@@ -184,7 +188,8 @@ _LIMITS: tuple[tuple[str, Callable[[Any], bool], str], ...] = (
         # A zero or short vector poisons the whole pool: every later push/pull in it is refused.
         "versions",
         _are_versions,
-        f"six bytes PMin PMax PCur DMin DMax DCur, P within 1 to {PROTOCOL_MAX}, Cur in range",
+        "six bytes (PMin PMax PCur DMin DMax DCur) with"
+        f" 1 <= PMin <= PCur <= PMax <= {PROTOCOL_MAX} and DMin <= DCur <= DMax",
     ),
 )
 """Validation rules: field names, a predicate, and a description of the valid values."""
@@ -245,7 +250,7 @@ def profile_settings(profile: str, scale: float = 1.0) -> dict[str, object]:
     """Return a profile's settings, with all durations multiplied by `scale`.
 
     Raises:
-        UsageError: If the profile is unknown or the scale is not above 0.
+        UsageError: If the profile is unknown or the scale is not positive.
     """
     if profile not in PROFILES:
         raise UsageError(f"unknown profile {profile!r}: expected one of {', '.join(PROFILES)}")

@@ -8,7 +8,7 @@ from swimnomad.protocol.swim.effects import Effect
 
 
 class Core(Protocol):
-    """A protocol stack that does no I/O: inputs and the time go in, effects come out.
+    """A sans-I/O protocol stack, which takes an input and the current time and returns effects.
 
     `SwimNode`, `SerfNode` and `NomadCore` implement it, each wrapping the previous one. The
     drivers (`live` and `sim`) depend only on this interface.

@@ -65,7 +65,7 @@ class Sender:
         context.effects.append(SendDatagram(to, data))
 
     def send_piggybacked(self, to: Address, message: bytes) -> None:
-        """Send a message together with as many broadcasts as fit in the packet."""
+        """Send a message, filling the rest of the packet with piggybacked broadcasts."""
         context = self._context
         if context.queue.count or (context.has_application and context.delegate.has_broadcasts()):
             budget = context.config.packet_bytes_max - HEADER_BYTES - self._codec.overhead

@@ -47,7 +47,7 @@ class CloseStream(Value, frozen=True):
 
 
 class SetTimer(Value, frozen=True, gc=False):
-    """Deliver `TimerFired(timer)` at time `at` on the node's clock. Replaces an equal timer."""
+    """Deliver `TimerFired(timer)` at time `at` on the node's clock. Resets it if already set."""
 
     timer: Timer
     at: float

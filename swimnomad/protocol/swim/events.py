@@ -14,8 +14,8 @@ from swimnomad.protocol.swim.inputs import JoinTarget
 class NodeView(Event, frozen=True, gc=False):
     """Snapshot of a member at the time of an event. Base class of the node events.
 
-    `ip` is 4 or 16 bytes exactly as received, `versions` the six bytes PMin PMax PCur DMin DMax
-    DCur, `meta` at most 512 bytes (empty if none).
+    `ip` is 4 or 16 bytes, exactly as received. `versions` holds the six bytes PMin, PMax, PCur,
+    DMin, DMax and DCur. `meta` is at most 512 bytes and may be empty.
     """
 
     name: str

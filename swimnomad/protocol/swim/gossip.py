@@ -22,7 +22,7 @@ from swimnomad.protocol.swim.timers import GossipTick
 from swimnomad.protocol.wire.messages import NodeState
 
 LATE_FRACTION = 0.5
-"""Fraction of the gossip interval by which a tick must be delayed to count as late."""
+"""Delay at which a tick counts as late, as a fraction of the gossip interval."""
 
 
 class Gossiper:
@@ -37,7 +37,7 @@ class Gossiper:
         self._sender = sender
         self._may_rest = False
         self.is_resting = False
-        """Whether ticks are suspended because the last one had nothing to send."""
+        """Whether gossip ticks are suspended because there is nothing to send."""
 
     def start(self) -> None:
         """Start ticking, at a random phase so that nodes do not gossip in lockstep."""
@@ -66,7 +66,7 @@ class Gossiper:
                 break
 
     def let_rest(self, allowed: bool) -> None:
-        """Enable or disable skipping of ticks that have nothing to send."""
+        """Set whether idle ticks are skipped."""
         self._may_rest = allowed
         if self.is_resting and not allowed:
             self.wake()

@@ -57,7 +57,7 @@ class Converge(Value, frozen=True):
 
 
 class LetTicksRest(Value, frozen=True):
-    """Allow or forbid skipping idle gossip ticks. Requires a driver whose timers are never late.
+    """Set whether idle gossip ticks are skipped. Requires a driver whose timers are never late.
 
     A node with nothing to gossip suspends its ticks and later resumes on the original schedule, so
     its behaviour is unchanged. The simulator enables this, because virtual timers are only late
@@ -124,7 +124,7 @@ class JoinTarget(Value, frozen=True):
 
 
 class Join(Value, frozen=True):
-    """Exchange states with each target in order; `JoinFinished` reports the outcome."""
+    """Push/pull with each target in order; `JoinFinished` reports the outcome."""
 
     operation: Operation
     targets: tuple[JoinTarget, ...]

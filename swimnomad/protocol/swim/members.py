@@ -115,7 +115,7 @@ class NodeEntry:
 
     @property
     def protocol_max(self) -> int:
-        """The highest protocol version the node supports, which determines the usable features."""
+        """The highest protocol version that the node supports."""
         return self.versions[1]
 
 
@@ -124,7 +124,7 @@ class TableRecords(NamedTuple):
 
     nodes: tuple[NodeRecord, ...]
     not_alive: tuple[NodeRecord, ...]
-    """Records of non-alive nodes, the only ones that can affect an identical table."""
+    """Records of nodes that are not alive. Only these can change an identical table."""
     has_conflict: bool
     """Whether the nodes have incompatible protocol versions."""
 
@@ -167,7 +167,7 @@ class MemberTable:
         return name in self._by_name
 
     def changed_names(self) -> list[str]:
-        """Return the names of entries that differ from the roster, or all if there is none."""
+        """Return the names of entries that differ from the roster. Without a roster, return all."""
         by_name = self._by_name
         return by_name.changed_keys() if isinstance(by_name, Overlay) else list(by_name)
 
@@ -270,7 +270,7 @@ class ClaimDecision(enum.Enum):
     CONFLICT = "conflict"
     """Report a conflict: the name is already in use at another address."""
     REMIND = "remind"
-    """Send our view to a member whose alive claim is too old to revive it, so it can refute."""
+    """Tell a member whose alive claim is stale how it is listed, so that it can refute."""
 
 
 # Module-level aliases for the most common results, because enum attribute lookup is slow.

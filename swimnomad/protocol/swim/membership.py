@@ -125,7 +125,7 @@ class Membership:
                 self._remind(claim, entry)
 
     def _is_refused(self, claim: Alive, entry: NodeEntry | None, source: Address) -> bool:
-        """Return whether a winning claim must be rejected, and report the drop if so."""
+        """Return whether an otherwise valid claim must be rejected, and if so, report the drop."""
         context = self._context
         kind = "alive"
         problem = _validate_alive(claim, context.config.name_bytes_max)
@@ -183,7 +183,7 @@ class Membership:
         self._context.count("msg.alive")
 
     def _remind(self, claim: Alive, entry: NodeEntry) -> None:
-        """Send our view of a member to that member, so that it can refute it.
+        """Send a member the state that this node has for it, so that it can refute the claim.
 
         A restarted node starts at incarnation 1 while the pool remembers a higher one. Its alive
         messages are ignored everywhere, and it would not find out until the next push/pull.

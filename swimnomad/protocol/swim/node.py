@@ -98,7 +98,7 @@ _find_claim: Final = known_claims.get
 
 
 class SwimNode:
-    """One member of a gossip pool, without I/O.
+    """The protocol state of one gossip pool member. Performs no I/O.
 
     Args:
         config: Settings; validated here.
@@ -257,7 +257,7 @@ class SwimNode:
         self._context.note_remark = note_remark
 
     def count_kinds(self, counts: SentCounts | None = None) -> None:
-        """Count sent messages by kind from now on; several nodes may share `counts`."""
+        """Start counting sent messages by kind. Several nodes may share `counts`."""
         self._context.sent = counts or SentCounts()
 
     def open_datagram(self, data: bytes) -> tuple[bytes, ...]:
@@ -268,7 +268,7 @@ class SwimNode:
             return ()
 
     def read_stream(self, data: bytes, *, is_answer: bool) -> StreamMessage | None:
-        """Decode the message that one side wrote to a connection; return None if malformed."""
+        """Decode one direction of a TCP connection. Return None if the data is malformed."""
         try:
             return self._streams.read(data, is_answer=is_answer)
         except MalformedMessage:
@@ -400,7 +400,7 @@ class SwimNode:
     def _on_converge(self, roster: Roster) -> None:
         context = self._context
         if len(context.table) != 1:
-            raise UsageError("cannot start converged: the node already knows other members")
+            raise UsageError("cannot load a roster: the node already knows other members")
         entries = entries_of(roster, context.now)
         if context.own.name not in entries:
             raise UsageError(f"the roster does not include the local node {context.own.name!r}")

@@ -39,7 +39,7 @@ from swimnomad.protocol.wire.messages import (
 )
 
 SCALE_THRESHOLD = 32
-"""Largest pool size that uses the unscaled push/pull interval."""
+"""Pool size above which the push/pull interval is scaled up."""
 _NO_VERSIONS = bytes(6)
 _ALIVE: Final = NodeState.ALIVE
 _NO_ROSTER: Final = Roster(())
@@ -133,7 +133,7 @@ def _records_of_roster(roster: Roster) -> Mapping[str, NodeRecord]:
 
 
 def _is_consistent(versions: bytes | None) -> bool:
-    """Return whether nodes that all have this version vector are compatible."""
+    """Return whether nodes with this version vector are compatible with each other."""
     return (
         versions is not None
         and len(versions) >= len(_NO_VERSIONS)
@@ -171,7 +171,7 @@ class Exchanger:
             context.set_timer(PushPullTick(), context.now + context.rng.random() * wait)
 
     def on_tick(self) -> None:
-        """Exchange states with one random member, except at the first tick."""
+        """Run a push/pull with a random member. The first tick is skipped."""
         context = self._context
         wait = push_pull_interval(context.config.push_pull_interval, len(context.table))
         context.set_timer(PushPullTick(), context.now + wait)

@@ -82,7 +82,7 @@ class Relays:
             self._sender.send_piggybacked(relay.requester, encode_ack(relay.sequence))
 
     def on_timeout(self, timer: RelayTimeout) -> None:
-        """Send the nack. If `nack_fraction` made it early, keep waiting for the ack."""
+        """Send a nack. If it is sent early because of `nack_fraction`, keep waiting for the ack."""
         relay = self._relays.get(timer.sequence)
         if relay is None:
             return

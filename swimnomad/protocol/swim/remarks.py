@@ -34,7 +34,7 @@ class PublicWithoutKey(Remark, frozen=True):
 
 
 class SuspicionEnded(Remark, frozen=True):
-    """The suspicion of `node` ended because it refuted, was marked failed or left.
+    """A suspicion ended because `node` refuted it, was marked failed or left.
 
     `confirmations` is the number of distinct accusers after the first. `left` is the number of
     seconds that remained until the timeout. `reserve` is what would have remained with

@@ -51,7 +51,7 @@ class SentCounts:
         self._compound_bytes = 0
 
     def add(self, kind: int, size: int) -> None:
-        """Count a message with this type byte that took `size` bytes."""
+        """Count a message of `size` bytes with the given type byte."""
         self._messages[kind] += 1
         self._bytes[kind] += size
 
@@ -85,7 +85,7 @@ class SentCounts:
 
 
 def type_on_stream(message: StreamMessage) -> int:
-    """Return the type byte under which a stream message is counted."""
+    """Return the type byte used to count a stream message."""
     return _STREAM_TYPES.get(type(message), MessageType.ERROR)
 
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 _WORD_BITS: Final = 32
 _SHORT: Final = 15
-"""List length up to which the standard library's shuffle is faster."""
+"""Maximum list length for which the standard library's shuffle is faster."""
 
 
 def shuffle(items: list[Any], rng: random.Random) -> None:

@@ -60,7 +60,7 @@ class _Connection:
         self.is_answered = False
         """Whether the reply to an outbound request has started to arrive."""
         self.is_partial = False
-        """Whether an inbound request has been received only in part."""
+        """Whether an inbound request has been partially received."""
 
 
 class Streams:
@@ -145,7 +145,7 @@ class Streams:
         self._close(stream)
 
     def read(self, data: bytes, *, is_answer: bool) -> StreamMessage | None:
-        """Decode the bytes that one side sent. Return None if the message is incomplete.
+        """Decode one direction of a stream. Return None if the message is incomplete.
 
         Raises:
             MalformedMessage: If the bytes are not a valid message.

@@ -127,7 +127,7 @@ class Suspicion:
 
     @property
     def is_degraded(self) -> bool:
-        """Whether fewer accusers than needed have confirmed."""
+        """Whether the suspicion still needs more confirmations."""
         return self._confirmations < self._needed
 
     def confirm(self, accuser: str | None) -> bool:

@@ -41,7 +41,7 @@ class RelayTimeout(Timer, frozen=True):
 
 
 class SuspicionTimeout(Timer, frozen=True):
-    """The suspicion against `node`, as of `incarnation`, was not refuted in time."""
+    """Suspicion timeout for `node` at the given `incarnation`."""
 
     node: str
     incarnation: int

@@ -133,7 +133,7 @@ _REPEATED_BYTES_MAX: Final = 1024
 _PROBES_KNOWN_MAX: Final = 1024
 
 known_claims: Final[dict[bytes, PacketMessage]] = {}
-"""Cache of decoded gossip messages, which arrive several times each. Read-only for importers."""
+"""Cache of decoded gossip messages, which often repeat. Other modules must not modify it."""
 known_probes: Final[dict[bytes, PacketMessage]] = {}
 """Cache of decoded pings and acks. In a simulation, the receiver of a ping is in the same process,
 and all nodes use the same sequence numbers."""

@@ -28,7 +28,7 @@ def make_compound(parts: Sequence[bytes]) -> bytes:
     """Combine several messages into one compound message.
 
     Raises:
-        UsageError: Unless there are 1 to 127 parts of 1 to 65,535 bytes each.
+        UsageError: If there are not 1 to 127 parts, or a part is not 1 to 65,535 bytes long.
     """
     count = len(parts)
     if not 0 < count <= PARTS_MAX:
@@ -40,7 +40,7 @@ def make_compound(parts: Sequence[bytes]) -> bytes:
 
 
 def split_compound_untrusted(data: bytes) -> tuple[list[bytes], int]:
-    """Split a compound message, given with its type byte, into its parts.
+    """Split a compound message into its parts. The input includes the type byte.
 
     Returns:
         The complete parts in order, and the number of truncated or missing parts.

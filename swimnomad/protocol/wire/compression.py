@@ -1,8 +1,8 @@
 """The compress message, which wraps an LZW stream of another message and its type byte.
 
-memberlist compresses every packet and state, and sends a packet uncompressed if that is no longer.
-Without the C encoder, this would be the most expensive part of sending. Results are therefore
-cached, and short messages are checked with `estimate` first.
+memberlist compresses every packet and state, but sends the original packet if compression saves no
+space. Without the C encoder, this would be the most expensive part of sending. Results are
+therefore cached, and short messages are checked with `estimate` first.
 
 Source: memberlist v0.5.1, util.go, compressPayload, decompressBuffer.
 """
@@ -44,7 +44,7 @@ _HEAD: Final = (
 _HEAD_BYTES: Final = len(_HEAD)
 
 _SHORT_BYTES_MAX: Final = 200
-"""Maximum message length for which an estimate is tried first. Longer ones usually shrink."""
+"""Maximum message length for estimating before compressing. Longer messages usually shrink."""
 
 _ACK_BYTES_MAX: Final = len(ACK_START) + 5
 """Maximum length of an ack without a payload. Such acks have too little repetition to shrink."""
@@ -122,7 +122,7 @@ _CODES_MAX: Final = tuple(
 
 
 def unwrap_untrusted(body: bytes, limit: int) -> bytes:
-    """Return the message inside a compress message, given the body after its type byte.
+    """Decompress the body of a compress message. The input excludes the type byte.
 
     Raises:
         MalformedMessage: If the body does not decode, the algorithm is unknown, or the message is

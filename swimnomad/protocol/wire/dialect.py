@@ -86,7 +86,7 @@ _EXT_HEADS = {0xC7: 1, 0xC8: 2, 0xC9: 4}
 def scan_untrusted(
     data: Buffer, position: int, pending: int, objects_max: int = _UNLIMITED
 ) -> tuple[int, int]:
-    """Skip over `pending` objects starting at `position`, as far as the data reaches.
+    """Skip `pending` objects starting at `position`, stopping at the end of the data.
 
     The objects are complete if the returned count is 0 and the returned position is within `data`.
     Otherwise, call again with the returned values once more data has arrived, so that no byte is

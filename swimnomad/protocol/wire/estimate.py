@@ -113,7 +113,7 @@ class _Tail:
     def __init__(self, text: bytes) -> None:
         self._text = text
         self._codes: dict[int, int] = {}
-        """Cached code counts, keyed by which of the tail's substrings the table already had."""
+        """Cached code counts, keyed by the set of tail substrings already in the table."""
         self._pieces = 0
         """Bit mask of the first `_seen` known substrings that occur in this tail."""
         self._found: list[tuple[int, bytes]] = []

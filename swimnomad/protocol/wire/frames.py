@@ -179,7 +179,7 @@ Steps = Generator[None, None, StreamMessage]
 
 
 class StreamReader:
-    """Incrementally parses the one message that a peer sends. See `StreamCodec.reader`.
+    """Incrementally parses a single message from a peer. See `StreamCodec.reader`.
 
     Bytes fed after the message is complete, or after an exception, are ignored.
     """

@@ -20,7 +20,7 @@ def check_key(key: bytes) -> None:
     """Check the length of a key.
 
     Raises:
-        KeyringError: Unless it is 16, 24 or 32 bytes (AES-128, AES-192 or AES-256).
+        KeyringError: If it is not 16, 24 or 32 bytes (AES-128, AES-192 or AES-256).
     """
     if len(key) not in KEY_BYTES:
         raise KeyringError("key size must be 16, 24 or 32 bytes")

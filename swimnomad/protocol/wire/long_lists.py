@@ -18,7 +18,7 @@ from swimnomad.protocol.wire.dialect import OBJECTS_MAX, load_untrusted
 
 T = TypeVar("T")
 KeyPath = tuple[str, ...]
-"""The keys that lead from the top-level map to a list."""
+"""The key path from the top-level map to a list."""
 
 _LIST_HEADS: Final = frozenset([*range(0x90, 0xA0), 0xDC, 0xDD])
 _MAP_HEADS: Final = frozenset([*range(0x80, 0x90), 0xDE, 0xDF])

@@ -36,7 +36,7 @@ _CODES_PER_TABLE: Final = _CODE_LAST - _END
 """Number of codes written between two clear codes."""
 
 _WIDTH_ENDS = tuple((width, (1 << width) - _END) for width in range(_WIDTH_MIN, _WIDTH_MAX + 1))
-"""Each code width, with the number of codes after a clear that use this width or less.
+"""Pairs of a code width and the cumulative code count up to which that width is used.
 
 The code counter is 257 after a clear and increases with each code. The width increases after the
 code that brings the counter to the next power of two.
@@ -44,7 +44,7 @@ code that brings the counter to the next power of two.
 
 _LITERALS: tuple[bytes | None, ...] = (*(bytes((byte,)) for byte in range(256)), None, None)
 _CHUNK_BYTES: Final = 12
-"""Bytes read per step: enough for few iterations while keeping the bit buffer small."""
+"""Bytes read per step, a trade-off between loop iterations and bit buffer size."""
 
 _LANE_BITS: Final = 16
 """Bits that each code occupies before packing."""

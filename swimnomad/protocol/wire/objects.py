@@ -90,7 +90,7 @@ class ObjectSplitter:
         return objects
 
     def _extend_long(self, data: bytes, objects: list[bytes]) -> bytes:
-        """Append to a long object; if that completes it, return the bytes that follow it."""
+        """Append data to a large object. Once it is complete, return the remaining bytes."""
         assert self._walker is not None
         if self._long is None:
             self._long = io.BytesIO()

@@ -149,7 +149,7 @@ class ConflictResponse(Value, frozen=True):
 
 
 class KeyRequest(Value, frozen=True):
-    """Payload of a key query: the raw key, empty to list keys."""
+    """The payload of a key query: the raw key, or empty when listing keys."""
 
     key: bytes | None
 

@@ -472,7 +472,7 @@ def test_an_older_snapshot_is_not_taken_in_place_of_a_damaged_one(tmp_path: Path
 def test_a_snapshot_that_is_missing_is_noticed(tmp_path: Path) -> None:
     _, file = with_snapshot(tmp_path)
     file.unlink()
-    assert "entries between are missing" in refused(tmp_path)
+    assert "the entries in between are missing" in refused(tmp_path)
 
 
 def test_a_log_that_is_missing_beside_a_snapshot_is_noticed(tmp_path: Path) -> None:

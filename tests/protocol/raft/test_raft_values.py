@@ -100,7 +100,7 @@ def test_a_log_in_memory_goes_on_behind_what_was_compacted() -> None:
 
 def test_the_driver_is_told_of_its_mistakes() -> None:
     node = RaftNode(RaftConfig(id="a", address="a"), random.Random(1))
-    with pytest.raises(UsageError, match="not started"):
+    with pytest.raises(UsageError, match="has not been started"):
         node.handle(Shutdown(), 0.0)
     node.handle(Start(), 0.0)
     with pytest.raises(UsageError, match="already started"):

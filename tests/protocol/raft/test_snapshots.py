@@ -320,7 +320,7 @@ def test_a_crash_while_a_snapshot_was_taken_over_is_cleared_up() -> None:
 @pytest.mark.parametrize(
     ("entries", "held", "term", "reason"),
     [
-        ([entry(7, 2)], snapshot(), 2, "entries between are missing"),
+        ([entry(7, 2)], snapshot(), 2, "the entries in between are missing"),
         ([entry(3, 2)], None, 2, "the snapshot ends at 0"),
         (log_of("abc", 1, 4), None, 3, "the log or snapshot has a later one"),
         ([], snapshot(5, 9), 3, "the log or snapshot has a later one"),

@@ -48,7 +48,7 @@ def test_files_may_be_saved_in_other_ways_and_come_on_standard_input(
 def test_json_has_the_network_and_where_it_is_from(swimnomad: CommandLine) -> None:
     found = json.loads(swimnomad("measure", "--capture", "capture.txt", "--json").out)
     assert found["network"]["loss"] == 0.2
-    assert "Handshakes" in found["notes"][0]
+    assert "TCP handshakes" in found["notes"][0]
 
 
 @pytest.mark.parametrize(

@@ -357,7 +357,7 @@ steps: [pause: node-3, {after: 15s, resume: node-3}]
     seeds, summary = outcome.out.split("\n\n")
     assert seeds == "seed 1: finished, 1 flap\nseed 2: finished, 1 flap"
     assert summary.startswith("In 2 runs, node-3 was marked failed twice while paused, by all 4")
-    assert "\nThat is 1 flap in each run.\n" in summary
+    assert "\nEach run had 1 flap.\n" in summary
     assert max(map(len, summary.splitlines())) <= 80
 
 

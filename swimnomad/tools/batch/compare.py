@@ -1,13 +1,14 @@
 """Run one scenario on several backends to validate the simulator against real agents.
 
 The simulator is the baseline, because it can run hundreds of seeds where a real cluster runs only a
-few. A real measurement is a difference if it lies outside the range of the simulated values, plus a
-tolerance.
+few. A real measurement counts as a difference if it lies outside the range of the simulated values,
+plus a tolerance.
 
 If both came from the same distribution, a real value would fall outside the range of n seeds with
 probability 2 / (n + 1): about 2% for the default of 100. Comparing distributions would need too
-many real runs. Several real runs are reduced to their median, so that one outlier does not decide.
-Checks, flaps and false positives are compared in every run, since a single occurrence matters.
+many real runs. Several real runs are reduced to their median, so that one outlier cannot skew the
+result. Checks, flaps and false positives are compared in every run, since a single occurrence
+matters.
 
 The tolerances cover only the overhead of a real machine:
 
@@ -161,7 +162,7 @@ def compare(
 
 
 def _measures(scenario: Scenario, example: Result) -> Iterator[tuple[str, Unit, Read]]:
-    """Yield the name, unit and accessor of each metric to compare."""
+    """Yield the name, unit and getter of each metric to compare."""
     for place in range(-len(scenario.expect), 0):  # failed steps precede the checks
         yield example.checks[place].expected, Unit.HELD, partial(_passed, place)
         yield "… after", Unit.SECONDS, partial(_after, place)

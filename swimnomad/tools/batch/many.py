@@ -77,7 +77,7 @@ def run_jobs(
 
 
 class Answer(Value, frozen=True):
-    """A result, messages about files that could not be written, and files from a remote worker."""
+    """A job's result, its write errors, and any files returned by a remote worker."""
 
     result: Result
     unwritten: tuple[str, ...]
@@ -104,7 +104,7 @@ def run_job(job: Job) -> Answer:
 
 
 def _run_elsewhere(job: Job) -> Answer:
-    """Run a job on a machine that does not share the caller's files, and send them back."""
+    """Run a job on a worker without a shared file system, and return its output files."""
     if job.journal_path is None and job.record_path is None:
         return run_job(job)
     with TemporaryDirectory(prefix="swimnomad-") as folder:

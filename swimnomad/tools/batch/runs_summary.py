@@ -1,4 +1,4 @@
-"""The sentences that summarize many runs of one scenario, in the terminal and in the overview."""
+"""Summary text for a batch of runs, shared by the terminal output and the overview page."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 def summarize_runs(results: Sequence[Result]) -> Iterator[str]:
-    """Yield sentences on flaps, detection and convergence. `results` must not be empty."""
+    """Yield summary lines for flaps, detection and convergence. `results` must not be empty."""
     yield from _flaps(results)
     lasts = [run.detection.max_s for run in results if run.detection.max_s is not None]
     if lasts:
@@ -44,7 +44,7 @@ def _flaps(results: Sequence[Result]) -> Iterator[str]:
         return
     yield f"In {runs}, {describe_flaps([one for one in episodes if not one.across_partition])}."
     if min(counts) == max(counts):
-        yield f"That is {plural(counts[0], 'flap')} in each run."
+        yield f"Each run had {plural(counts[0], 'flap')}."
         return
     worst = max(results, key=lambda result: result.flaps)
     yield (

@@ -103,7 +103,7 @@ def _check_reachable(address: str) -> None:
 
 
 def _first_bytes(stream: socket.socket) -> bytes:
-    """Return the first bytes that the peer sends unprompted, or b"" if it sends none."""
+    """Return the peer's initial greeting, or b"" if it sends none."""
     try:
         return stream.recv(8, socket.MSG_WAITALL)
     except OSError:
@@ -134,17 +134,17 @@ def check_versions(versions: Mapping[str, Any]) -> None:
         UsageError: On the first mismatch.
     """
     ours = versions["client"]["packages"]
-    others = {"the scheduler": versions["scheduler"]}
+    others = {"scheduler": versions["scheduler"]}
     others |= {f"worker {name}": one for name, one in versions["workers"].items()}
     for name, one in others.items():
         theirs = one["packages"]
         if theirs.get("swimnomad") is None:
-            text = f"swimnomad is missing on {name} of the Dask cluster; install {__version__}"
+            text = f"Dask {name}: swimnomad is not installed; install version {__version__}"
             raise UsageError(text)
         for package in ("python", "swimnomad", "distributed"):
             if _release(package, theirs[package]) != _release(package, ours[package]):
                 raise UsageError(
-                    f"{name} of the Dask cluster has {package} {_release(package, theirs[package])}"
+                    f"Dask {name} has {package} {_release(package, theirs[package])}"
                     f", but this machine has {_release(package, ours[package])}"
                     "; versions must match"
                 )

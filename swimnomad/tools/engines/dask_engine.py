@@ -4,8 +4,8 @@ A piece of work is one job, or several short ones. Pieces queue on the scheduler
 adaptive cluster sizes itself by that backlog.
 
 When a worker dies, Dask retries its pieces on other workers, up to four times. A piece that fails
-all four may only have been waiting next to the fatal one. Its jobs are therefore retried one by one
-with nothing else running, and the job that still kills its workers is reported.
+all four may merely have shared a worker with the faulty one. Its jobs are therefore retried one by
+one with nothing else running, and the job that still kills its workers is reported.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ PIECE_SECONDS = 0.5
 """Target duration of a batch of short jobs in seconds, well above the 20 ms overhead per batch."""
 PIECE_JOBS_MAX = 256
 BACKLOG_SECONDS = 10.0
-"""Work to keep submitted for each worker thread. An adaptive cluster asks for one thread per
+"""Target backlog per worker thread. An adaptive cluster asks for one thread per
 `distributed.adaptive.target-duration` (5 s) of backlog, so it doubles while jobs remain."""
 BACKLOG_PIECES_MIN = 2
 """Minimum pieces per thread: Dask never asks for more threads than it has tasks."""
@@ -129,12 +129,12 @@ class _Run:
         self._size = 1
         """Number of jobs per piece."""
         self._backlog = BACKLOG_PIECES_MIN
-        """Pieces to keep submitted for each worker thread."""
+        """Target number of pending pieces per worker thread."""
         self._submitted = 0
         self._pending: dict[Key, tuple[Future, Numbered]] = {}
         """Submitted pieces, by the key of their future."""
         self._suspects: deque[Numbered] = deque()
-        """Jobs suspected of killing workers, each in a piece of its own."""
+        """Jobs suspected of crashing workers, one per piece."""
         self._alone: Key | None = None
         """The key of the suspect piece that was submitted last."""
 
@@ -182,7 +182,7 @@ class _Run:
                 self._suspects.extend([one] for one in piece)
                 return
             deaths = error.allowed_failures + 1
-            text = f"one of the jobs killed {plural(deaths, 'worker')} in a row"
+            text = f"a job crashed {plural(deaths, 'worker')} in a row"
             raise WorkerDied(piece[0][0], text) from None
         except Exception as error:
             # The scheduler reports a missing module or function with a different exception.

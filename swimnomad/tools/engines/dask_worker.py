@@ -46,7 +46,7 @@ class _Stopped(BaseException):
 
 
 STOP_ATTEMPTS, STOP_INTERVAL = 50, 0.2
-"""Cancellation attempts and the seconds between them; an exception in a finalizer is lost."""
+"""Cancellation retry count and interval in seconds; finalizers swallow exceptions."""
 
 _one_at_a_time = threading.Lock()
 """Serializes pieces: a worker's threads would otherwise share one core and the global caches."""
@@ -101,7 +101,7 @@ def _done(data: bytes) -> bytes:
 
 
 async def stop_run(run: str) -> None:
-    """Cancel this process's work for an engine run, at the next line of Python code."""
+    """Cancel an engine run's jobs in this process by raising an asynchronous exception."""
     with _changing:
         _stopped.append(run)
     for _ in range(STOP_ATTEMPTS):

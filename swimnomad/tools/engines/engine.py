@@ -93,7 +93,7 @@ class JobFailure:
 
 
 def _portable(error: SwimnomadError) -> SwimnomadError:
-    """Return the error if it can be pickled, or else a plain error with the same message."""
+    """Return the error if it is picklable, otherwise a generic error with the same message."""
     try:
         copy: object = pickle.loads(pickle.dumps(error))
     except Exception:  # unpickling runs the exception's constructor, which may raise anything

@@ -65,7 +65,7 @@ class ScheduleDraft:
         return [name for name, life in self.lives.items() if life in lives]
 
     def expendable(self) -> list[str]:
-        """Return the running nodes that may be stopped. One must remain for others to join."""
+        """Return the nodes that may be stopped, always leaving one running as a join target."""
         running = self.names("running")
         return running if len(running) > 1 else []
 
@@ -280,7 +280,7 @@ RAFT_TROUBLE: Mapping[str, Draw] = MappingProxyType(
 """Additional generators for Raft clusters; `copy` is a `start` from another server's disk."""
 
 NEEDS: Mapping[str, str] = MappingProxyType({"restart": "kill", "resume": "pause"})
-"""Step types that are only useful together with another, which is then enabled too."""
+"""Dependencies between step types: enabling one also enables its counterpart."""
 
 
 def random_scenario(base: Scenario, rng: random.Random, settle: float) -> Scenario:

@@ -30,7 +30,7 @@ OnShrink = Callable[[str, int], None]
 
 
 class Found(Value, frozen=True):
-    """An invariant violation: the runs in which it occurred, and the first of them shrunk."""
+    """An invariant violation, with the affected runs and a minimized reproduction."""
 
     invariant: str
     runs: tuple[int, ...]

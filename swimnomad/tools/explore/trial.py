@@ -16,9 +16,9 @@ from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.linearizability import KeyAccess, judge_registers
 
 LINEARIZABLE = "linearizable"
-"""Name of the failure in which the history of client operations is not linearizable."""
+"""Failure name for a non-linearizable history of client operations."""
 BUG = "stopped by a bug"
-"""Name of the failure in which an exception outside the protocol cores ended the run."""
+"""Failure name for an unhandled exception outside the protocol cores."""
 
 
 class BrokenInvariant(Value, frozen=True):
@@ -41,7 +41,8 @@ def run_trial(scenario: Scenario, seed: int) -> TrialOutcome:
     """Run a schedule with invariant checking enabled.
 
     The run ends as soon as membership converges. If it does not converge in time, the run continues
-    until the `agreement` invariant can decide, since that allows for nodes that cannot reconnect.
+    until the `agreement` invariant can be evaluated, because it accounts for nodes that cannot
+    reconnect.
     """
     outcome, rest = _run(scenario, seed)
     if outcome.failure is None and not outcome.cut_short and rest:

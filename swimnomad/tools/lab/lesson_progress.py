@@ -1,4 +1,4 @@
-"""The reader's position in a lesson, and the detection of its key moments."""
+"""Track the user's progress through a lesson and detect its pause points."""
 
 from __future__ import annotations
 
@@ -14,19 +14,19 @@ from swimnomad.tools.lab.sim_stage import SimStage
 from swimnomad.tools.report.record import LeadsLine
 
 CHECKS_PER_SECOND = 20
-"""Key moments are checked on this grid of simulated time, so that speed cannot affect them."""
+"""Simulated seconds between pause point checks; fixed, so that speed has no effect."""
 
 
 @dataclass
 class Checkpoint:
-    """Everything needed to return to a step that was reached.
+    """The saved state for returning to an earlier lesson step.
 
     Attributes:
-        time: Simulated time at which it was reached.
-        scenario: The scenario, with the settings of that time.
-        seed: The seed of that time.
-        actions: Number of actions that the reader had performed by then.
-        completed: Simulated time at which the step's request was met; None until then.
+        time: Simulated time at which the step was reached.
+        scenario: The scenario, with the settings then in effect.
+        seed: The random seed then in effect.
+        actions: Number of actions that the user had performed so far.
+        completed: Simulated time at which the step's task was completed, or None.
     """
 
     time: float
@@ -58,18 +58,18 @@ class LessonProgress:
 
     @property
     def request(self) -> str | None:
-        """What the reader still has to do in the current step; see `LessonStep.request`."""
+        """The current step's pending task, if any; see `LessonStep.request`."""
         return self.step.request if self.checkpoints[-1].completed is None else None
 
     def complete(self, request: str, now: float) -> bool:
-        """Record that the reader did something; return whether the current step asked for it."""
+        """Record a user action; return whether it completes the current step's task."""
         if request != self.request:
             return False
         self.checkpoints[-1].completed = now
         return True
 
     def next_check(self, now: float) -> float:
-        """Return the time of the next check, or infinity if no key moment is awaited."""
+        """Return the time of the next check, or infinity if no pause point is pending."""
         if self.request is not None or self.next_step is None:
             return math.inf
         tick = math.floor(now * CHECKS_PER_SECOND)
@@ -77,7 +77,7 @@ class LessonProgress:
         return next(time for time in times if time >= now and time != self._checked)
 
     def check(self, stage: SimStage) -> bool:
-        """Move to the next step if its key moment has come; return whether it has."""
+        """Advance to the next step if its condition is met; return True if so."""
         self._checked = stage.now
         step, since = self.next_step, self.checkpoints[-1].completed
         if step is None or since is None or not _has_come(step.until, stage, since):
@@ -86,14 +86,14 @@ class LessonProgress:
         return True
 
     def rewind(self, time: float) -> None:
-        """Forget what happened after `time`."""
+        """Discard all progress made after `time`."""
         self.checkpoints = [one for one in self.checkpoints if one.time <= time]
         last = self.checkpoints[-1]
         if last.completed is not None and last.completed > time:
             last.completed = None
 
     def previous(self, now: float) -> Checkpoint:
-        """Return to the last step, or to the one before it if nothing has happened since."""
+        """Rewind to the start of the current step, or to the previous step if already there."""
         if len(self.checkpoints) > 1 and self._is_at_step(now):
             self.checkpoints.pop()
         if self.step.request is not None:
@@ -101,7 +101,7 @@ class LessonProgress:
         return self.checkpoints[-1]
 
     def to_json(self, now: float) -> dict[str, object]:
-        """Return the reader's position as JSON for the page."""
+        """Return the lesson progress as JSON for the page."""
         return {
             "name": self.lesson.name,
             "step": len(self.checkpoints) - 1,

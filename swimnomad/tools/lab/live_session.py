@@ -67,7 +67,7 @@ class LiveSession(LabSession):
 
     @asynccontextmanager
     async def _at_a_moment(self) -> AsyncIterator[None]:
-        """Hold the lock that makes actions start one at a time."""
+        """Hold the lock that serializes the start of actions."""
         self._check_open()
         async with self._turn:
             yield

@@ -66,10 +66,10 @@ async def save(stage: Stage, name: str = "") -> str:
 async def _passing(
     scenario: Scenario, wanted: Sequence[Expectation], seed: int
 ) -> list[tuple[Expectation, float | None]]:
-    """Return the expectations that pass, each with the seconds that it took.
+    """Return the passing expectations, each with its elapsed time in seconds.
 
-    Timed ones that are still undecided at the end are left out. They would prolong the run, which
-    would then show more than the lab did.
+    Timed expectations that are still pending at the end are omitted, because they would extend the
+    run beyond the lab session.
     """
     if not wanted:
         return []
@@ -84,7 +84,7 @@ async def _passing(
 
 
 class _LateChecks:
-    """Collects the results of the checks that are decided after a given time."""
+    """A collector for the results of checks that complete after a given time."""
 
     def __init__(self, end: float) -> None:
         self._end = end
@@ -108,7 +108,7 @@ def _implies(kept: Expectation, one: Expectation) -> bool:
 
 
 def _proposals(scenario: Scenario, facts: Facts) -> list[Expectation]:
-    """Return the checks worth trying, with limits set to the counts that were observed."""
+    """Return candidate checks, using the observed counts as limits."""
     detections = [
         Expectation(DetectedCheck(), within=round(scenario.duration - step.at, 3), of=step.id)
         for step in scenario.steps

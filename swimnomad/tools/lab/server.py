@@ -181,9 +181,9 @@ class _Api:
 
     @property
     def _sim(self) -> SimSession:
-        """Return the session if it is simulated, and so can be paused and replayed."""
+        """Return the session, which must be simulated to support pause and replay."""
         if not isinstance(self._session, SimSession):
-            raise UsageError("real agents run in real time: it cannot be paused or rewound")
+            raise UsageError("time controls are not available with real agents")
         return self._session
 
     async def events(self, request: Request) -> Response:

@@ -51,7 +51,7 @@ class LabSession(ABC):
         self.progress: float | None = None
         self.lesson: LessonProgress | None = None
         self.revision = 0
-        """Identifies the user's latest change since the last reset; 0 if there is none."""
+        """ID of the user's latest change since the last reset, or 0."""
         self.wants_packets = False
         """Whether the user asked to see packets at every speed."""
         self.packets: deque[object] = deque(maxlen=PACKETS_KEPT)
@@ -61,7 +61,7 @@ class LabSession(ABC):
         self._ticked = trio.Event()
         self._summary: Json = {}
         self._summary_version = (-1, -1)
-        """The values of `world` and `stage.changes` that the cached summary belongs to."""
+        """Cache key of the summary: `world` and `stage.changes`."""
         self._summary_time = 0.0
         """Simulated time of the cached summary."""
         self._summary_due = 0.0
@@ -72,7 +72,7 @@ class LabSession(ABC):
 
     @abstractmethod
     async def run(self, *, task_status: trio.TaskStatus[None] = trio.TASK_STATUS_IGNORED) -> None:
-        """Run the cluster until cancelled, reporting the task as started once it exists."""
+        """Run the cluster until cancelled, signalling task startup once it is created."""
 
     async def wait_for_news(self) -> None:
         """Wait until there may be updates to send."""
@@ -86,7 +86,7 @@ class LabSession(ABC):
     # --- state for the page -----------------------------------------------------------------------
 
     def describe_world(self) -> Json:
-        """Return the event that introduces a new cluster to the page."""
+        """Return the event that initializes the page for a new cluster."""
         stage = self.stage
         cluster = stage.scenario.cluster
         return {
@@ -108,8 +108,8 @@ class LabSession(ABC):
         done = [action.to_json() for action in self.stage.actions]
         undone = [action.to_json(is_undone=True) for action in self.undone]
         return {
-            "type": "deeds",
-            "deeds": [*done, *undone],
+            "type": "actions",
+            "actions": [*done, *undone],
             "planned": self.stage.planned,
             "revision": self.revision,
         }
@@ -132,12 +132,12 @@ class LabSession(ABC):
         return self._summary
 
     def describe_lesson(self) -> Json:
-        """Return the reader's position in the lesson, if there is one."""
+        """Return the lesson progress, if a lesson is open."""
         position = None if self.lesson is None else self.lesson.to_json(self.stage.now)
         return {"type": "lesson", "position": position}
 
     def describe_partitions(self) -> Json:
-        """Return the groups of nodes that the active partitions separate."""
+        """Return the node groups formed by the active partitions."""
         return {"type": "partitions", "groups": self.stage.partition_groups()}
 
     @abstractmethod
@@ -165,7 +165,7 @@ class LabSession(ABC):
             stage = self.stage
             self._number += 1
             read = stage.read(msgspec.json.encode(step).decode(), self._number)
-            action = Action(round(stage.now, 3), read, f"deed-{self._number}")
+            action = Action(round(stage.now, 3), read, f"action-{self._number}")
             await self._carry_out(action)
             if not action.problem:
                 self._record_change(read.word)
@@ -176,7 +176,7 @@ class LabSession(ABC):
         return action.text or describe_step(read)
 
     def _record_change(self, kind: str) -> None:
-        """Note that the user has performed a step of this kind, or applied `settings`."""
+        """Record that the user ran a step of this kind or applied `settings`."""
         self._revisions += 1
         self.revision = self._revisions
         self.stage.changes += 1

@@ -30,17 +30,17 @@ Json = dict[str, object]
 ADJUSTABLE: Mapping[str, str] = {
     "probe_interval": "Time between probes.",
     "probe_timeout": "Time to wait for an ack.",
-    "indirect_checks": "Peers asked for an indirect ping.",
+    "indirect_checks": "Number of peers used for indirect probes.",
     "stream_pings": "Retry a failed probe over TCP.",
-    "suspicion_mult": "Scales the minimum suspicion timeout.",
+    "suspicion_mult": "Multiplier for the minimum suspicion timeout.",
     "suspicion_max_timeout_mult": "Maximum timeout, as a multiple of the minimum.",
     "gossip_interval": "Time between gossip rounds.",
     "gossip_nodes": "Peers contacted in each gossip round.",
-    "retransmit_mult": "Scales the retransmissions of a message.",
+    "retransmit_mult": "Multiplier for gossip retransmissions.",
     "push_pull_interval": "Time between full state syncs.",
     "lha_probe": "Lifeguard: unhealthy nodes probe less often.",
     "lha_suspicion": "Lifeguard: timeouts start long, and confirmations shorten them.",
-    "buddy": "Lifeguard: a probe notifies the suspect.",
+    "buddy": "Lifeguard: notify suspects when probing them.",
     "awareness_max_multiplier": "Lifeguard: maximum probe slowdown; 1 disables it.",
 }
 """Settings that have a visible effect in a small cluster, with their descriptions."""

@@ -101,7 +101,7 @@ class SimSession(LabSession):
         self._note_packets()
 
     def _advance(self, until: float) -> bool:
-        """Advance for one CPU slice; return whether `until` or a key moment was reached."""
+        """Advance for one CPU slice; return whether `until` or a pause point was reached."""
         stage, lesson = self.stage, self.lesson
         deadline = trio.current_time() + SLICE
         while True:
@@ -136,7 +136,9 @@ class SimSession(LabSession):
             UsageError: If the speed is out of range.
         """
         if not SPEED_MIN <= speed <= SPEED_MAX:
-            raise UsageError(f"expected a speed of {SPEED_MIN:g} to {SPEED_MAX:g}, got {speed:g}")
+            raise UsageError(
+                f"speed must be between {SPEED_MIN:g} and {SPEED_MAX:g}, got {speed:g}"
+            )
         self.speed = speed
         self._lag = 0.0
 
@@ -148,7 +150,7 @@ class SimSession(LabSession):
         """
         if seconds is not None and not 0 < seconds <= STEP_MAX:
             raise UsageError(
-                f"expected more than 0 s and at most {STEP_MAX:g} s, got {seconds:g} s"
+                f"step must be greater than 0 s and at most {STEP_MAX:g} s, got {seconds:g} s"
             )
         async with self._turn:
             stage = self.stage
@@ -166,7 +168,7 @@ class SimSession(LabSession):
 
     @asynccontextmanager
     async def _at_a_moment(self) -> AsyncIterator[None]:
-        """Hold the simulation at a time that a scenario file can express exactly."""
+        """Hold the simulation at a time that is exactly representable in a scenario file."""
         async with self._turn:
             while not self.stage.is_open:
                 await _reach(self.stage, self.stage.now + TICK)
@@ -185,7 +187,7 @@ class SimSession(LabSession):
             UsageError: If `time` is out of range.
         """
         if not 0 <= time <= SECONDS_MAX:
-            raise UsageError(f"expected a time of 0 to {SECONDS_MAX:g} s, got {time:g} s")
+            raise UsageError(f"time must be between 0 and {SECONDS_MAX:g} s, got {time:g} s")
         async with self._turn:
             actions = self._user_actions()
             if redo:
@@ -206,7 +208,7 @@ class SimSession(LabSession):
         self.undone = sorted(undone, key=lambda action: action.at)
 
     async def start(self, lesson: Lesson | None) -> None:
-        """Discard the session, and start a lesson or the scenario that the lab was opened with."""
+        """Discard the session, and start a lesson or the lab's initial scenario."""
         async with self._turn:
             scenario, seed = self._free_play if lesson is None else (lesson.load(), lesson.seed)
             stage = await _make(scenario, seed)
@@ -288,7 +290,7 @@ class SimSession(LabSession):
     # --- lessons ----------------------------------------------------------------------------------
 
     async def continue_lesson(self) -> None:
-        """Do what the current step asks of the reader, if anything, and run to the next step.
+        """Perform the current step's task, if any, and run to the next step.
 
         Raises:
             UsageError: If no lesson is open, or its action is not possible in this state.
@@ -304,7 +306,7 @@ class SimSession(LabSession):
             await self.do(lesson.step.action)
 
     async def previous_lesson_step(self) -> None:
-        """Return to the previous step of the lesson, and undo the actions since.
+        """Return to the previous step of the lesson, undoing any later actions.
 
         Raises:
             UsageError: If no lesson is open.
@@ -334,7 +336,7 @@ class SimSession(LabSession):
         self._check_lesson()
 
     def _check_lesson(self) -> bool:
-        """Pause if the lesson's next key moment has come; return whether it has."""
+        """Pause if the lesson's next pause point has been reached; return True if so."""
         if self.lesson is None or not self.lesson.check(self.stage):
             return False
         self._pause_at_step()
@@ -359,7 +361,7 @@ async def _reach(stage: SimStage, time: float, between: Callable[[], None] = lam
 
 
 def figures_of(stage: SimStage) -> Json:
-    """Return the metrics by which two simulations are compared."""
+    """Return the metrics used to compare two simulations."""
     facts = stage.facts
     closest = facts.close_calls.closest
     usage = run_to_end(stage.sim.total_usage())

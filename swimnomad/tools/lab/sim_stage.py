@@ -19,7 +19,7 @@ PLACES = 3
 MOMENT = 0.001
 """Time resolution of actions in seconds, so that a scenario file can state their times exactly."""
 EVENTS_BETWEEN_LOOKS = 16
-"""Number of events between clock reads, which cost about as much as this many events."""
+"""Number of events between clock reads, to amortize the cost of reading the clock."""
 
 
 class SimStage(Stage):
@@ -66,7 +66,7 @@ class SimStage(Stage):
             self.do(self.coming.pop(0))
 
     def do(self, action: Action) -> None:
-        """Start an action whose time is the current simulated time."""
+        """Start an action that is due at the current simulated time."""
         self._tasks.start(self.carry_out(action))
 
     def next_moment(self) -> float:

@@ -33,7 +33,7 @@ class Action:
     at: float
     step: TimedStep
     place: str
-    """The name for the step's faults if the step has no ID."""
+    """The fallback name for the step's faults, used if it has no ID."""
     is_planned: bool = False
     text: str = ""
     """A short description of what the step did."""
@@ -75,7 +75,7 @@ class Stage:
         scenario: The initial scenario, whose steps are the plan.
         head: The record's header.
         lines: The record's lines so far.
-        actions: The actions so far, in order of their start.
+        actions: The actions so far, ordered by start time.
         coming: The user's pending actions, in chronological order.
         failures: Error messages of the steps that failed.
     """
@@ -124,7 +124,7 @@ class Stage:
         return [*steps, *(action.to_json() for action in self.coming)]
 
     def partition_groups(self) -> list[list[int]]:
-        """Group the node numbers by their side of every active partition; empty without one."""
+        """Group node numbers by partition side; return no groups if there is no partition."""
         sides = [set(side) for partition in self.runner.partitions() for side in partition]
         if not sides:
             return []
@@ -146,7 +146,7 @@ class Stage:
             except StepFailed:
                 self._next_step = number
                 self.changes += 1
-                self.failures.append(f"{label} of the scenario timed out on its condition")
+                self.failures.append(f"scenario {label} timed out waiting for its condition")
                 continue
             self._next_step = number
             action = Action(self.now, step, place, is_planned=True)
@@ -164,7 +164,7 @@ class Stage:
             hit = await self.runner.carry_out(action.step, label, action.place)
             action.text = action.step.text(hit)
         except StepFailed:
-            action.problem = f"{label} of the scenario failed"
+            action.problem = f"scenario {label} failed"
             self.failures.append(action.problem)
         action.ended = self.now
         self.changes += 1
@@ -181,7 +181,7 @@ class Stage:
         return msgspec.structs.replace(step, id=step.id or f"{step.word}-{number}")
 
     async def carry_out(self, action: Action) -> None:
-        """Run an action and record the outcome on it."""
+        """Run an action and record its outcome."""
         self._add(action)
         try:
             action.text = action.step.text(await self.runner.act(action.step, action.place))
@@ -219,7 +219,7 @@ class Stage:
         return msgspec.structs.replace(self.scenario, steps=tuple(steps), duration=self.now)
 
     def _without_future_rounds(self, action: Action) -> StepKind:
-        """Return a recurring fault with `times` set to the number of its rounds so far."""
+        """Return a recurring fault with `times` set to the number of rounds run so far."""
         args = action.step.args
         planned = args.injections(self.scenario.duration - action.at)
         started = math.floor((self.now - action.at) / args.period) + 1

@@ -46,7 +46,7 @@ class Tab:
         self._packets = session.packet_count
         self._speed: Json = {}
         self._states: dict[str, Json] = {}
-        """The last event sent of each type that is only sent when it changes."""
+        """The last event sent, by type; used to skip unchanged events."""
         self._changes = -1
         self._failures = 0
         self._progress: float | None = None

@@ -154,7 +154,7 @@ def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Finding:
         sites={name: len(group) for name, group in sites.items()} if len(groups) > 1 else {},
     )
     notes = [
-        f"Coordinates of {len(names)} nodes, from {agents}. Latency is half the round-trip time.",
+        f"Coordinates for {len(names)} nodes from {agents}. Latency is half the round-trip time.",
         "Coordinates give the typical delay between nodes, but not jitter, loss or stalls.",
     ]
     if len(groups) > 1:
@@ -171,7 +171,7 @@ def _trips(trips: Mapping[tuple[str, str], float], pairs: Iterable[tuple[str, st
 
 
 def _site_names(groups: Sequence[Sequence[str]], regions: Mapping[str, str]) -> list[str]:
-    """Name each group after its region if the two match exactly, otherwise `site-N`."""
+    """Name each group after the region that it matches exactly, or `site-N` otherwise."""
     named: list[str] = []
     for number, group in enumerate(groups, 1):
         region, *others = {regions.get(name, "") for name in group}

@@ -49,7 +49,7 @@ def study_capture(text: str, source: object) -> Finding:
             text = f"expected {len(names)} columns matching the header, got {line[:80]!r}"
             raise UsageError(f"{source}:{number}: {text}") from None
     if not trips:
-        text = "no TCP handshake found; capture for longer"
+        text = "no TCP handshake found; try a longer capture"
         raise UsageError(f"{source}: {text}")
     share = again / segments if segments else 0.0
     network = NetworkSpec(
@@ -58,7 +58,7 @@ def study_capture(text: str, source: object) -> Finding:
     return Finding(
         network,
         (
-            f"Handshakes of {len(trips)} TCP connections. Latency is half the round-trip time.",
+            f"Measured {len(trips)} TCP handshakes. Latency is half the round-trip time.",
             f"Loss: {write_share(rounded(share))} of {segments} segments were retransmitted.",
             "Stalls cannot be measured from a TCP capture.",
         ),

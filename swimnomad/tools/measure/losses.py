@@ -23,7 +23,7 @@ STALL_PINGS_MIN = 3
 LATE_FACTOR = 10
 """A reply slower than this multiple of the typical round-trip time was delayed by a stall."""
 BURST_MIN = 1.5
-"""Loss is considered bursty if the mean number of consecutive losses is at least this."""
+"""Minimum mean number of consecutive losses for loss to count as bursty."""
 BURSTS_MIN = 5
 """Minimum number of loss events needed to estimate the burst length."""
 LENGTHS_MIN = 3
@@ -109,15 +109,15 @@ def _notes(runs: Sequence[PingRun], record: _Record, share: float, seconds: floa
     answers = sum(len(run.answers) for run in runs)
     yield f"{sent} pings to {', '.join(targets)} in {show_time(seconds)}, {answers} replies."
     if any(run.interval is None for run in runs):
-        yield "The output does not state the ping interval, which affects the stall durations."
+        yield "The ping interval is not in the output, so stall durations may be inaccurate."
     yield "Latency is half the round-trip time."
     each = write_share(one_way(share))
     yield f"Loss: {write_share(rounded(share))} of round trips, or {each} in each direction."
     count = sum(map(len, record.stalls.values()))
     if count:
-        yield f"Stalls: {count}. Assumed to affect all nodes; a single path cannot confirm this."
+        yield f"Stalls: {count}. Measured on a single path, but assumed to affect all nodes."
     else:
-        yield f"No stalls: fewer than one per {show_time(seconds / MISSED_MAX)} (95% bound)."
+        yield f"No stalls seen: less than one per {show_time(seconds / MISSED_MAX)} (95% bound)."
 
 
 def show_time(seconds: float) -> str:

@@ -73,7 +73,7 @@ class AgentSource:
         async for chunk in answer.aiter_bytes():
             *lines, rest = (rest + chunk).split(b"\n")
             if len(rest) > LINE_BYTES_MAX:
-                raise NotThere("the event stream has an overlong line; is this an agent?")
+                raise NotThere("event stream line is too long; is this an agent?")
             for line in lines:
                 yield self._read(line, AgentEvent) if line.strip() else None
 
@@ -134,7 +134,7 @@ def _known(member: MemberRecord) -> ListedMember:
 
 
 def no_agent(error: Exception) -> NotThere:
-    """Return the error for a response that cannot have come from an agent."""
+    """Return the error for a response that is not from an agent."""
     return NotThere(f"unexpected response ({error}); is this an agent?")
 
 

@@ -34,7 +34,7 @@ class Distribution:
         values: Duration in seconds, by seed.
         without: Seeds of the runs in which the event never occurred.
         failed: Seeds of the runs that failed.
-        shares: The quantiles to mark; low ones if small values are the bad case.
+        shares: The quantiles to mark; low quantiles if smaller values are worse.
     """
 
     title: str
@@ -77,7 +77,7 @@ def distributions_of(results: Sequence[Result]) -> list[Distribution]:
 
 
 def _longest_flap(result: Result) -> float | None:
-    """Return the seconds of a run's longest flap; one that never ended lasts until the end."""
+    """Return the longest flap in seconds, counting unfinished flaps up to the run's end."""
     lengths = (
         (result.cluster_seconds if flap.end_s is None else flap.end_s) - flap.start_s
         for flap in result.flap_episodes
@@ -111,7 +111,7 @@ def _time_of(result: Result, place: int) -> float | None:
 
 
 def nice_step(span: float, parts_max: int) -> float:
-    """Return the smallest step of 1, 2 or 5 times a power of ten for at most `parts_max` parts."""
+    """Return the smallest 1-2-5 tick step that gives at most `parts_max` intervals."""
     rough = span / parts_max
     power = 10.0 ** math.floor(math.log10(rough))
     return next(power * part for part in (1, 2, 5, 10) if power * part >= rough * (1 - 1e-9))

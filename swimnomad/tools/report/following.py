@@ -50,7 +50,7 @@ TRAFFIC_INTERVAL = 5.0
 AGENTS_MAX = 500
 """Maximum number of agents to follow, each of which needs a connection."""
 MEMBERS_MAX = 10_000
-"""Maximum number of members in a record; an untrusted agent can invent any number."""
+"""Maximum number of members in a record; an untrusted agent could report any number."""
 
 
 _SEEN_BY_STATUS = {"alive": "alive", "leaving": "alive", "left": "left", "failed": "failed"}
@@ -158,7 +158,7 @@ def describe_recording(first: str, nodes: int) -> Header:
         nodes: Number of live members.
     """
     begin = datetime.now(UTC).strftime("%Y-%m-%d %H:%M:%S UTC")
-    text = f"A running cluster, recorded from {begin} via {first}"
+    text = f"Recording of a live cluster, started {begin} via {first}"
     return Header(
         VERSION,
         program=__version__,
@@ -217,7 +217,7 @@ class Following:
         return [agent.name for agent in self._agents.values() if agent.name]
 
     async def run(self, sources: Sequence[Source]) -> None:
-        """Follow these agents and the members that they know, until cancelled."""
+        """Follow these agents and any discovered through them, until cancelled."""
         async with plain_nursery() as self._nursery:
             for source in sources:
                 self._add(source)
@@ -374,13 +374,13 @@ class Following:
             self._clear(at, agent.name)
 
     def _clear(self, now: float, subject: str) -> None:
-        """End the logged suspicions of a member that has refuted."""
+        """Clear the logged suspicions of a member after its refutation."""
         for agent in self._agents.values():
             if subject in agent.suspected:
                 self._recover(now, agent, subject)
 
     def _expire_suspicions(self, agent: _Agent) -> None:
-        """End the logged suspicions that would have led to a failure event by now."""
+        """Expire the logged suspicions that would have timed out by now."""
         # The margin lets the failure's log line arrive first.
         limit = longest_suspicion(len(self._regions)) + SILENCE_MAX
         for subject, since in list(agent.suspected.items()):

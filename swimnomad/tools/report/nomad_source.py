@@ -49,7 +49,7 @@ class NomadSource(AgentSource):
                 if event := read_line(text.decode("utf-8", "replace"), self._name):
                     yield stamped(event)
             if len(frames.rest) + len(line) > LINE_BYTES_MAX:
-                raise NotThere("the log stream has an overlong line; is this an agent?")
+                raise NotThere("log stream line is too long; is this an agent?")
 
     async def look(self) -> Look:
         """Fetch the server's member list and leader."""
@@ -67,5 +67,5 @@ class NomadSource(AgentSource):
         )
 
     async def counters(self) -> Mapping[str, int]:
-        """Return no counters, because Nomad does not report traffic by message type."""
+        """Return empty counters, because Nomad does not report traffic by message type."""
         return {}

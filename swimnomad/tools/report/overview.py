@@ -31,8 +31,8 @@ FLAP_ROWS_MAX = 10
 DETAIL_MAX = 600
 """Maximum length of one run's failure description, in characters."""
 LEGEND = (
-    "Ranges in parentheses are 95% confidence intervals: Wilson's for the pass rate, and from order"
-    " statistics for percentiles over runs."
+    "Ranges in parentheses are 95% confidence intervals (Wilson score for the pass rate, order"
+    " statistics for percentiles)."
 )
 
 
@@ -150,14 +150,14 @@ def _figures(runs: RunSet) -> Element:
     if any(result.close_calls is not None for result in runs.results):
         calls = sum(result.close_calls or 0 for result in runs.results)
         hit = sum(bool(result.close_calls) for result in runs.results)
-        text = f"{calls} in {plural(hit, 'run')}, the closest with {_nearest(runs.results)} left"
+        text = f"{calls} in {plural(hit, 'run')}, smallest margin {_nearest(runs.results)}"
         pairs.append(("Close calls", tag("dd", text if calls else "none")))
     pairs.append(("Backend", tag("dd", runs.backend)))
     return tag("dl", *(tag("div", tag("dt", name), value) for name, value in pairs))
 
 
 def _total(counts: Sequence[int]) -> Element | str:
-    """Return the sum of a count that should be 0 in each run, and the number of affected runs."""
+    """Return the total of an error count across runs, and the number of affected runs."""
     total = sum(counts)
     if not total:
         return "none"
@@ -198,7 +198,7 @@ def _key() -> Element:
     return tag(
         "p",
         *parts,
-        tag("span", "Outlined runs link to their report, the others to their result as text."),
+        tag("span", "Outlined runs link to an HTML report; the rest link to a text summary."),
         class_="key",
     )
 
@@ -254,7 +254,7 @@ def _worst(runs: RunSet) -> Element:
             )
         )
     figures = ("Flaps", "Detection", "Convergence", "Closest call")
-    return _table(("Run", "Reason", *figures, "Failed checks and command to repeat"), rows)
+    return _table(("Run", "Reason", *figures, "Failed checks and command to reproduce"), rows)
 
 
 def _what_failed(result: Result) -> str:

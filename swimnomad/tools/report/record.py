@@ -51,7 +51,7 @@ class RecordLine(Value, frozen=True, array_like=True, gc=False):
 
 
 class NodeLine(RecordLine, frozen=True, array_like=True):
-    """Assigns a node the number by which other lines refer to it."""
+    """A node declaration, which assigns the number that other lines use to refer to it."""
 
     kind = "node"
     number: int
@@ -106,7 +106,7 @@ class CheckLine(RecordLine, frozen=True, array_like=True):
 class MeetsLine(RecordLine, frozen=True, array_like=True):
     """`observer` marked all the `subjects` alive.
 
-    A null observer means every one of the subjects, as when a cluster starts converged.
+    A null observer stands for all the subjects, for example when a cluster starts converged.
     """
 
     kind = "meets"
@@ -180,7 +180,7 @@ class OperationLine(RecordLine, frozen=True, array_like=True):
 
 
 class SentLine(RecordLine, frozen=True, array_like=True):
-    """Cluster-wide message and byte counts by message type, since the previous such line."""
+    """Cluster-wide message and byte counts by message type, since the last traffic line."""
 
     kind = "sent"
     kinds: dict[str, tuple[int, int]]

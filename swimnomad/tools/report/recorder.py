@@ -1,4 +1,4 @@
-"""Converts the events of a run into record lines, and writes them to a file."""
+"""Convert the events of a run into record lines and write them to a file."""
 
 from __future__ import annotations
 

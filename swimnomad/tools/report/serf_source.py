@@ -26,7 +26,7 @@ from swimnomad.tools.report.following import ListedMember, Look, NotThere
 PORT: Final = 7373
 ANSWER_TIME: Final = 10.0
 HEARTBEAT: Final = 1.0
-"""Seconds between the requests that check whether the agent is alive."""
+"""Seconds between heartbeat requests."""
 READ_BYTES: Final = 65_536
 _CONNECTED: Final = "agent.ipc: Accepted client: "
 _QUESTION, _MONITOR, _SIGN = 0, 1, 2
@@ -132,7 +132,7 @@ class SerfSource:
         return Look(self._name, members, health=_health_in(stats))
 
     async def counters(self) -> Mapping[str, int]:
-        """Return no counters, because Serf does not report its traffic."""
+        """Return empty counters, because Serf does not report its traffic."""
         return {}
 
     def at(self, host: str) -> SerfSource:

@@ -38,7 +38,7 @@ REASONS: Mapping[str, Callable[[Result], float | None]] = {
     "slow convergence": _slowness,
     "close call": _closest,
 }
-"""For each reason to keep a run, a function that returns its severity or None."""
+"""Scoring functions by selection reason; each returns a run's severity or None."""
 
 
 class WorstRuns:

@@ -9,7 +9,7 @@ from swimnomad.tools.sweep.measures import DETECTION, FLAPS, MEASURES, TRAFFIC, 
 from swimnomad.tools.sweep.outcomes import Combination, SweepTable
 
 NOTABLE_TRAFFIC_RATIO = 1.2
-"""Minimum ratio of the highest to the lowest traffic for the conclusion to mention it."""
+"""Minimum ratio of highest to lowest traffic that is worth reporting."""
 
 
 def conclusion(table: SweepTable, headings: Mapping[str, str]) -> list[str]:
@@ -17,7 +17,7 @@ def conclusion(table: SweepTable, headings: Mapping[str, str]) -> list[str]:
 
     Args:
         table: The results, with at least one combination.
-        headings: Key of each setting to its short name.
+        headings: Display name of each setting, by key.
     """
     return list(_Conclusion(table, headings).sentences())
 
@@ -39,7 +39,7 @@ class _Conclusion:
         if DETECTION in measured:
             yield self._detection(safest)
         elif len(safest) < len(self._all):
-            yield "No run detected a crash, so the cost in detection time is not measured."
+            yield "No run detected a crash, so the effect on detection time is unknown."
         if TRAFFIC in measured:
             low, high = self._extremes(TRAFFIC)
             if high.value(TRAFFIC) > low.value(TRAFFIC) * NOTABLE_TRAFFIC_RATIO:
@@ -58,7 +58,7 @@ class _Conclusion:
             yield f"Every combination has {most} {flaps} per run."
             return
         if best.value(FLAPS):
-            yield f"Every combination has flaps: per run, {self._range(FLAPS)}."
+            yield f"Every combination has flaps. Flaps per run range {self._range(FLAPS)}."
         else:
             counted = f"{len(safest):,} of {len(self._all):,} combinations have"
             which = f"Only {self._name(best)} has" if len(safest) == 1 else counted
@@ -71,7 +71,7 @@ class _Conclusion:
                 others = f"up to {most} per run ({self._name(worst)})"
                 yield f"{which} no flaps; the others have {others}."
         if (best.measures[FLAPS].high or 0.0) >= (worst.measures[FLAPS].low or 0.0):
-            yield "That difference may be random; run more seeds to confirm it."
+            yield "The difference may be due to chance; run more seeds to confirm it."
 
     def _detection(self, safest: Sequence[Combination]) -> str:
         fastest, slowest = self._extremes(DETECTION)
@@ -91,7 +91,7 @@ class _Conclusion:
             text = f"Of those {group}, {self._name(best)} detects a crash fastest, in {time}"
         if best.value(DETECTION) == fastest.value(DETECTION):
             return f"{text}; no other combination is faster."
-        return f"{text}, against {self._with(fastest, DETECTION)}."
+        return f"{text}, compared with {self._with(fastest, DETECTION)}."
 
     def _checks(self) -> str:
         failed = sum(one.runs - one.runs_passed for one in self._all)

@@ -160,7 +160,7 @@ def parse_setting(text: str) -> Setting:
 
 
 def _check_decimal_comma(key: str, values: Sequence[str]) -> None:
-    """Reject `1,5%`, which would mean 100% and 5%, and `0,05`. `0,5%` is 0% and 5%."""
+    """Reject likely decimal commas, such as `1,5%` and `0,05`; `0,5%` means 0% and 5%."""
     for first, second in pairwise(values):
         # Keep leading spaces in `digits`: `1, 5s` is clearly two values.
         whole, digits = first.strip(), second.rstrip()

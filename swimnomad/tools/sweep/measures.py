@@ -89,13 +89,13 @@ MEASURES: Mapping[str, Measure] = {
     "messages_per_node_second": Measure(
         "messages",
         Quantity.RATE,
-        "messages that one node sends per second",
+        "messages sent per node per second",
         lambda result: _per_node_second(result.messages, result),
     ),
     "bytes_per_node_second": Measure(
         "bytes",
         Quantity.BYTES,
-        "bytes that one node sends per second",
+        "bytes sent per node per second",
         lambda result: _per_node_second(result.bytes, result),
     ),
     FLAPS: Measure(

@@ -90,7 +90,7 @@ def sweep_page(
         tag("p", "Repeat: ", tag("code", command)),
         _left_out(varied),
         tag("div", *measures, class_="measures"),
-        tag("p", f"Not charted, because always 0: {omitted}.", class_="quiet") if zero else None,
+        tag("p", f"Not charted (always 0): {omitted}.", class_="quiet") if zero else None,
         tag("h2", "All combinations"),
         _table(table, headings, pages),
         tag("p", LEGEND, class_="quiet"),

@@ -35,7 +35,10 @@ def choose_grid(path: Path, settings: Sequence[Setting], on: str) -> tuple[Grid,
             raise UsageError(
                 f"cannot run on sim: {error}\ncannot run on model: {refusal}"
             ) from None
-        return grid, f"using the exact simulator, because the model cannot run this: {refusal}"
+        return (
+            grid,
+            f"using the exact simulator, because the model does not support this sweep: {refusal}",
+        )
     return grid, f"using the large-cluster model for up to {nodes:,} nodes; --on sim is exact"
 
 

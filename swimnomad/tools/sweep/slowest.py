@@ -25,7 +25,7 @@ _OURS = re.compile(r"[0-9a-f]{16}-\d+")
 
 
 class RecordedRun(Value, frozen=True):
-    """A run to write a report for. `about` is the header comment of its scenario file."""
+    """A run that needs a report. `about` is the header comment of its scenario file."""
 
     scenario: Scenario
     seed: int

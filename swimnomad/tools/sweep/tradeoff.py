@@ -1,4 +1,4 @@
-"""The trade-off chart of a sweep: each combination as a point between two competing measures."""
+"""The trade-off chart of a sweep: a scatter plot of two competing measures."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ AXES = (
     (TRAFFIC, "false_positives"),
     (TRAFFIC, "close_calls"),
 )
-"""Pairs of x and y, most useful first. The first pair with data on both axes is drawn."""
+"""Candidate (x, y) measures in order of preference; the first pair with data is drawn."""
 WIDTH, HEIGHT = 760, 340
 LEFT, RIGHT, TOP, FLOOR = 84, 740, 22, 290
 LINE = 15
@@ -68,12 +68,12 @@ class _Axis:
 def tradeoff_chart(
     table: SweepTable, headings: Mapping[str, str], pages: Mapping[int, str]
 ) -> Element | None:
-    """Return the chart, or None if there are not two combinations and two measures to plot.
+    """Return the chart, or None if there are fewer than two combinations or measures.
 
     Args:
         table: The results.
-        headings: Key of each setting to its short name.
-        pages: Index of a combination to the address of its slowest run.
+        headings: Display name of each setting, by key.
+        pages: URL of each combination's slowest run, by table index.
     """
     names = next((pair for pair in AXES if all(map(table.is_nonzero, pair))), None)
     if names is None:
@@ -100,7 +100,7 @@ def tradeoff_chart(
     )
     caption = (
         f"Each point is one combination, labelled with {', '.join(varied.values())}. Lower left is"
-        " better. For a filled point, no other combination is better on both axes."
+        " better. Filled points are Pareto-optimal."
     )
     if missing := len(table.combinations) - len(points):
         caption += f" Not shown, because the crash was not detected: {missing:,}."
@@ -151,7 +151,7 @@ def _mark(point: _Point, across: _Axis, up: _Axis, kind: str) -> Element:
 
 
 def _labels(points: Sequence[_Point], across: _Axis, up: _Axis) -> Iterator[Element]:
-    """Yield a label next to each point that has room for one; earlier points come first."""
+    """Yield non-overlapping point labels, giving priority to earlier points."""
     centres = [(across.pixel(point.x), up.pixel(point.y)) for point in points]
     taken = [(x - 4, x + 4, y + 4) for x, y in centres]  # left, right, baseline
     for point, (x, y) in zip(points, centres, strict=True):

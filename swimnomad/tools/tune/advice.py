@@ -101,7 +101,7 @@ GAINS: tuple[tuple[str, Callable[[Figures], float]], ...] = (
 def _others(
     best: Choice, ranked: Sequence[Choice], targets: Targets
 ) -> Iterator[tuple[str, Choice]]:
-    """Yield the best alternative for each metric, among those that miss no further target."""
+    """Yield the best alternative for each metric, excluding any that miss additional targets."""
     unmet = set(missed_targets(targets, best.figures))
     fitting = [one for one in ranked if set(missed_targets(targets, one.figures)) <= unmet]
     shown = [best]
@@ -123,7 +123,7 @@ def _reason(best: Choice, search: SettingsSearch) -> Iterator[str]:
     ranking = search.ranking
     candidates = f"{compared} candidate{'' if compared == 1 else 's'}"
     if missed_targets(targets, best.figures):
-        yield f"Closest of {candidates}. None is certain to meet all targets."
+        yield f"Closest of {candidates}. None reliably meets all targets."
     elif ranking.score(best.figures) <= SPARE:
         yield (
             f"Best of {candidates}. All targets are met with a margin; among such candidates,"
@@ -145,7 +145,7 @@ def _reason(best: Choice, search: SettingsSearch) -> Iterator[str]:
 
 
 def _about_unmet(best: Option, search: SettingsSearch) -> Iterator[str]:
-    """Explain each missed target and the best value achievable within the other targets."""
+    """Explain each missed target and the best value achievable given the other targets."""
     if best.is_rough:
         return
     looked_at = [one for one in search.choices if one.is_compared and not one.is_hopeless]
@@ -161,13 +161,13 @@ def _about_unmet(best: Option, search: SettingsSearch) -> Iterator[str]:
             if possible > _wanted(target, search.targets):
                 text = _possible(target, possible)
                 if search.is_cut_short:
-                    yield f"{name} is not met yet: within the other targets, {text}."
+                    yield f"{name} is not met yet: given the other targets, {text}."
                 else:
-                    yield f"{name} cannot be met: within the other targets, {text}."
+                    yield f"{name} cannot be met: given the other targets, {text}."
             else:
                 yield f"{name} may be achievable; increase --time to find out."
         else:
-            yield f"{name} cannot be met, and dropping it is not enough to meet the other targets."
+            yield f"{name} cannot be met. Even without it, the other targets cannot all be met."
 
 
 def _value(target: str, figures: Figures) -> float:

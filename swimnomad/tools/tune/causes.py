@@ -39,7 +39,7 @@ SAMPLES = 10_000
 RANGES = (0.0, 0.9, 0.99, 0.999, 0.9999, 1.0)
 """Quantiles at which stall durations are stratified."""
 HELPERS = 3
-"""Number of members asked for an indirect probe, in both profiles."""
+"""Number of peers used for indirect probes, in both profiles."""
 
 
 class FalsePositiveCause(Value, frozen=True):

@@ -54,7 +54,7 @@ class Choice:
         rough: Evidence from the screening runs, which are few and use small clusters.
         full: Evidence from the validation runs, which use fresh seeds and are shown to the user.
         is_compared: Whether all screening runs are done.
-        is_hopeless: Whether screening stopped early because the results were so poor.
+        is_hopeless: Whether screening stopped early because of poor results.
     """
 
     timings: Timings

@@ -29,7 +29,7 @@ TAIL_SHARE = 5
 """The tail is fitted to the 1 / TAIL_SHARE of the trials with the smallest reserves."""
 TAIL_MIN = 3
 TRUST = 1000.0
-"""Maximum factor by which extrapolation may lower the counted bound; other effects take over."""
+"""Maximum factor by which extrapolation may lower the counted bound (a safety limit)."""
 
 
 class Episode(Value, frozen=True):

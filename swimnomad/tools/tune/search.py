@@ -81,7 +81,7 @@ class TuneProgress(Value, frozen=True):
 
 @dataclass
 class _Request:
-    """A requested run and the evidence that its result is added to."""
+    """A requested run and the evidence to update with its result."""
 
     choice: Choice
     evidence: Evidence
@@ -210,7 +210,8 @@ class SettingsSearch:
     def _goals(self, choice: Choice) -> tuple[float, ...]:
         """Return the objectives that Optuna minimizes; skipped measurements count as bad.
 
-        Beating a target by more than the margin earns nothing, which favours long suspicions.
+        Beating a target by more than the margin does not improve the score, which favours long
+        suspicion timeouts.
         """
         figures = rough_figures(choice.rough)
         false_positives = 1.0 if choice.is_hopeless else figures.false_positives
@@ -237,7 +238,7 @@ class SettingsSearch:
                 finalists.append(better)
 
     def _better_where_needed(self, best: Choice) -> Choice | None:
-        """Return an unvalidated candidate that improves on the targets `best` misses, if any."""
+        """Return an unvalidated candidate that does better on `best`'s missed targets, if any."""
         unmet = missed_targets(self.targets, best.figures)
         if not unmet:
             return None

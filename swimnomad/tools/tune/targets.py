@@ -29,7 +29,7 @@ from swimnomad.scenario.spec.wiring import network_problems
 from swimnomad.tools.tune.timings import Base
 
 MEMBERS_MIN, MEMBERS_MAX = 3, 100_000
-"""Two members cannot confirm a suspicion; above the maximum, a search would take hours."""
+"""Cluster size limits: confirmations need over two members, and huge clusters take hours."""
 HOUR: Final = 3600.0
 PERIODS: Final[Mapping[str, float]] = {
     "hour": HOUR,
@@ -96,7 +96,9 @@ def parse_stalls(text: str) -> StallSpec:
         raise UsageError(f"expected {expected}, got {text!r}")
     lasting, every = parse_duration(match[1]), parse_duration(match[2])
     if not 0 < lasting < every:
-        raise UsageError(f"expected a duration above 0 and below the interval, got {text!r}")
+        raise UsageError(
+            f"duration must be greater than 0 and less than the interval, got {text!r}"
+        )
     return StallSpec(every=every, lasting=Latency("constant", lasting))
 
 
@@ -160,7 +162,7 @@ _RELEASED_KEY, _STANDARD_KEY = "false-verdicts", "false-positives"
 
 
 def display_name(key: str) -> str:
-    """Return the name of a key in messages. JSON output keeps the released name."""
+    """Return a key's display name. JSON output keeps the original name for compatibility."""
     return _STANDARD_KEY if key == _RELEASED_KEY else key
 
 
@@ -182,7 +184,7 @@ def read_targets(path: Path | None, options: Mapping[str, str]) -> Targets:
     for key, text in options.items():
         found[key] = _from_option(key, text)
     if both := [key for key in OF_NETWORK if key in found and "network" in found]:
-        raise UsageError(f"{both[0]} and network cannot be combined; set {both[0]} in the network")
+        raise UsageError(f"{both[0]} and network cannot be combined; set {both[0]} under network")
     if "members" not in found:
         raise UsageError(f"--members is required ({MEMBERS_MIN} to {MEMBERS_MAX})")
     if not any(key in found for key in TARGETS):

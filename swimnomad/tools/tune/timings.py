@@ -17,7 +17,7 @@ from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 
 Base = Literal["lan", "wan"]
-"""The base profile that the searched settings override."""
+"""The base profile to which the tuned settings are applied."""
 
 
 class Timings(Value, frozen=True):

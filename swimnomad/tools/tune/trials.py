@@ -46,7 +46,7 @@ MEMBERS_A_CRASH = 10
 LONGEST = 6
 """Ratio of the maximum to the minimum suspicion timeout, in both profiles."""
 NEAR_RESERVE = 0.5
-"""Screening assumes that this many seconds of reserve make a false positive e times rarer."""
+"""Time margin in seconds assumed, in screening, to make a false positive e times rarer."""
 
 Purpose = Literal["crashes", "quiet"]
 

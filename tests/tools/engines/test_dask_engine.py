@@ -115,7 +115,7 @@ def test_a_job_that_ends_its_workers_is_named_and_so_is_a_cluster_without_any(
     told: list[str] = []
     with dask_cluster(tmp_path, workers=2, deaths_max=0) as cluster:
         with open_engine(cluster=cluster.address, notify=told.append) as engine:
-            with pytest.raises(WorkerDied, match="killed 1 worker in a row") as caught:
+            with pytest.raises(WorkerDied, match="crashed 1 worker in a row") as caught:
                 list(engine.run(die_or_square, range(20)))
             assert caught.value.number == 7
             # Only now: the second worker may still be starting when the first one dies.
@@ -222,7 +222,7 @@ def test_addresses_may_lack_the_scheme() -> None:
 @pytest.mark.parametrize(
     ("changed", "text"),
     [
-        ({"swimnomad": None}, "swimnomad is missing on worker tcp://one:1"),
+        ({"swimnomad": None}, "worker tcp://one:1: swimnomad is not installed"),
         ({"swimnomad": "0.0.9"}, f"has swimnomad 0.0.9, but this machine has {__version__}"),
         ({"python": "3.12.1.final.0"}, "has python 3.12, but this machine has 3.11; versions"),
     ],

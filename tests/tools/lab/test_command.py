@@ -79,4 +79,4 @@ def test_real_agents_are_killed_and_seen_as_failed() -> None:
         until(lambda: '"name":"node-3","status":"failed"' in client.get("/api/node/node-1").text)
         answer = client.post("/api/pause", json={"paused": True})
         assert answer.status_code == 400
-        assert "real time" in answer.json()["error"]
+        assert "not available with real agents" in answer.json()["error"]

@@ -84,7 +84,7 @@ async def test_time_passes_at_its_pace(lab: Lab, autojump_clock: MockClock) -> N
     now = lab.session.stage.now
     await lab.post("step", seconds=1)
     assert lab.session.stage.now == now + 1
-    assert "expected a speed of 0.01 to 1000, got 0" in await lab.refused("pace", pace=0)
+    assert "speed must be between 0.01 and 1000, got 0" in await lab.refused("pace", pace=0)
     assert "got -1 s" in await lab.refused("step", seconds=-1)
 
 
@@ -94,7 +94,7 @@ async def test_a_tab_is_told_what_happens(lab: Lab, autojump_clock: MockClock) -
     assert first["begin"]["head"]["nodes"] == 8
     assert [line[1] for line in first["lines"]["lines"]].count("node") == 8
     assert first["pace"]["pace"] == 1
-    assert first["deeds"]["deeds"] == []
+    assert first["actions"]["actions"] == []
     await trio.sleep(1.5)
     later = news(tab)
     assert list(later) == ["lines", "packets", "summary"]
@@ -107,7 +107,7 @@ async def test_a_tab_is_told_what_happens(lab: Lab, autojump_clock: MockClock) -
     answer = await lab.post("do", step={"kill": {"target": ["node-3"]}})
     assert answer == {"text": "kill node-3"}
     told = news(tab)
-    assert [one["text"] for one in told["deeds"]["deeds"]] == ["kill node-3"]
+    assert [one["text"] for one in told["actions"]["actions"]] == ["kill node-3"]
     assert "killed" in [line[3] for line in told["lines"]["lines"] if line[1] == "life"]
 
 
@@ -141,10 +141,10 @@ async def test_ten_seconds_back_and_on_again(lab: Lab, autojump_clock: MockClock
     told = news(tab)
     assert told["begin"]["world"] == 1
     assert told["lines"]["now"] == 2.0
-    assert told["deeds"]["deeds"][0]["is_undone"]
+    assert told["actions"]["actions"][0]["is_undone"]
     assert lab.session.stage.facts.lives["node-3"] == "running"
     await lab.post("back", to=2.0, redo=True)  # it is to be done again when its time comes
-    assert [one["text"] for one in news(tab)["deeds"]["planned"]] == ["kill node-3"]
+    assert [one["text"] for one in news(tab)["actions"]["planned"]] == ["kill node-3"]
     await lab.post("back", to=end, redo=True)
     assert lab.session.stage.lines == lines
     assert "got -1 s" in await lab.refused("back", to=-1)
@@ -172,18 +172,18 @@ async def test_the_same_with_other_settings(lab: Lab, autojump_clock: MockClock)
 
 async def test_reset_restores_the_initial_state(lab: Lab, autojump_clock: MockClock) -> None:
     initial = news(lab.tab())
-    assert initial["deeds"]["revision"] == 0
+    assert initial["actions"]["revision"] == 0
     await trio.sleep(2.0)
     await lab.post("do", step={"kill": "node-3"})
-    killed = news(lab.tab())["deeds"]["revision"]
+    killed = news(lab.tab())["actions"]["revision"]
     await lab.post("back", to=1.0)
-    assert news(lab.tab())["deeds"]["revision"] == killed  # the kill can still be redone
+    assert news(lab.tab())["actions"]["revision"] == killed  # the kill can still be redone
     await lab.post("settings", overrides={"probe_interval": "2s"}, seed=5)
-    assert news(lab.tab())["deeds"]["revision"] > killed > 0
+    assert news(lab.tab())["actions"]["revision"] > killed > 0
     await lab.post("reset")
     state = news(lab.tab())
     assert state["begin"]["settings"] == initial["begin"]["settings"]
-    assert state["deeds"] == initial["deeds"]
+    assert state["actions"] == initial["actions"]
     assert state["lines"]["now"] < 0.1
 
 

@@ -30,7 +30,7 @@ def do(stage: SimStage, at: float, **step: object) -> Action:
     """Do something at a time."""
     assert stage.advance(at)
     number = len(stage.actions) + 1
-    action = Action(at, stage.read(json.dumps(step), number), f"deed-{number}")
+    action = Action(at, stage.read(json.dumps(step), number), f"action-{number}")
     stage.do(action)
     return action
 
@@ -51,7 +51,7 @@ def played() -> SimStage:
     return stage
 
 
-def test_the_same_deeds_at_the_same_times_give_the_same_world() -> None:
+def test_the_same_actions_at_the_same_times_give_the_same_world() -> None:
     first, second = played(), new_stage()
     second.coming = [action.again() for action in first.actions]
     # In other portions: what is shown in between changes nothing.
@@ -82,7 +82,7 @@ def test_what_makes_no_sense_is_refused_and_changes_nothing() -> None:
     for step, words in (
         ({"kill": "node-99"}, "kill.target: unknown target 'node-99'; expected a node"),
         ({"kil": "node-3"}, "kil"),
-        ({"kill": "node-1", "at": "5s"}, "it is done now"),
+        ({"kill": "node-1", "at": "5s"}, "this step runs immediately"),
         ({"disk": {"target": "node-1", "full": True}}, "raft"),
         ([], "mapping"),
     ):
@@ -117,7 +117,7 @@ def test_a_plan_goes_on_although_somebody_interferes() -> None:
         "node-5": "paused",
     }
     assert stage.planned == []
-    assert stage.failures == ["step 2 of the scenario failed"]
+    assert stage.failures == ["scenario step 2 failed"]
     told = [(step.word, step.at) for step in stage.to_scenario().steps]
     assert told == [("pause", 1.0), ("kill", 3.0), ("kill", 7.0)]
 

@@ -30,7 +30,7 @@ def test_handshakes_tell_round_trips_and_repeated_segments_losses(separator: str
         "quantiles", values=(0.01, 0.01, 0.02), shares=(0.0, 0.5, 1.0)
     )
     assert found.network.loss == 0.2
-    assert "Handshakes of 2 TCP connections" in found.notes[0]
+    assert "Measured 2 TCP handshakes" in found.notes[0]
 
 
 @pytest.mark.parametrize(

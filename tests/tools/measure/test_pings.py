@@ -162,7 +162,7 @@ def test_a_quiet_path_has_no_stalls_and_says_how_rare_they_may_be() -> None:
     found = study_pings([run])
     assert found.network.latency == Latency("constant", 0.0005)
     assert (found.network.loss, found.network.stalls) == (0.0, ())
-    assert "No stalls: fewer than one per 20 min (95% bound)." in found.notes
+    assert "No stalls seen: less than one per 20 min (95% bound)." in found.notes
 
 
 def test_where_the_output_does_not_tell_the_interval_it_can_be_given() -> None:

@@ -41,7 +41,7 @@ def test_it_says_how_many_passed_and_leads_to_the_runs() -> None:
     results[7] = result(8, last=4.8, left=0.25)
     page = PageReader(overview_page(run_set(results)))
     assert "19 of 20 (95.0%; 76.4% to 99.1%)" in page.text
-    assert "1 in 1 run, the closest with 250 ms left" in page.text
+    assert "1 in 1 run, smallest margin 250 ms" in page.text
     assert "none from node-1" in page.text
     assert "swimnomad run lab --seed 7" in page.text
     squares = [one for one in page.named("a") if "title" in one]

@@ -94,11 +94,11 @@ def test_results_cached_by_an_older_version_are_not_read_as_0_flaps(swimnomad, m
             [(4, 3.0), (1, 4.0), (0, 6.0), (0, 9.0)],
             "2 of 4 combinations have no flaps; the others have up to 4 per run (mult=1). "
             "Of those without flaps, mult=3 detects a crash fastest, in 6.00 s (p99), "
-            "against 3.00 s with mult=1.",
+            "compared with 3.00 s with mult=1.",
         ),
         (
             [(4, 5.0), (1, 4.0)],
-            "Every combination has flaps: per run, from 1 with mult=2 to 4 with mult=1. "
+            "Every combination has flaps. Flaps per run range from 1 with mult=2 to 4 with mult=1. "
             "mult=2 detects a crash in 4.00 s (p99); no other combination is faster.",
         ),
         (
@@ -114,7 +114,7 @@ def test_conclusion(rows, text):
 
 
 def test_conclusion_warns_of_too_few_seeds():
-    assert "may be random" in conclusion(table_of((1, 3.0), (0, 4.0), seeds=1), HEADINGS)[1]
+    assert "may be due to chance" in conclusion(table_of((1, 3.0), (0, 4.0), seeds=1), HEADINGS)[1]
 
 
 def test_page_starts_with_conclusion_and_tradeoff_and_omits_zero_charts():
@@ -128,7 +128,7 @@ def test_page_starts_with_conclusion_and_tradeoff_and_omits_zero_charts():
     assert "Not shown, because the crash was not detected: 1." in page.text
     charted = [one["id"] for one in page.named("section")]
     assert charted == ["flaps", "detection_p50_s", "detection_p99_s"]
-    assert "always 0: false positives, close calls" in page.text
+    assert "(always 0): false positives, close calls" in page.text
 
 
 def test_curves_are_scaled_to_their_values_without_intervals():

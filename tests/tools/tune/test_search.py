@@ -46,7 +46,7 @@ def test_the_answer_does_not_depend_on_how_many_runs_go_on_at_one_time() -> None
 def test_the_wish_that_stands_in_the_way_is_named() -> None:
     advice = advised(FormulaEngine(), detect_within="5s", bandwidth="1kB")
     assert advice.recommended.unmet
-    assert any("cannot be met: within" in note for note in advice.notes), advice.notes
+    assert any("cannot be met: given" in note for note in advice.notes), advice.notes
 
 
 @pytest.mark.parametrize("runs", [3, 150])

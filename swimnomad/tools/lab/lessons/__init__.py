@@ -21,12 +21,12 @@ class KeyMoment(Value, frozen=True, forbid_unknown_fields=True, rename="kebab"):
 
     Attributes:
         time: Earliest simulated time, in seconds.
-        after: Seconds since the previous step, or since the action that it asked for.
+        after: Seconds since the previous step was reached or its task was completed.
         of: Glob of the nodes that `life` and `seen` refer to.
-        life: State of the process of all those nodes.
-        seen: Their status in the member lists of `by_all` or `by_any`.
-        by_all: Glob of running nodes that must all see all of them with that status.
-        by_any: Glob of running nodes, one of which must see one of them with that status.
+        life: Required process state of all matching nodes.
+        seen: Required status in the member lists of `by_all` or `by_any`.
+        by_all: Glob of running observers; each must report `seen` for every matching node.
+        by_any: Glob of running observers; at least one must report `seen` for a matching node.
         leader: Whether there is a Raft leader.
         partitioned: Whether a partition is active.
     """
@@ -43,16 +43,16 @@ class KeyMoment(Value, frozen=True, forbid_unknown_fields=True, rename="kebab"):
 
 
 class LessonStep(Value, frozen=True, forbid_unknown_fields=True):
-    """One pause of a lesson.
+    """One step of a lesson.
 
     Attributes:
         text: Explanation, shown once the step is reached.
-        highlight: Parts of the page to look at, such as `matrix` or `node node-5`.
-        until: The moment to pause at. By default, that of the previous step.
-        speed: Simulated seconds per real second on the way to that moment.
-        select: Nodes that the page selects.
-        action: Scenario step that the reader is asked to perform.
-        settings: Overrides that the reader is asked to apply.
+        highlight: Page elements to highlight, such as `matrix` or `node node-5`.
+        until: The pause condition. By default, the simulation does not advance.
+        speed: Simulated seconds per real second until the pause.
+        select: Nodes to select on the page.
+        action: Scenario step that the user is asked to perform.
+        settings: Overrides that the user is asked to apply.
     """
 
     text: str
@@ -65,14 +65,14 @@ class LessonStep(Value, frozen=True, forbid_unknown_fields=True):
 
     @property
     def request(self) -> str | None:
-        """What the reader is asked to do: the name of a scenario step, `settings`, or nothing."""
+        """The user's task: a scenario step name, `settings`, or None."""
         if self.action is not None:
             return next(iter(self.action))
         return None if self.settings is None else "settings"
 
 
 class Lesson(Value, frozen=True, forbid_unknown_fields=True):
-    """A built-in scenario, the seed to run it with, and the steps that explain it."""
+    """A guided walkthrough of a built-in scenario with a fixed seed."""
 
     name: str
     number: int
@@ -108,7 +108,7 @@ def find_lesson(name: str) -> Lesson:
     """Return the lesson with this name.
 
     Raises:
-        UsageError: If there is none.
+        UsageError: If there is no such lesson.
     """
     known = {lesson.name: lesson for lesson in lessons()}
     if name not in known:

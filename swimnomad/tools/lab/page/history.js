@@ -7,10 +7,10 @@ import { clock } from "./words.js";
 export class ActionHistory {
   constructor(world, list, act) {
     Object.assign(this, { world, list, act });
-    world.on("deeds", (event) => this.show(event));
+    world.on("actions", (event) => this.show(event));
   }
 
-  show({ deeds: actions, planned }) {
+  show({ actions, planned }) {
     const undone = actions.filter((action) => action.is_undone);
     const done = actions.filter((action) => !action.is_undone).map((one) => this.row(one, ""));
     const rows = [

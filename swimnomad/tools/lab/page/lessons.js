@@ -1,4 +1,4 @@
-// Guided lessons. The server pauses at each key moment; the page explains and highlights it.
+// Guided lessons. The server stops at each pause point; the page explains and highlights it.
 
 import { html } from "./draw.js";
 import { ask } from "./server.js";

@@ -41,7 +41,7 @@ export class Save {
       ),
     );
     document.body.append(this.dialog);
-    world.on("deeds", ({ revision }) => {
+    world.on("actions", ({ revision }) => {
       this.revision = revision;
     });
   }

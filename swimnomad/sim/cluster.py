@@ -294,7 +294,7 @@ class SimCluster:
         """
         self.host(name)
         if self.servers is None:
-            raise UsageError("this cluster runs gossip only, so its nodes have no disks")
+            raise UsageError("nodes in a gossip-only cluster have no disks")
         return self.servers.disk(name)
 
     def members(self, name: str) -> Mapping[str, Member]:

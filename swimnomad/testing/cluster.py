@@ -94,8 +94,8 @@ class InProcessCluster:
             UsageError: If there is no such token.
         """
         if policy not in self._secrets:
-            missing = f"no policy called {policy!r}" if self._secrets else "no ACLs"
-            raise UsageError(f"this cluster has {missing}: see the argument `acl`")
+            missing = f"no policy named {policy!r}" if self._secrets else "no ACLs"
+            raise UsageError(f"this cluster has {missing}; see the `acl` argument")
         return self._secrets[policy]
 
     async def _load_acl(self, policies: Mapping[str, str]) -> None:
@@ -166,7 +166,7 @@ class InProcessCluster:
                 for name in self._servers[1:]:
                     await self[name].facade.join(first)
             return
-        raise OperationError("the agents did not find each other", may_have_happened=True)
+        raise OperationError("cluster membership did not converge", may_have_happened=True)
 
     def _gossip_addresses(self) -> list[str]:
         return [str(agent.endpoint.address) for agent in self._agents.values() if agent.endpoint]
@@ -318,14 +318,14 @@ async def local_cluster(
 
     Raises:
         UsageError: If the settings are invalid.
-        OperationError: If the agents did not find each other.
+        OperationError: If cluster membership did not converge.
     """
     if not 1 <= count <= NODES_MAX:
         raise UsageError(f"count must be between 1 and {NODES_MAX}, got {count}")
     if not 0 <= clients <= NODES_MAX - count:
         raise UsageError(f"clients must be between 0 and {NODES_MAX - count}, got {clients}")
     if not elects and (clients or fake_jobs or acl is not None):
-        raise UsageError("client nodes, fake jobs and ACLs need a leader: leave `elects` on")
+        raise UsageError("client nodes, fake jobs and ACLs require elects=True")
     if raft_protocol not in (2, 3):
         raise UsageError(f"raft_protocol must be 2 or 3, got {raft_protocol!r}")
     check_policies(acl or {})

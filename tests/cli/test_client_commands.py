@@ -321,7 +321,7 @@ def test_a_web_server_that_is_no_agent_is_not_quoted(swimnomad: CommandLine) -> 
     page = Reply(404, b"<!DOCTYPE html>\n<h1>Not here</h1>", "text/html; charset=utf-8")
     with fake_agent({MEMBERS: page}) as agent:
         outcome = swimnomad("members", "--address", agent.address)
-    outcome.assert_refusal("returned 404 Not Found as an HTML page")
+    outcome.assert_refusal("returned 404 Not Found (HTML response)")
     assert "<" not in outcome.err
 
 

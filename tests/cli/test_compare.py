@@ -56,7 +56,7 @@ def test_runs_that_agree_are_status_0(
     outcome = swimnomad("compare", scenario(tmp_path, KILLS), "--sim-runs", "30")
     assert (outcome.status, outcome.err) == (0, ""), outcome.out
     lines = outcome.out.splitlines()
-    assert lines[0] == "Everything measured on live is within the range of the simulator."
+    assert lines[0] == "All measurements on live are within the simulated range."
     assert ["flaps", "0", "0"] in [line.split() for line in lines]
     assert max(map(len, lines)) <= 80
 
@@ -82,7 +82,7 @@ def test_a_real_cluster_is_held_against_the_simulator(
     differing = [row["name"] for row in table["rows"] if row["cells"]["live"]["differs"]]
     said = [row.split(": ")[1] for row in rows if row.startswith("live differs: ")]
     assert said == differing
-    assert rows[0].startswith("Everything measured") == (not differing)
+    assert rows[0].startswith("All measurements") == (not differing)
     assert (outcome.status, outcome.err) == (int(bool(differing)), "")
 
 

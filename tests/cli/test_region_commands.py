@@ -173,7 +173,7 @@ def test_a_node_that_is_not_there_or_not_the_only_one_is_not_shown(site: Site) -
     both.assert_one_line("matches several", f"{ids(0)} ('dev1', ready)", f"{ids(1)} ('dev2', down)")
     assert len(site.asked()) == 1
     short = site.ask({NODES: recorded("nodes-prefix")}, "node", "b")
-    short.assert_one_line("no node is named 'b'", "2 or more characters")
+    short.assert_one_line("no node named 'b'", "2 or more characters")
 
 
 def ids(number: int) -> str:
@@ -193,7 +193,7 @@ def test_the_node_that_lives_is_shown_of_two_with_one_name(site: Site) -> None:
     living = f"GET /v1/node/{ids(1)}"
     outcome = site.ask({NODES: listed, living: recorded("node")}, "node", "c1", "--json")
     assert (outcome.status, outcome.json()) == (0, body_of("node"))
-    outcome.assert_one_line("2 nodes are named 'c1'", "is ready", f"{ids(0)} ('c1', down)")
+    outcome.assert_one_line("2 nodes are named 'c1'", "showing the ready one", f"{ids(0)} ('c1', down)")
 
 
 @pytest.mark.parametrize("status", ["ready", "down"])

@@ -89,8 +89,8 @@ def test_a_large_cluster_is_told_by_the_first_and_the_last_to_see_a_change(
     assert "all 12 nodes see each other as alive" in lines
     assert "all 11 others see node-3: failed" in lines
     assert sum("sees node-3 first: alive -> suspect" in line for line in lines) == 1
-    assert "node-1 cannot reach most of the others" in lines
-    assert "node-1 can reach most of the others again" in lines
+    assert "node-1 cannot reach most other nodes" in lines
+    assert "node-1 can reach most other nodes again" in lines
     assert (tmp_path / "report" / "record.jsonl").exists()  # both work together
 
 
@@ -106,7 +106,7 @@ def test_a_step_that_fails_is_not_told_as_done() -> None:
 
 @pytest.mark.parametrize("words", [["--seeds", "1..2"], ["--json", "-"]], ids=" ".join)
 def test_only_one_run_is_told_and_not_among_json(swimnomad: CommandLine, words: list[str]) -> None:
-    swimnomad("run", "demo", "--tell", *words).assert_usage_error("--narrate works with one run")
+    swimnomad("run", "demo", "--tell", *words).assert_usage_error("--narrate requires a single run")
 
 
 @pytest.mark.parametrize("width", [60, 80])

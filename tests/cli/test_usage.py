@@ -100,7 +100,7 @@ def test_options_that_no_help_shows_are_not_listed(swimnomad: CommandLine) -> No
         (["force-leave", "a.global", "b.global"], ": unexpected argument: b.global\n"),
         (["cluster", "up", "3", "4"], "swimnomad cluster up: unexpected arguments: 3 4\n"),
         (["keygen", "x"], "x"),
-        (["servers", "--set"], "--set needs at least one ADDR"),
+        (["servers", "--set"], "--set requires at least one server address"),
         (["servers", "127.0.0.1"], "unexpected argument 127.0.0.1; use --set"),
         (["members", "--address"], "--address"),
         (["compare", "kill-one", "--on", "live"], "swimnomad compare: --on: expected sim and"),

@@ -62,7 +62,7 @@ def test_gossip_alone_has_no_servers() -> None:
     cluster = SimCluster(World(1))
     cluster.build({"global": 2}, "local")
     assert cluster.server("node-1") is None
-    with pytest.raises(UsageError, match="gossip only"):
+    with pytest.raises(UsageError, match="gossip-only"):
         cluster.disk("node-1")
 
 

@@ -91,7 +91,11 @@ _count = partial(_setting, type=click.IntRange(min=0), metavar="N")
     multiple=True,
     metavar="ADDR",
 )
-@_count("--retry-max", "server.server_join.retry_max", "Maximum join retries; 0 means no limit.")
+@_count(
+    "--retry-max",
+    "server.server_join.retry_max",
+    "Maximum number of join retries; 0 means no limit.",
+)
 @_setting(
     "--retry-interval",
     "server.server_join.retry_interval",
@@ -99,7 +103,11 @@ _count = partial(_setting, type=click.IntRange(min=0), metavar="N")
     callback=positive_seconds,
     metavar="DURATION",
 )
-@_count("--bootstrap-expect", "server.bootstrap_expect", "Servers to wait for before bootstrap.")
+@_count(
+    "--bootstrap-expect",
+    "server.bootstrap_expect",
+    "Number of servers to wait for before bootstrapping.",
+)
 @_setting(
     "--encrypt",
     "server.encrypt",
@@ -134,7 +142,9 @@ _count = partial(_setting, type=click.IntRange(min=0), metavar="N")
 @_switch("--leave-on-interrupt", "leave_on_interrupt", "Leave gracefully on SIGINT.")
 @_switch("--allow-faults", "gossip.allow_faults", "Allow fault injection through the HTTP API.")
 @_switch("--fake-jobs", "server.fake_jobs", "Accept jobs and simulate them without running tasks.")
-@_switch("--allow-any-serf", "gossip.allow_any_serf", "Admit members that are not Nomad servers.")
+@_switch(
+    "--allow-any-serf", "gossip.allow_any_serf", "Allow non-Nomad members to join the gossip pool."
+)
 @_setting("--journal", "gossip.journal", "Write a protocol journal for `replay`.", metavar="FILE")
 @_setting(
     "--serf-rpc",

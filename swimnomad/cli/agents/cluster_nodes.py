@@ -89,7 +89,7 @@ def resume(*, names: Sequence[str], base: str | None) -> None:
 
 @click.command("logs")
 @click.argument("names", metavar="[NAME...]", nargs=-1)
-@option("-f", "--follow", is_flag=True, help="Keep printing new lines until Ctrl-C.")
+@option("-f", "--follow", is_flag=True, help="Follow the logs until you press Ctrl-C.")
 @option(
     "-n",
     "--lines",

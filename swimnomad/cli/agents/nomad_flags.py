@@ -54,7 +54,11 @@ _SWITCHES = {
 }
 
 _LOG_KEYS = {
-    "log_file": ("PATH", str, "Also log to files named after PATH. End a directory with a slash."),
+    "log_file": (
+        "PATH",
+        str,
+        "Also log to files named after PATH. For a directory, add a trailing slash.",
+    ),
     "log_rotate_bytes": ("N", int, "Rotate the log file at this size. [default: no limit]"),
     "log_rotate_duration": ("DURATION", str, "Rotate the log file at this age. [default: 24h]"),
     "log_rotate_max_files": ("N", int, "Number of rotated log files to keep. [default: all]"),

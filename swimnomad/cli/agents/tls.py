@@ -34,7 +34,7 @@ domain_option = option(
     default="nomad",
     show_default=True,
     metavar="LABEL",
-    help="Last label of the certificate names. Agents only accept nomad.",
+    help="Domain suffix of certificate names. Agents accept only nomad.",
 )
 
 
@@ -84,7 +84,13 @@ def create_authority(
 @certificate.command("create")
 @option("--server", "roles", flag_value="server", multiple=True, help="Certificate for a server.")
 @option("--client", "roles", flag_value="client", multiple=True, help="Certificate for a client.")
-@option("--cli", "roles", flag_value="cli", multiple=True, help="Certificate for CLIs or browsers.")
+@option(
+    "--cli",
+    "roles",
+    flag_value="cli",
+    multiple=True,
+    help="Create a certificate for a CLI or browser.",
+)
 @option("--region", default="global", show_default=True, metavar="NAME", help="Region name.")
 @domain_option
 @option("--ca", type=FILE, metavar="FILE", help="CA certificate. [default: the one in --out]")

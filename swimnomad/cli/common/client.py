@@ -278,7 +278,7 @@ class AgentClient:
     def _refusal(self, method: str, path: str, answer: httpx.Response) -> str:
         text = one_line(answer.text)[:ERROR_CHARACTERS_MAX] or answer.reason_phrase
         if answer.headers.get("Content-Type", "").startswith("text/html"):  # Agents use plain text.
-            text = f"{answer.reason_phrase} as an HTML page; is this the address of an agent?"
+            text = f"{answer.reason_phrase} (HTML response); is this the address of an agent?"
         if answer.status_code == 501:  # Nomad uses the same text for a wrong HTTP method.
             text += ": this agent is not running in the required mode (server or client)"
         if answer.status_code == 403 and "allow_faults" in text:

@@ -102,6 +102,6 @@ _HINTS = (
     ("not valid for the name", "set --tls-server-name or NOMAD_TLS_SERVER_NAME to a valid name"),
     ("requires a client certificate", "set --client-cert and --client-key"),
     ("does not trust the authority", "is --client-cert signed by the agent's CA?"),
-    (NOT_TLS, "should the address start with http://?"),
+    (NOT_TLS, "try http:// instead of https://"),
 )
 """Fragments of the messages from `describe_failure`, each with its hint."""

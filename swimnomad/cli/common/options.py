@@ -140,7 +140,7 @@ _AGENT_OPTIONS: tuple[Decorator, ...] = (
     _shared(
         "--tls-server-name",
         "NOMAD_TLS_SERVER_NAME",
-        "Name to expect in the agent's certificate",
+        "Server name for verifying the agent's certificate",
         "the host in --address",
         metavar="NAME",
         callback=_check_server_name,

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 @click.command("event")
 @click.argument("name")
 @click.argument("payload", default="")
-@option("--coalesce", is_flag=True, help="Let Serf agents drop older events with the same name.")
+@option("--coalesce", is_flag=True, help="Allow Serf agents to coalesce events with the same name.")
 @agent_options
 def command(*, agent: AgentClient, name: str, payload: str, coalesce: bool) -> Answers:
     """Send a user event to all members.

@@ -72,7 +72,7 @@ _duration = partial(option, metavar="DURATION", callback=_read_duration)
 @_duration("--jitter", help="Maximum random deviation from --delay, in either direction.")
 @_rate("--duplicate", help="Fraction of UDP packets to deliver twice.")
 @_rate("--reorder", help="Fraction of UDP packets to reorder by delaying them up to 50ms.")
-@_rate("--corrupt", help="Fraction of UDP packets in which to flip a bit.")
+@_rate("--corrupt", help="Fraction of UDP packets to corrupt by flipping a bit.")
 @option(
     "--to",
     "others",
@@ -136,7 +136,7 @@ def clear(*, agent: AgentClient, names: tuple[str, ...]) -> Answers:
         for name in names:
             if name not in known:
                 listed = ", ".join(map(repr, known)) or "none"
-                text = f"faults clear: no fault is named {name!r}; active faults: {listed}"
+                text = f"faults clear: no fault named {name!r}; active faults: {listed}"
                 raise OperationError(text + did_you_mean(name, known), may_have_happened=False)
     answers = [agent.write(path, method="DELETE").read(Removed) for path in paths]
     removed = sum(answer.removed for answer in answers)

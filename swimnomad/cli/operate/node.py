@@ -78,7 +78,7 @@ def resolve_node_id(agent: AgentClient, given: str, params: Params = ()) -> str:
         return _one_of_name(given, named)
     found = [node for node in nodes if node.id.startswith(prefix)]
     if found and len(prefix) < 2:
-        raise ReadFailed(f"no node is named {given!r}; an ID prefix needs 2 or more characters")
+        raise ReadFailed(f"no node named {given!r}; an ID prefix needs 2 or more characters")
     if not found:
         hint = did_you_mean(given, (node.name for node in nodes))
         raise ReadFailed(
@@ -99,7 +99,7 @@ def _one_of_name(name: str, nodes: Sequence[NodeStub]) -> str:
     if len(nodes) == 1:
         return nodes[0].id
     others = [node for node in nodes if node.status == "down"]
-    text = f"{len(nodes)} nodes are named {name!r}: this one is {live[0].status}, not shown: "
+    text = f"{len(nodes)} nodes are named {name!r}; showing the {live[0].status} one, omitting "
     echo_line(text + _listed(others), err=True)
     return live[0].id
 

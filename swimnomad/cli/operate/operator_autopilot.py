@@ -61,12 +61,12 @@ def _count(name: str, about: str) -> Decorator:
 @group.command("set-config")
 @_switch("--cleanup-dead-servers", "Remove failed servers automatically if quorum allows.")
 @_text("--last-contact-threshold", "Time without leader contact before a server is unhealthy.")
-@_count("--max-trailing-logs", "Maximum number of log entries that a healthy server may lag by.")
+@_count("--max-trailing-logs", "Maximum number of log entries a healthy server can be behind.")
 @_count("--min-quorum", "Minimum number of servers to keep when removing dead ones.")
 @_text("--server-stabilization-time", "Time a server must be healthy before it becomes a voter.")
-@_switch("--enable-redundancy-zones", "Nomad Enterprise setting; stored but has no effect.")
-@_switch("--disable-upgrade-migration", "Nomad Enterprise setting; stored but has no effect.")
-@_switch("--enable-custom-upgrades", "Nomad Enterprise setting; stored but has no effect.")
+@_switch("--enable-redundancy-zones", "Nomad Enterprise setting. It is stored but has no effect.")
+@_switch("--disable-upgrade-migration", "Nomad Enterprise setting. It is stored but has no effect.")
+@_switch("--enable-custom-upgrades", "Nomad Enterprise setting. It is stored but has no effect.")
 @agent_options
 def set_config(*, agent: AgentClient, as_json: bool, **given: str | int | None) -> None:
     """Change autopilot's configuration.

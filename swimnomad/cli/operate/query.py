@@ -21,7 +21,7 @@ def _check_timeout(value: str) -> str:
     from swimnomad.base.durations import duration_text
 
     if value and not 0 <= option_seconds(value) <= TIMEOUT_MAX:
-        raise click.BadParameter(f"{value} is not between 0s and {TIMEOUT_MAX:g}s")
+        raise click.BadParameter(f"must be between 0s and {TIMEOUT_MAX:g}s, got {value}")
     return value and duration_text(option_seconds(value))
 
 

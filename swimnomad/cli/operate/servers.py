@@ -27,7 +27,7 @@ def command(*, agent: AgentClient, replace: bool, addresses: tuple[str, ...]) ->
     from swimnomad.cli.common.output import echo_line
 
     if replace and not addresses:
-        raise click.UsageError("--set needs at least one ADDR: HOST or HOST:PORT of a server")
+        raise click.UsageError("--set requires at least one server address (HOST or HOST:PORT)")
     if addresses and not replace:
         raise click.UsageError(f"unexpected argument {addresses[0]}; use --set to replace the list")
     if replace:

@@ -54,7 +54,7 @@ def _listed(text: str) -> tuple[str, ...]:
     default=100,
     show_default=True,
     metavar="N",
-    help="Number of runs on sim, which determine the expected range.",
+    help="Number of simulated runs used to determine the expected range.",
 )
 @option(
     "--seed",
@@ -222,7 +222,7 @@ def _show(comparison: Comparison, results: Mapping[str, Sequence[Result]]) -> No
     from swimnomad.tools.batch.compare import YARDSTICK
 
     real = [backend for backend in results if backend != YARDSTICK]
-    agreement = f"Everything measured on {listed(real)} is within the range of the simulator."
+    agreement = f"All measurements on {listed(real)} are within the simulated range."
     for line in comparison.differences or [agreement]:
         echo_wrapped(line)
     for backend, its in results.items():

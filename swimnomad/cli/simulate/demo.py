@@ -12,7 +12,11 @@ BASES = ("127.0.0.1", "127.0.90.1", "127.0.91.1", "127.0.92.1")
 
 
 @click.command("demo")
-@option("--base", metavar="IP", help="First of five consecutive addresses. [default: any free]")
+@option(
+    "--base",
+    metavar="IP",
+    help="First of five consecutive addresses. [default: the first free range]",
+)
 def command(*, base: str | None) -> int:
     """Watch five real agents handle a crash, a leave and a rejoin.
 

@@ -52,7 +52,7 @@ RUNS_MAX = 1_000_000
     type=click.Path(path_type=Path),
     callback=check_parent,
     metavar="FILE",
-    help="Scenario file to write for a violation. [default: SCENARIO-found.yaml]",
+    help="Scenario file to write if a violation is found. [default: SCENARIO-found.yaml]",
 )
 @option(
     "--compat",

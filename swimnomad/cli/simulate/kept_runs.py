@@ -22,7 +22,7 @@ def cache_option(command: Callable[..., object]) -> Callable[..., object]:
         "cache_dir",
         type=click.Path(path_type=Path, file_okay=False),
         metavar="DIR",
-        help="Directory for cached results, which are reused instead of repeating a run."
+        help="Directory for caching results, so that runs are not repeated."
         " [default: ~/.cache/swimnomad/runs]",
     )
     return add(command)

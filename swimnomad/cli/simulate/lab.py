@@ -90,7 +90,7 @@ def command(
     scenario = _scenario(file, nodes, profile, backend)
 
     async def show(url: str) -> None:
-        click.echo(f"The lab is at {url}\nPress Ctrl-C to stop it.")
+        click.echo(f"The lab is running at {url}\nPress Ctrl-C to stop it.")
         if not capabilities(backend).is_simulated:
             click.echo("Real agents: time cannot be paused or rewound, and packets are not shown.")
         if open_browser:  # Use a thread: launching a browser can block while it waits for the page.

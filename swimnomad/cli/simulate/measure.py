@@ -59,7 +59,7 @@ def _read_agents(values: tuple[str, ...]) -> tuple[str | Address, ...]:
     multiple=True,
     type=FILE,
     metavar="FILE",
-    help="TCP segments of a packet capture, as listed by tshark; see docs/how-to/measure.md.",
+    help="TCP segments from a packet capture, exported with tshark; see docs/how-to/measure.md.",
 )
 @option(
     "--output",

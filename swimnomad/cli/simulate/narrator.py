@@ -50,21 +50,22 @@ WIDE = 80
 """Minimum terminal width, in columns, for showing addresses in the table."""
 STATUS_WIDTH = len("suspect")
 EXPLANATIONS: Mapping[str, str] = {
-    "kill": "The process dies without warning. Probes go unanswered, so it becomes suspect, and "
-    "failed if it does not refute that in time. If it was the leader, the others elect a new one.",
+    "kill": "The process dies without warning. Probes go unanswered, so it is marked suspect, and "
+    "then failed unless it refutes the suspicion in time. If it was the leader, the others elect "
+    "a new one.",
     "pause": "A paused process keeps its sockets open but does not respond, so it looks dead.",
     "resume": "The process reads the messages that queued up, and refutes any suspicion.",
     "force-leave": "An operator tells one agent that a failed member will not return. Gossip "
     "spreads the change, and every node marks the member as left.",
     "prune": "An operator tells one agent to remove a member. Gossip spreads the change.",
     "leave": "The agent announces that it is leaving, so it is marked left and never suspected.",
-    "restart": "The agent starts again. If the others list it as failed or left, it refutes that "
-    "with a higher incarnation and is alive again.",
-    "partition": "No messages pass between the two sides. Each side marks the other as failed.",
+    "restart": "The agent starts again. If the others list it as failed or left, it rejoins "
+    "with a higher incarnation number and is marked alive.",
+    "partition": "The two sides cannot communicate. Each side marks the other as failed.",
     "loss": "Lost probes are retried through other nodes and over TCP.",
     "stall": "No packets get through for a while. A member that is marked failed during the stall, "
     "or soon after it, is a false positive.",
-    "heal": "Messages pass again, and members that were marked failed rejoin.",
+    "heal": "Connectivity is restored, and members that were marked failed rejoin.",
 }
 """Explanations for newcomers, each printed before the first step of its type."""
 
@@ -132,9 +133,9 @@ class Narrator:
             case IsolationChanged(now, isolated):
                 before, self._isolated = self._isolated, isolated
                 if new := [node for node in isolated if node not in before]:
-                    self._print(now, f"{some_names(new)} cannot reach most of the others")
+                    self._print(now, f"{some_names(new)} cannot reach most other nodes")
                 if back := [node for node in before if node not in isolated]:
-                    self._print(now, f"{some_names(back)} can reach most of the others again")
+                    self._print(now, f"{some_names(back)} can reach most other nodes again")
             case StartedConverged(now, nodes):
                 for observer in nodes:
                     self._views[observer] = {node: "alive" for node in nodes if node != observer}

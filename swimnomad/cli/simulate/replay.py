@@ -61,7 +61,7 @@ def command(journal: Path, node: str, *, as_json: bool) -> int:
         echo_line(f"  journal: {difference.expected or 'no such effect'}")
         echo_line(f"  replay:  {difference.found or 'no such effect'}")
         echo_line(f"  written by swimnomad {result.written_by}, replayed by {__version__}")
-        click.echo("  Either a protocol rule was corrected since then, or the file was edited.")
+        click.echo("  Either the protocol has changed since then, or the file was edited.")
     return 0 if difference is None else OPERATION_FAILED
 
 

@@ -51,7 +51,7 @@ def write_page_of(record: Path, page: Path) -> None:
     from swimnomad.tools.report.page import write_page
 
     if page.exists() and page.samefile(record):
-        raise UsageError(f"{page} is the record itself; choose another file for the report")
+        raise UsageError(f"{page} would overwrite the record; choose another file for the report")
     with writing(page):
         write_page(record, page)
 

@@ -75,8 +75,7 @@ simulator_option = option(
     type=click.Choice(["auto", "sim", "model"]),
     default="auto",
     show_default=True,
-    help=f"The exact simulator or the large-cluster model. auto uses the model above {LARGE:,}"
-    " members.",
+    help=f"Exact simulator or large-cluster model. auto selects the model above {LARGE:,} members.",
 )
 
 
@@ -127,26 +126,30 @@ FILE = click.Path(path_type=Path)
     type=FILE,
     metavar="FILE",
     callback=check_parent,
-    help="Write a journal of every node's inputs for `replay` (one run on sim).",
+    help="Write a journal of every node's inputs for `replay` (single run on sim only).",
 )
 @option(
     "--report",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
     help="Write report.html, record.jsonl, result.json, report.txt and the journal (or the logs and"
-    " journals of real agents) to DIR, replacing earlier runs. Several runs get a directory each,"
-    " and index.html as an overview.",
+    " journals of real agents) to DIR, replacing earlier runs. With multiple runs, each gets"
+    " a subdirectory and index.html provides an overview.",
 )
 @option("--no-journal", is_flag=True, help="Omit journals from --report; they can be very large.")
 @option("--open", "open_browser", is_flag=True, help="Open the report in a browser.")
 @option(
-    "--narrate", "--tell", "narrate", is_flag=True, help="Print each event as it happens (one run)."
+    "--narrate",
+    "--tell",
+    "narrate",
+    is_flag=True,
+    help="Print each event as it happens (single run only).",
 )
 @option(
     "--verbose",
     "-v",
     is_flag=True,
-    help="Also print percentiles, traffic and the journal hash (one run).",
+    help="Also print percentiles, traffic and the journal hash (single run only).",
 )
 def command(
     *,
@@ -177,16 +180,22 @@ def command(
         raise click.UsageError("--seed and --seeds cannot be combined")
     for flag, value in (("--journal", journal), ("--report", report), ("--narrate", narrate)):
         if value and not capabilities(backend).runs_protocol:
-            raise click.UsageError(f"{flag} is not supported on model, which records no events")
+            raise click.UsageError(
+                f"{flag} is not supported by the model backend, which records no events"
+            )
     if journal is not None and no_journal:
         raise click.UsageError("--journal and --no-journal cannot be combined")
     is_many = seeds is not None or len(files) > 1
     if journal is not None and (is_many or not capabilities(backend).has_journal):
-        raise click.UsageError("--journal works with one run on sim; otherwise use --report")
+        raise click.UsageError("--journal requires a single run on sim; use --report instead")
     if narrate and (is_many or json_path == STDOUT):
-        raise click.UsageError("--narrate works with one run, and not with --json -")
+        raise click.UsageError(
+            "--narrate requires a single run and cannot be combined with --json -"
+        )
     if cluster is not None and (not capabilities(backend).is_simulated or narrate):
-        raise click.UsageError("--cluster works with runs on sim or model, and not with --narrate")
+        raise click.UsageError(
+            "--cluster requires the sim or model backend and cannot be combined with --narrate"
+        )
     stems = [file.stem for file in files]
     if report is not None and len(set(stems)) < len(stems):
         raise click.UsageError("--report: two files have the same name; rename one of them")

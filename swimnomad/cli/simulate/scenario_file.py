@@ -54,7 +54,7 @@ class ScenarioType(click.ParamType[ScenarioFile]):
             return ScenarioFile(value, shipped)
         text = f"{value}: No such file"
         if path.name == value and path.suffix not in ENDINGS:
-            text += ", and no scenario of that name in `swimnomad scenarios`"
+            text += " or built-in scenario; see `swimnomad scenarios`"
         raise UsageError(text + suggest_scenario(value))
 
     def shell_complete(

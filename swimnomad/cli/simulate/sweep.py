@@ -202,7 +202,7 @@ def _run(sweep: Sweep, engine: Engine, store: RunStore | None, *, confirm: bool)
         click.echo(f"swimnomad sweep: interrupted with {missing - done:,} runs left", err=True)
         return False
     except JobCrashed:
-        click.echo(f"swimnomad sweep: internal error with {sweep.crashed}", err=True)
+        click.echo(f"swimnomad sweep: internal error while running {sweep.crashed}", err=True)
         raise
     return True
 

@@ -40,7 +40,7 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
 @_input("loss", "RATE", "Packet loss rate, such as 1%.")
 @_input("stalls", "FOR/EVERY", "Duration and interval of total network stalls, such as 5s/10m.")
 @_input("network", "FILE", "Network description, instead of --latency, --loss and --stalls.")
-@_input("detect-within", "TIME", "Target time for all members to detect a crash (p99).")
+@_input("detect-within", "TIME", "Target p99 time for all members to detect a crash.")
 @option(
     "--false-positives",
     "--false-verdicts",
@@ -79,7 +79,7 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
     "--save",
     type=click.Path(path_type=Path, file_okay=False),
     metavar="DIR",
-    help="Save the recommended and the base profile's settings to DIR as scenarios for `run`.",
+    help="Save the recommended and baseline settings to DIR as scenarios for `run`.",
 )
 @option(
     "--check",

@@ -164,7 +164,7 @@ class Disk:
 
     def begin(self, changes: Sequence[Change]) -> None:
         """Start writing changes, which become durable when `finish` is called."""
-        assert not self._under_way, "one write at a time"
+        assert not self._under_way, "a write is already in progress"
         self._under_way = changes
 
     def finish(self) -> None:

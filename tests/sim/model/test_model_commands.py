@@ -46,7 +46,7 @@ def test_a_seed_gives_the_same_result_in_another_process(swimnomad) -> None:
 def test_flags_that_need_events_are_refused(swimnomad, flag) -> None:
     done = swimnomad("run", "large.yaml", "--on", "model", *flag)
     assert done.status == 2
-    assert f"{flag[0]} is not supported on model" in done.err
+    assert f"{flag[0]} is not supported by the model backend" in done.err
 
 
 def test_the_exact_simulator_points_to_the_model(swimnomad) -> None:

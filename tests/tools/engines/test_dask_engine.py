@@ -192,7 +192,7 @@ def test_what_is_no_address_is_refused(text: str) -> None:
     [
         (["--cluster", "scheduler"], ["--cluster", "'scheduler'", "tcp://HOST:PORT"]),
         (["--cluster", "one:8786", "--jobs", "3"], ["--jobs and --cluster"]),
-        (["--cluster", "one:8786", "--on", "live"], ["--cluster works with runs on sim"]),
+        (["--cluster", "one:8786", "--on", "live"], ["--cluster requires the sim or model"]),
     ],
 )
 def test_options_that_do_not_fit_are_refused(

@@ -115,7 +115,7 @@ def node_id_of(spec: NodeSpec, rng: random.Random) -> str:
 
 
 class SimCluster:
-    """A set of named nodes in a `World`, with methods to command and inspect them."""
+    """A set of named nodes in a `World`, with methods to control and inspect them."""
 
     def __init__(
         self,

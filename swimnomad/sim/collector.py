@@ -9,7 +9,7 @@ from contextlib import contextmanager
 NEW_OBJECTS = 20_000
 """Net allocations that trigger a young-generation collection; Python's default is 700."""
 OLDER_ROUNDS = 100
-"""Young-generation collections per second-generation one; Python's default is 10."""
+"""Generation 0 collections per generation 1 collection; Python's default is 10."""
 
 
 @contextmanager

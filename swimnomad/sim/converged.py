@@ -35,7 +35,7 @@ def roster_of(hosts: Iterable[Host]) -> Roster:
 
 
 def converge(hosts: Iterable[Host]) -> None:
-    """Give complete member lists to hosts that have just booted."""
+    """Populate the member lists of newly booted hosts."""
     hosts = list(hosts)
     with _uncollected():
         known = Converge(roster_of(hosts))
@@ -44,7 +44,7 @@ def converge(hosts: Iterable[Host]) -> None:
 
 
 def boot_converged(world: World, cores: Mapping[str, Core]) -> None:
-    """Boot each core on a new host and give all of them complete member lists."""
+    """Boot each core on a new host and populate all member lists."""
     hosts = []
     for name, core in cores.items():
         host = world.add_host(name)

@@ -1,4 +1,4 @@
-"""A process limited to a fraction of one CPU, as by a Linux cgroup.
+"""A process limited to a fraction of one CPU, as with a Linux cgroup quota.
 
 The kernel runs the process at full speed until it has used its quota, then throttles it until the
 next period. Every action costs CPU time. Once demand exceeds the quota, work queues up and the
@@ -74,7 +74,7 @@ class LimitedProcess:
         self._wake()
 
     def add_datagram(self, read: Action) -> None:
-        """Queue the reading of a datagram."""
+        """Queue a datagram read."""
         self._datagrams.append(read)
         self._wake()
 

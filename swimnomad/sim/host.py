@@ -1,6 +1,6 @@
-"""A simulated machine that runs one core, executes its effects and is subject to faults.
+"""A simulated machine that runs one core, executes its effects and supports fault injection.
 
-Its process is not booted, running, paused or dead. While it is paused (SIGSTOP), the kernel still
+Process states: not booted, running, paused, dead. While it is paused (SIGSTOP), the kernel still
 accepts datagrams and connections for it. On resume, overdue timers fire first and queued input
 follows, as in a real agent's event loop. A process can also be starved of CPU, and the host's
 clock can deviate from simulated time.
@@ -48,7 +48,7 @@ from swimnomad.sim.streams import StreamEnd, StreamInput, StreamNetwork
 from swimnomad.sim.traffic import Traffic
 
 RECEIVE_BUFFER_BYTES = 425_984
-"""Buffer size that Linux grants a UDP socket asking for more than the 208 KiB default limit."""
+"""Effective UDP buffer size when a socket requests more than Linux's default 208 KiB limit."""
 DATAGRAM_OVERHEAD_BYTES = 768
 """Kernel bookkeeping overhead per queued datagram, in bytes."""
 DRIFT_MAX = 0.9
@@ -72,7 +72,7 @@ class Companion(Protocol):
         ...
 
     def end(self) -> None:
-        """Stop, because the process is exiting."""
+        """Stop the component when the process exits."""
         ...
 
 
@@ -431,7 +431,7 @@ class Host:
             self._read_in_time(incoming)
 
     def do_in_time(self, action: Action) -> None:
-        """Run an action in the process, immediately or, if it is starved, after a delay."""
+        """Run an action in the process immediately, or after a delay if the process is starved."""
         if self._late is None:
             action()
         else:
@@ -453,7 +453,7 @@ class Host:
         self.give(incoming)
 
     def _let_ticks_rest(self, allowed: bool) -> None:
-        """Allow or forbid skipping idle gossip ticks.
+        """Enable or disable skipping of idle gossip ticks.
 
         The core reacts to late ticks, so skipping must end before a fault delays them, and it stays
         off while the host is paused or starved.

@@ -73,10 +73,10 @@ from swimnomad.sim.servers.invariants import RAFT_INVARIANTS
 from swimnomad.sim.world import World
 
 LOOK_INTERVAL = 0.1
-"""Seconds between polls of the hosts. A shorter fault cannot cause a death, because the shortest
-suspicion timeout is thirty times as long."""
+"""Seconds between polls of the hosts. A shorter fault cannot get a member declared dead, because
+the shortest suspicion timeout is thirty times as long."""
 VIOLATIONS_MAX = 100
-"""Maximum violations kept per run; later ones usually follow from the first."""
+"""Maximum number of violations kept per run; later ones usually follow from the first."""
 EXAMPLES_MAX = 3
 
 INVARIANTS = (

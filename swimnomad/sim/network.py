@@ -27,7 +27,7 @@ from swimnomad.sim.packet_log import PacketLog
 from swimnomad.sim.schedule import Schedule
 
 HELD_MAX = 65_536
-"""Maximum datagrams held back by one node's faults; any more are dropped."""
+"""Maximum number of datagrams that a node's faults can hold; the excess is dropped."""
 
 
 class Link(Value, frozen=True):
@@ -137,7 +137,7 @@ class Network:
 
     @property
     def default_link(self) -> Link:
-        """The link used where none was set. Do not change it during a run."""
+        """The default link between any two nodes. Do not change it during a run."""
         return self._default.link
 
     @default_link.setter
@@ -312,7 +312,7 @@ class Network:
         return delay
 
     def _fault_delay(self, endpoint: Endpoint, inbound: bool, remote: str, data: bytes) -> float:
-        """Return the seconds by which one endpoint's faults delay a segment."""
+        """Return the delay in seconds that an endpoint's faults add to a segment."""
         faults = endpoint.faults
         if not faults.applies("tcp", inbound):
             return 0.0

@@ -13,7 +13,7 @@ from typing import Literal
 from swimnomad.base.names import Address
 
 Way = Literal["datagram", "request", "answer"]
-"""How a packet travelled: by UDP, or by TCP from the caller or back to it."""
+"""A packet's transport: UDP, TCP from the initiator, or TCP to the initiator."""
 
 SentPacket = tuple[int, float, Address, Address, bytes, float | None, Way]
 """A datagram or a single TCP write: number, send time, source, destination, data, arrival time

@@ -1,4 +1,4 @@
-"""A starved process, which handles all its input in order, but late.
+"""A starved process, which handles its input in order but with a delay.
 
 Real causes are CPU contention, garbage collection and slow disks. Unlike a paused process it keeps
 responding, with delays that its peers cannot distinguish from a bad network.

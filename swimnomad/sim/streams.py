@@ -95,7 +95,7 @@ class StreamEnd:
         self.attempts = 0
         self.last_arrival = 0.0
         self.is_closed = False
-        """Whether the local process has closed the connection, died or seen it fail."""
+        """Whether the connection was closed locally, failed, or lost its process."""
 
 
 class StreamNetwork:

@@ -70,7 +70,7 @@ class InProcessCluster:
         return list(self._agents)
 
     def statuses(self, name: str) -> dict[str, str]:
-        """Return one agent's member list as name to status: alive, leaving, left or failed."""
+        """Map each member that an agent knows to its status: alive, leaving, left or failed."""
         core = self[name].core
         if core is None:
             raise UsageError(f"{name} is a client node: only servers gossip")
@@ -88,7 +88,7 @@ class InProcessCluster:
         return next(leading, None)
 
     def token(self, policy: str | None = None) -> str:
-        """Return the token secret for a policy in `acl`; by default, the management token's.
+        """Return the token secret for a policy in `acl`, or the management token by default.
 
         Raises:
             UsageError: If there is no such token.
@@ -125,7 +125,7 @@ class InProcessCluster:
             nursery.cancel_scope.cancel()
 
     async def _wait_for_state(self, condition: Callable[[StateStore], bool]) -> None:
-        """Wait until `condition` is true of every server's state store."""
+        """Wait until `condition` is true for every server's state store."""
         agents = self._agents.values()
         await self.wait_until(lambda: all(condition(one.raft.state) for one in agents if one.raft))
 
@@ -149,7 +149,7 @@ class InProcessCluster:
         """Start every server and wait until membership converges.
 
         Raises:
-            OperationError: If they did not find each other within `READY_TIME`.
+            OperationError: If membership did not converge within `READY_TIME`.
         """
         for name, config in self._configs.items():
             if config.server.enabled:
@@ -157,7 +157,7 @@ class InProcessCluster:
         await self._gather()
 
     async def _gather(self) -> None:
-        """Rejoin the servers to the first one until membership converges."""
+        """Retry joining each server to the first one until membership converges."""
         with trio.move_on_after(READY_TIME):
             while not self._is_converged():
                 first = self._gossip_addresses()[:1]
@@ -225,13 +225,13 @@ class InProcessCluster:
                 agent.facade.faults.set_fault(_PARTITION, fault)
 
     async def heal(self) -> None:
-        """Remove the partition and rejoin the agents until membership converges.
+        """Remove the partition, rejoin the agents and wait for membership to converge.
 
         Left alone, agents try to reconnect only every 30 s. To observe that, call
         `facade.faults.clear_faults()` on each agent instead.
 
         Raises:
-            OperationError: If they did not find each other within `READY_TIME`.
+            OperationError: If membership did not converge within `READY_TIME`.
         """
         for agent in map(self.__getitem__, self._servers):
             agent.facade.faults.clear_faults(_PARTITION)
@@ -256,7 +256,7 @@ class InProcessCluster:
         await self._changed.wait()
 
     async def wait_converged(self, timeout: float = READY_TIME) -> None:
-        """Wait until every running server sees exactly the running servers as alive."""
+        """Wait until each running server lists all running servers, and no others, as alive."""
         await self.wait_until(self._is_converged, timeout)
 
     def _is_converged(self) -> bool:
@@ -303,7 +303,7 @@ async def local_cluster(
     acl: Mapping[str, str] | None = None,
     raft_protocol: int = 2,
 ) -> AsyncIterator[InProcessCluster]:
-    """Run a cluster for the duration of an `async with` block, entered once it has converged.
+    """Start a cluster, wait for it to converge, and keep it running in an `async with` block.
 
     Args:
         count: Number of servers, 1 to 250.

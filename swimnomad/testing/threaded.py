@@ -50,11 +50,11 @@ class RunningCluster:
         return self._do(lambda: self.in_loop[name].http_url)
 
     def statuses(self, name: str = "s1") -> dict[str, str]:
-        """Return one agent's member list as name to status: alive, leaving, left or failed."""
+        """Map each member that an agent knows to its status: alive, leaving, left or failed."""
         return self._do(lambda: self.in_loop.statuses(name))
 
     def token(self, policy: str | None = None) -> str:
-        """Return the token secret for a policy in `acl`; by default, the management token's."""
+        """Return the token secret for a policy in `acl`, or the management token by default."""
         return self.in_loop.token(policy)
 
     def start(self, name: str) -> None:
@@ -74,11 +74,11 @@ class RunningCluster:
         self._do(lambda: self.in_loop.partition(*names))
 
     def heal(self) -> None:
-        """Remove the partition and rejoin the agents until membership converges."""
+        """Remove the partition, rejoin the agents and wait for membership to converge."""
         self._wait_for(self.in_loop.heal)
 
     def wait_converged(self, timeout: float = READY_TIME) -> None:
-        """Wait until every running server sees exactly the running servers as alive."""
+        """Wait until each running server lists all running servers, and no others, as alive."""
         self._wait_for(self.in_loop.wait_converged, timeout)
 
     def wait_until(self, condition: Callable[[], bool], timeout: float = READY_TIME) -> None:

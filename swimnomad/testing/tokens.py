@@ -13,7 +13,7 @@ from swimnomad.nomad.state.records import CLIENT
 
 
 def check_policies(policies: Mapping[str, str]) -> None:
-    """Validate policies (name to rules) before any agent starts.
+    """Validate a mapping of policy names to rules before any agent starts.
 
     Raises:
         UsageError: If a policy is invalid.

@@ -193,7 +193,9 @@ def test_the_node_that_lives_is_shown_of_two_with_one_name(site: Site) -> None:
     living = f"GET /v1/node/{ids(1)}"
     outcome = site.ask({NODES: listed, living: recorded("node")}, "node", "c1", "--json")
     assert (outcome.status, outcome.json()) == (0, body_of("node"))
-    outcome.assert_one_line("2 nodes are named 'c1'", "showing the ready one", f"{ids(0)} ('c1', down)")
+    outcome.assert_one_line(
+        "2 nodes are named 'c1'", "showing the ready one", f"{ids(0)} ('c1', down)"
+    )
 
 
 @pytest.mark.parametrize("status", ["ready", "down"])

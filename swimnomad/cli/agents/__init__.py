@@ -1,4 +1,4 @@
-"""Commands that run agents, and that create their keys and certificates.
+"""Commands for running agents and creating their keys and certificates.
 
 Start with `agent.py`.
 """

@@ -189,7 +189,7 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
 
 
 def flag_settings(given: Mapping[str, object]) -> dict[str, object]:
-    """Return the values of the options that were set, by configuration key."""
+    """Return the explicitly set option values, indexed by configuration key."""
     is_client_only = given.get("client") and not given.get("server")
     keys = {**KEYS, **CLIENT_KEYS} if is_client_only else KEYS
     settings: dict[str, object] = {}

@@ -93,8 +93,9 @@ def _check_profile(name: str) -> str:
 def up(*, nodes: int, clients: int, base: str, detach: bool, **given: Any) -> int:  # noqa: ANN401
     """Start a cluster and wait until it elects a leader.
 
-    Servers are named s1, s2, ... and client nodes c1, c2, ... The cluster is ready once every
-    client node is. Failed servers remain Raft peers until you remove them with `force-leave`.
+    Servers are named s1, s2, ... and client nodes c1, c2, ... The command also waits for every
+    client node to be ready. Failed servers remain Raft peers until you remove them with
+    `force-leave`.
 
     Without --detach, the cluster runs until you press Ctrl-C. To start a second cluster, choose a
     free address range with --base, such as 127.0.1.1.

@@ -188,7 +188,7 @@ def _choose(
 
 @contextmanager
 def _refusals() -> Iterator[None]:
-    """Convert errors to `ClusterRefusal`, which implies neither bad usage nor a partial change."""
+    """Convert errors to `ClusterRefusal`, so they are not reported as misuse or partial changes."""
     from swimnomad.errors import OperationError, UsageError
     from swimnomad.live.cluster.registry import ClusterRefusal
 

@@ -1,4 +1,4 @@
-"""Options, output and error handling that several commands share.
+"""Shared options, output and error handling for commands.
 
 Start with `options.py`.
 """

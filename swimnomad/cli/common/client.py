@@ -1,4 +1,4 @@
-"""A blocking HTTP client for one agent, whose errors say whether a change may have been applied."""
+"""A blocking HTTP client for one agent. Its errors indicate whether a write may have succeeded."""
 
 from __future__ import annotations
 

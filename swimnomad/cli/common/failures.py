@@ -22,7 +22,7 @@ class ReadFailed(SwimnomadError):
 
 
 class CheckFailed(SwimnomadError):
-    """The command ran, but the condition that it checks is false."""
+    """The command ran, but its check failed."""
 
 
 class FileNotWritten(SwimnomadError):
@@ -39,7 +39,7 @@ def writing(path: Path) -> Iterator[None]:
 
 
 class Unwritten:
-    """Output files that could not be written, to be reported after the result is printed."""
+    """A collector of file write errors, which are reported after the result is printed."""
 
     def __init__(self) -> None:
         self._first = ""
@@ -52,7 +52,7 @@ class Unwritten:
 
     @contextmanager
     def deferred(self, path: Path) -> Iterator[None]:
-        """Record a failure to write `path` in the block, and continue after the block."""
+        """Suppress and record any error that occurs while the block writes `path`."""
         try:
             with writing(path):
                 yield

@@ -61,7 +61,7 @@ def option_reader(read: Callable[[Given], Read]) -> Callable[..., Read | None]:
 
 
 def option_seconds(text: str) -> float:
-    """Return the seconds in a duration written as in Go (`-1.5h`) or in a scenario (`5min`)."""
+    """Parse a duration in Go syntax (`-1.5h`) or scenario syntax (`5min`) into seconds."""
     from swimnomad.base.durations import parse_duration
     from swimnomad.scenario.spec.units import comma_advice, duration_seconds
 
@@ -82,7 +82,7 @@ def go_duration(text: str) -> str:
 
 @option_reader
 def positive_seconds(text: str) -> float:
-    """Return the seconds in a duration, which must be greater than zero."""
+    """Parse a positive duration into seconds."""
     if (seconds := option_seconds(text)) <= 0:
         raise UsageError(f"must be greater than 0s, got {text}")
     return seconds

@@ -30,7 +30,7 @@ STATUS_STYLES: Mapping[str, str] = {
 PIPE_WIDTH = 10_000
 """Line width used to disable wrapping and truncation, such as in pipes."""
 TEXT_WIDTH = 80
-"""Columns at which the text of results is wrapped."""
+"""Line width for wrapping result text."""
 _SPACE_BEFORE_UNIT = re.compile(r"(?<=\d) (?=(?:ms|s|min|h|k?B/s)\b)")
 
 
@@ -56,12 +56,12 @@ def echo_line(text: str, *, err: bool = False) -> None:
 
 
 def result_width() -> int:
-    """Return the columns available for a result: the terminal's, or 80 in a pipe or a file."""
+    """Return the terminal width, or 80 if the output is a pipe or a file."""
     return max(shutil.get_terminal_size().columns, 20) if sys.stdout.isatty() else TEXT_WIDTH
 
 
 def echo_wrapped(text: str, *, indent: str = "") -> None:
-    """Print a sentence within 80 columns; names, paths and quantities are never split."""
+    """Print text wrapped to 80 columns, without splitting names, paths or quantities."""
     lines = textwrap.wrap(
         _SPACE_BEFORE_UNIT.sub("\0", printable(text)),
         min(result_width(), TEXT_WIDTH),

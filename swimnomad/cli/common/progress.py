@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from rich.progress import Progress, ProgressColumn, TaskID
 
 ONE_WIDTH, MANY_WIDTH = 12, 64
-"""Columns taken by the fixed part of the display, for a single run and for several runs."""
+"""Width of the fixed part of the display, for a single run and for multiple runs."""
 
 
 class RunProgress:
@@ -61,11 +61,11 @@ class _AboveBar(io.TextIOBase):
         self._partial = ""
 
     def isatty(self) -> bool:
-        """Return True: the lines go to a terminal."""
+        """Return True, because the underlying stream is a terminal."""
         return True
 
     def write(self, text: str) -> int:
-        """Print the lines that `text` completes."""
+        """Buffer `text` and print any complete lines."""
         from rich.text import Text
 
         *lines, self._partial = (self._partial + text).split("\n")
@@ -74,7 +74,7 @@ class _AboveBar(io.TextIOBase):
         return len(text)
 
     def close(self) -> None:
-        """Print an unfinished last line."""
+        """Print any remaining partial line."""
         if self._partial:
             self.write("\n")
 

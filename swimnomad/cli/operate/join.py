@@ -19,8 +19,9 @@ NOT_REACHED = (
     "no route to host",
     "after Leave or Shutdown",
 )
-"""Error fragments which prove that no contact was made. After any other error, such as a timeout
-or a rejection, the remote agent may already have learned of the joining one."""
+"""Error message fragments indicating that the remote agent was never reached. After any other
+error, such as a timeout or a rejection, the remote agent may already have learned of the joining
+one."""
 
 
 @click.command("join")
@@ -51,7 +52,7 @@ def command(*, agent: AgentClient, as_json: bool, addresses: tuple[str, ...]) ->
 
 
 def _is_certain(error: str) -> bool:
-    """Return whether the error proves that none of the addresses was reached."""
+    """Return whether the error shows that no address was reached."""
     causes = [line for line in error.splitlines() if line.startswith("\t* ")] or [error]
     return all(any(words in cause for words in NOT_REACHED) for cause in causes)
 

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 PATH = "/v1/agent/keyring"
 ALL_FAILED = re.compile(r"\b(\d+)/\1 nodes reported failure")
-"""Matches an error from every member, after which no keyring can have changed."""
+"""Pattern for an operation that failed on every member, leaving all keyrings unchanged."""
 LIKELY_CAUSES = {
     "list": "is gossip encryption enabled? Agents started without --encrypt have no keyring",
     "install": "is gossip encryption enabled? Agents started without --encrypt have no keyring",

@@ -27,7 +27,7 @@ HEADINGS = (
     "Leader",
 )
 LEADER_TIMEOUT = 3.0
-"""Seconds to wait for the leader of one region, which may be unreachable."""
+"""Timeout in seconds for looking up a region's leader; the region may be unreachable."""
 
 
 @click.command("members")

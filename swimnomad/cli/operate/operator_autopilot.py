@@ -106,8 +106,9 @@ def _value(value: str | int) -> str | bool | int:
 def health(*, agent: AgentClient, as_json: bool) -> None:
     """Show the health of each server, as reported by the leader.
 
-    Exit status 0 if all are healthy, 1 if one is not. Every server must use Raft protocol 3: pass
-    `--raft-protocol 3` to `agent` or `cluster up`, or set `raft_protocol` in the `server` block.
+    Exit status: 0 if all servers are healthy, 1 otherwise. Every server must use Raft protocol 3:
+    pass `--raft-protocol 3` to `agent` or `cluster up`, or set `raft_protocol` in the `server`
+    block.
     """
     from swimnomad.cli.common.failures import CheckFailed, ReadFailed
     from swimnomad.nomad.api.operators import RegionHealth

@@ -52,7 +52,8 @@ def remove_peer(*, agent: AgentClient, peer_address: str, peer_id: str) -> Answe
     """Remove a server from the Raft configuration.
 
     The leader normally removes servers that left, were forced to leave, or failed long ago. Use
-    this command when it did not. A server that is still alive in the gossip pool is added back.
+    this command if that did not happen. A server that is still alive in the gossip pool is added
+    back.
     """
     if bool(peer_address) == bool(peer_id):
         raise click.UsageError("exactly one of --peer-address and --peer-id is required")

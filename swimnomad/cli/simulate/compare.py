@@ -1,4 +1,4 @@
-"""`swimnomad compare`: run one scenario on several backends and see whether they agree."""
+"""`swimnomad compare`: run a scenario on several backends and compare the results."""
 
 from __future__ import annotations
 
@@ -141,7 +141,7 @@ def _measure(
     sim_runs: int,
     left_out: Mapping[str, str],
 ) -> tuple[Comparison, dict[str, list[Result]]]:
-    """Run `seeds` on each real backend, and `sim_runs` seeds from the same start on sim."""
+    """Run `seeds` on each real backend, and `sim_runs` seeds from the same first seed on sim."""
     from swimnomad.tools.batch.compare import TRIAL_RUNS, YARDSTICK, compare, lasting, standing
 
     seed = seeds[0]
@@ -153,7 +153,7 @@ def _measure(
 
 
 def load(path: Path, backends: Sequence[str]) -> tuple[Scenario, dict[str, str]]:
-    """Return the scenario, and the reason for each backend that cannot run it."""
+    """Return the scenario and, for each backend that cannot run it, the reason."""
     from swimnomad.errors import ConfigError, UsageError
     from swimnomad.scenario.files.loader import check_backend, load_scenario
     from swimnomad.scenario.run import check_machine

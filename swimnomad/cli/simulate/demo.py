@@ -24,7 +24,7 @@ def command(*, base: str | None) -> int:
     leaves gracefully, and then the killed one rejoins. The demo takes about 20 s and leaves nothing
     running. To run it in simulated time instead, use `swimnomad run demo --narrate`.
 
-    Exit status: 0 if every live agent sees every step and there is a leader after each, 1
+    Exit status: 0 if all live agents observe every step and agree on a leader after each one, 1
     otherwise.
     """
     from swimnomad.cli.common.failures import OPERATION_FAILED

@@ -45,7 +45,7 @@ if TYPE_CHECKING:
     from swimnomad.scenario.spec.cluster import Setup
 
 SMALL_MAX = 8
-"""Largest cluster in which every view change is printed; larger ones show the first and last."""
+"""Maximum cluster size for printing every view change instead of only the first and last."""
 WIDE = 80
 """Minimum terminal width, in columns, for showing addresses in the table."""
 STATUS_WIDTH = len("suspect")

@@ -1,4 +1,4 @@
-"""Saving the record of a run and its HTML report to a directory."""
+"""Helpers that save a run's record and HTML report to a directory."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ PAGE_NAME = "report.html"
 
 @contextmanager
 def recorded(directory: Path, unwritten: Unwritten) -> Iterator[RunObserver]:
-    """Yield an observer that records a run, and write the page however the run ends.
+    """Yield an observer that records a run, then write the report even if the run fails.
 
     Write errors go to `unwritten`, so that the run's result is not lost.
     """

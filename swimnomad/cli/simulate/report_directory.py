@@ -1,4 +1,4 @@
-"""The files of a `--report` directory: their names, and removing those of an earlier run."""
+"""File names in a `--report` directory, and cleanup of earlier runs."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ _AGENT_JOURNAL = re.compile(r".+\.journal(-\d+)?")
 
 
 def journals_in(directory: Path) -> list[Path]:
-    """Return the journals of one run: the simulator's, or those of the agents."""
+    """Return the simulator or agent journals of one run."""
     found = [path for path in directory.glob(f"{AGENTS}/*") if _AGENT_JOURNAL.fullmatch(path.name)]
     return [path for path in (directory / JOURNAL, *found) if path.is_file()]
 
@@ -50,7 +50,7 @@ def clear_report(
         keeps_single_run: Whether to keep the files of a run directly in the directory.
 
     Raises:
-        UsageError: If an input would be overwritten or removed. Nothing is removed then.
+        UsageError: If an input would be overwritten or removed. In that case, nothing is removed.
         FileNotWritten: If a file cannot be removed.
     """
     with writing(directory):

@@ -45,7 +45,7 @@ SEED_MAX = 2**63 - 1
 """The largest seed, chosen so that JSON readers can parse it as a signed 64-bit integer."""
 SEEDS_MAX = 1_000_000
 LARGE_JOURNAL_BYTES = 1_000_000
-"""Total journal size above which `--report` prints a note about it."""
+"""Total journal size above which `--report` prints a notice."""
 
 
 @option_reader
@@ -235,7 +235,7 @@ class Runs:
     base: str | None = None
     verbose: bool = False
     has_journals: bool = True
-    """Whether the report directory gets journals."""
+    """Whether to save journals in the report directory."""
     reports: RunReports | None = field(default=None, init=False)
     """The report directory, if there are several runs."""
 
@@ -253,7 +253,7 @@ class Runs:
         self._journal_bytes = 0
 
     def run_one(self, seed: int) -> int:
-        """Run a single seed of a single file; return the exit status."""
+        """Run one scenario with one seed and return the exit status."""
         from swimnomad.cli.common.output import console
         from swimnomad.cli.common.progress import run_progress
         from swimnomad.scenario.results.terminal import print_report
@@ -280,7 +280,7 @@ class Runs:
         return 0 if result.passed else OPERATION_FAILED
 
     def run_many(self, seeds: range, processes: int | None) -> int:
-        """Run every seed of every file; return the exit status."""
+        """Run every scenario with every seed and return the exit status."""
         import msgspec
 
         from swimnomad.cli.simulate.run_many import Case, ManyRuns
@@ -437,7 +437,7 @@ class Runs:
             self.reports.add(case, result)
 
     def _save(self, directory: Path, result: Result) -> None:
-        """Complete the directory of a finished run."""
+        """Write a finished run's report files and remove unwanted journals."""
         with self._unwritten.deferred(directory):
             for journal in journals_in(directory):
                 if self.has_journals:
@@ -481,7 +481,7 @@ class Runs:
             self._print_paths("overview", index)
 
     def _print_paths(self, label: str, page: Path) -> None:
-        """Print where the page is, on standard error, which keeps `--json -` parseable."""
+        """Print the report's path to standard error, so that `--json -` stays parseable."""
         from rich.filesize import decimal
 
         click.echo(f"{label}: {page}", err=True)

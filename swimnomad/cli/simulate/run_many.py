@@ -43,7 +43,7 @@ class Case:
 
     @property
     def is_complete(self) -> bool:
-        """Whether every seed has run."""
+        """Whether all seeds have finished."""
         return len(self.results) == len(self.seeds)
 
     @property

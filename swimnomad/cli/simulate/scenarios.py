@@ -119,7 +119,7 @@ def copy(shipped: Path, file: Path | None) -> None:
 
 
 def _is_there(path: Path, data: bytes) -> bool:
-    """Return whether `path` already exists with the contents `data`.
+    """Return whether `path` already exists and contains `data`.
 
     Raises:
         UsageError: If it exists with different contents.

@@ -27,9 +27,9 @@ if TYPE_CHECKING:
 
 SEEDS = "1..20"
 ESTIMATE_MIN_RUNS = 100
-"""Minimum number of uncached runs for which the total time is estimated first."""
+"""Minimum number of uncached runs that triggers an up-front time estimate."""
 CONFIRM_MIN_SECONDS = 600.0
-"""Minimum estimated duration, in seconds, for which a terminal user is asked to confirm."""
+"""Minimum estimated duration, in seconds, that triggers a confirmation prompt."""
 
 
 @option_reader

@@ -83,7 +83,7 @@ class SweepFiles:
 
 
 def _print_table(table: SweepTable, grid: Grid) -> None:
-    """Print the conclusion, then a row for each combination with intervals below the values.
+    """Print the conclusion, then one row per combination with its confidence intervals.
 
     A table too wide for the terminal is split into several, each repeating the settings columns.
     """
@@ -139,7 +139,7 @@ def _columns(found: Sequence[Combination]) -> Iterator[_Column]:
 
 
 def _cell(lines: Sequence[str]) -> Text:
-    """Return a table cell with the value above its dimmed confidence interval."""
+    """Return a table cell that shows a value with its confidence interval dimmed below it."""
     from rich.text import Text
 
     value, *below = map(printable, lines)

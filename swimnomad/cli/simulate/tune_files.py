@@ -1,4 +1,4 @@
-"""Saving the results of `swimnomad tune` as scenarios, and checking them on real agents."""
+"""Helpers that save `swimnomad tune` results as scenarios and verify them on real agents."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from swimnomad.tools.tune.targets import Targets
 
 SIM_RUNS = 100
-"""Number of simulated runs to compare a real run with."""
+"""Number of simulated runs used as the baseline for a real run."""
 
 
 def check_real(targets: Targets, backend: str) -> None:
@@ -46,13 +46,13 @@ def make_directory(directory: Path) -> None:
 
 
 def saved_path(directory: Path, name: str) -> Path:
-    """Return the scenario file that `--save` writes for the settings with this name."""
+    """Return the path of the scenario file that `--save` writes for the named settings."""
     return directory / f"{name.replace(' ', '-')}.yaml"
 
 
 @contextmanager
 def saved(advice: Advice, directory: Path | None) -> Iterator[Sequence[Path]]:
-    """Write scenarios for the recommended and the base profile's settings, and yield the paths.
+    """Write scenarios for the recommended and baseline settings, and yield their paths.
 
     If `directory` is None, the files are temporary and are deleted after the block.
     """

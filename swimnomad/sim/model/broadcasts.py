@@ -26,7 +26,7 @@ class Transmissions(NamedTuple):
     cells: Ints
     claims: Ints
     is_sent: Mask
-    """Which claims each of a sender's datagrams contains."""
+    """The claims included in each of a sender's datagrams."""
 
 
 class Broadcasts:
@@ -41,7 +41,7 @@ class Broadcasts:
         self._left: Ints = np.zeros(len(views.rank), np.int16)
         """Remaining transmissions of each cell's claim."""
         self.is_active: Mask = np.zeros(len(views.subject_of), np.bool_)
-        """Rows in which a running member may have something queued."""
+        """Rows in which a running member may have a queued broadcast."""
         self._new: list[tuple[Ints, Times]] = []
 
     def queue(self, cells: Ints, claims: Ints, times: Times) -> None:
@@ -61,7 +61,7 @@ class Broadcasts:
         return cells, times[last]
 
     def update_active(self) -> None:
-        """Deactivate the rows in which no running member has anything queued."""
+        """Deactivate rows in which no running member has a queued broadcast."""
         if len(rows := where(self.is_active)):
             is_queued = self._left.reshape(self._views.shape)[rows] > 0
             self.is_active[rows] = (is_queued & self._members.is_running).any(1)
@@ -115,7 +115,7 @@ class Broadcasts:
         return Transmissions(cells, claims, is_sent)
 
     def _ration(self, is_sent: Mask, places: Ints, cells: Ints, sizes: Ints, budget: int) -> None:
-        """Remove the claims that do not fit from `is_sent`, one datagram at a time."""
+        """Clear `is_sent` for claims that do not fit, one datagram at a time."""
         left = self._left[cells]
         ranked = np.lexsort((-self._views.since[cells], -sizes, places))
         for datagram in is_sent:

@@ -48,7 +48,7 @@ class ViewChanges(NamedTuple):
 
 
 class Claims:
-    """Claims in flight and the suspicions they start."""
+    """In-flight claims and the suspicions they trigger."""
 
     def __init__(self, members: Population, views: Views, broadcasts: Broadcasts) -> None:
         self._members = members
@@ -71,7 +71,7 @@ class Claims:
         """Lower bound on the suspicion deadlines of the running members in each row."""
         self._in_flight = EventQueue()
         self._unread = EventQueue()
-        """Claims waiting in the sockets of paused members."""
+        """Claims queued in the socket buffers of paused members."""
 
     def timeouts(self, confirmations: Ints) -> Times:
         """Return the suspicion timeout for each confirmation count."""

@@ -35,7 +35,7 @@ from swimnomad.sim.model.views import SHUFFLED_MAX, Views
 
 CHECKSUM_BYTES = 5
 FEW = 0.5
-"""Fraction of out-of-date members below which only the datagrams to them are sampled."""
+"""Threshold fraction of stale members; below it, only datagrams sent to them are sampled."""
 
 
 class Dissemination:
@@ -173,7 +173,7 @@ class Dissemination:
 
 
 def _equal_pairs(left: Ints, right: Ints, bound: int) -> tuple[Ints, Ints]:
-    """Return all index pairs at which two arrays match; values must be below `bound`."""
+    """Return all index pairs where two arrays have equal values; values must be below `bound`."""
     # Few values are in both, and only those are sorted.
     is_shared = np.zeros(bound, np.bool_)
     is_shared[right] = True

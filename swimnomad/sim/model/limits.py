@@ -10,13 +10,13 @@ MEMBERS_MIN, MEMBERS_MAX = 2, 1_000_000
 CELLS_MAX = 32_000_000
 """Maximum number of stored views. Each takes about 40 bytes, allocated only when used."""
 CONFIRMATIONS_MAX = 40
-"""Maximum suspicion confirmations, well below the number of distinguishable accusers."""
+"""Maximum number of suspicion confirmations, well below the number of distinguishable accusers."""
 PEERS_MAX = 100
 MULTIPLIER_MAX = 1000
 
 
 class TooManySubjects(SwimnomadError):
-    """More members are suspect or dead at once than the model can track."""
+    """The number of suspect or dead members exceeds the model's capacity."""
 
 
 def subjects_max(members: int) -> int:

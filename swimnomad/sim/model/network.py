@@ -1,4 +1,4 @@
-"""The model's network, which decides whether and when packets arrive.
+"""The model's network, which determines packet loss and delay.
 
 Every member is in a region, and every pair of regions has a link with a latency and a loss rate.
 Faults apply on top of that. Each packet is lost or delayed independently. TCP turns loss into
@@ -57,7 +57,7 @@ class ModelFault:
     until: float = np.inf
     transport: Literal["udp", "tcp", "both"] = "both"
     loss: float = 0.0
-    """Fraction of lost packets. A TCP segment is retransmitted, so it is only late."""
+    """Fraction of lost packets. A TCP segment is retransmitted, so it is delayed instead."""
     delay: Delay | None = None
     is_blocked: bool = False
     is_held: bool = False
@@ -141,7 +141,7 @@ class ModelNetwork:
         return delays
 
     def _retransmit(self, delays: Times, lost: Ints, loss: float) -> None:
-        """Add the timeouts of lost TCP segments to their delays; each may be lost again."""
+        """Add retransmission timeouts to TCP segment delays; retransmissions can also be lost."""
         for attempt in range(LOSSES_IN_A_ROW_MAX if len(lost) else 0):
             delays[lost] += RETRANSMISSION_TIMEOUT * 2**attempt
             lost = lost[self._rng.random(len(lost)) < loss]

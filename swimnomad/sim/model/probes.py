@@ -45,17 +45,17 @@ class Probes:
         self._order = ProbeOrder(members, views, claims)
         self._tickers = Tickers(members.count, members.config.probe_interval, members.rng)
         self._is_free: Mask = np.ones(members.count, np.bool_)
-        """Whether a member has no open round."""
+        """Whether each member has no probe round in progress."""
         self._open = np.zeros(0, _ROUND)
         """Rounds that did not get a direct ack in time."""
         self._unread = EventQueue()
-        """Pings waiting in the sockets of paused members."""
+        """Pings queued in the socket buffers of paused members."""
         self._carries_news = False
         """Whether this tick's datagrams may carry broadcasts. This includes the ping after a failed
         round, which is the first hop of the suspicion."""
 
     def is_calm(self, until: float) -> bool:
-        """Return whether no broadcast is queued and none can arise before `until`."""
+        """Return whether the broadcast queues are guaranteed to stay empty until `until`."""
         if self._gossip.has_news or self._claims.next_timeout <= until:
             return False
         is_running = self._members.is_running[self._open["prober"]]
@@ -136,7 +136,7 @@ class Probes:
             self._judge(is_over, np.maximum(over[is_over], start))
 
     def _ask_others(self, late: Ints, times: Times) -> None:
-        """Sample the indirect probes and TCP pings of the given open rounds."""
+        """Sample the indirect probes and TCP pings of the given pending rounds."""
         members, rounds = self._members, self._open
         config, sizes = members.config, members.sizes
         probers, targets = rounds["prober"][late], rounds["target"][late]
@@ -176,7 +176,7 @@ class Probes:
     def _ping(
         self, sent: Times, senders: Ints, targets: Ints, is_buddy: Mask | None = None
     ) -> Times:
-        """Send pings and their acks; return when the acks arrive."""
+        """Send pings and their acks, and return the arrival times of the acks."""
         members = self._members
         arrival = self._send(sent, senders, targets, members.sizes.ping, is_buddy)
         if len(silent := where(~members.is_running.take(targets))):

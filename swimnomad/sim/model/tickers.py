@@ -28,7 +28,7 @@ class Tickers:
         """The last tick that each member has missed; 0 for none."""
 
     def due(self, start: float, end: float, is_ready: Mask) -> tuple[Ints, Times]:
-        """Return the ready members that tick in a span of up to one interval, and their times."""
+        """Return the ready members and their tick times within a window of at most one interval."""
         if not self._interval:
             return self._order[:0], self._sorted[:0]
         (turn, low), (last_turn, high) = divmod(start, self._interval), divmod(end, self._interval)

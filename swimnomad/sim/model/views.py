@@ -27,10 +27,10 @@ ACCUSER_BITS = 6
 ACCUSERS_MAX = 2**ACCUSER_BITS - 1
 """Distinguishable accusers per subject, numbered from 1. Further accusers reuse the numbers."""
 SHUFFLED_MAX = 128
-"""Largest cluster in which peers are sampled without replacement; above it, repeats are rare."""
+"""Maximum cluster size for sampling without replacement; duplicates are rare in larger ones."""
 REDRAWS_MAX = 32
 COMPARED_MAX = 4
-"""Number of subjects up to which comparing is faster than random-access row lookups."""
+"""Maximum number of subjects for which a linear scan is faster than row lookups."""
 
 
 class Views:
@@ -46,7 +46,7 @@ class Views:
         self.since: Times = np.zeros(len(self.rank))
         """Time of each cell's last state change."""
         self.first_death = np.inf
-        """Time at which any member was first declared dead."""
+        """Earliest time at which any member was declared dead."""
 
     @property
     def rows(self) -> Ints:

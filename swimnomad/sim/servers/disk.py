@@ -58,7 +58,7 @@ class Disk:
     Attributes:
         number: Incremented when the disk is wiped or restored, which loses the server's votes and
             acknowledged entries.
-        marks: The server's stored information about its peers.
+        marks: The server's stored peer metadata.
         observer: Called with each change just before it becomes durable.
     """
 
@@ -93,7 +93,7 @@ class Disk:
         self._note("disk-lose-unsynced", on=on)
 
     def tear(self, on: bool = True) -> None:
-        """Make crashes leave only half of the latest write."""
+        """Simulate torn writes: a crash persists only half of the latest write."""
         self._tears = on
         self._note("disk-tear", on=on)
 

@@ -93,7 +93,7 @@ class RaftInvariants:
         self._applied: Counter[bytes] = Counter()
 
     def note_emptied(self, address: str) -> None:
-        """Record that a server restarted at this address with a wiped disk."""
+        """Record that the server at this address restarted with a wiped disk."""
         if self._configuration is None or self._configuration.by_address(address) is not None:
             self._is_forgiven = True
 

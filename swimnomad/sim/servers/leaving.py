@@ -1,4 +1,4 @@
-"""Graceful leave of a simulated server, using the same coroutine as a live server.
+"""The graceful leave procedure for simulated servers, which shares the live server's coroutine.
 
 In the simulator, everything that the coroutine awaits is a `Wait`. A `Wait` starts an action in the
 simulated world, whose completion callback resumes the coroutine.

@@ -2,8 +2,8 @@
 
 Timers follow the host's local clock. When a paused process resumes, it reads queued input first and
 then fires overdue timers. Live servers do the same for Raft; otherwise a follower would start an
-election even though its leader never went silent. A starved process handles everything in order,
-but late.
+election even though its leader never went silent. A starved process handles its input in order but
+with a delay.
 """
 
 from __future__ import annotations

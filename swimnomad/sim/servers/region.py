@@ -87,7 +87,7 @@ class Servers:
         return found
 
     def boot(self, host: Host, region: str, expect: int, stored: Stored) -> None:
-        """Start a server from its `stored` state, next to a newly booted gossip core."""
+        """Start a server from its `stored` state, alongside a newly booted gossip core."""
         assert host.core is not None
         name, disk, watch = host.name, self.disk(host.name), self.invariants(region)
         place = Place(
@@ -108,7 +108,7 @@ class Servers:
         server.start()
 
     def end(self, name: str, *, in_good_order: bool) -> None:
-        """Remove the server of an exiting process, shutting it down first if graceful."""
+        """Remove the server of an exiting process; on a graceful exit, shut it down first."""
         server = self._running.pop(name, None)
         if server is not None and in_good_order:
             server.shut_down()

@@ -1,4 +1,4 @@
-"""Raft, the replicated state and the leader's duties of one simulated server process.
+"""A simulated server process: Raft, the replicated state and the leader's background tasks.
 
 It runs the same cores as a live server, in virtual time. A `SimServer` lasts as long as its
 process; durable state is on its `Disk`.
@@ -112,7 +112,7 @@ class SimServer(ConsensusView):
     """
 
     def __init__(self, place: Place, core: NomadCore, stored: Stored, expect: int) -> None:
-        """Set up a server next to a newly booted gossip core; call `start` to run it.
+        """Set up a server alongside a newly booted gossip core; call `start` to run it.
 
         Args:
             place: The server's environment.
@@ -253,7 +253,7 @@ class SimServer(ConsensusView):
         self._place.force_leave(name)
 
     def gossip_as(self, region: str) -> None:
-        """Do nothing: this is only needed next to real Nomad servers."""
+        """Do nothing: this is only needed in clusters that include real Nomad servers."""
 
     def write_log(self, level: str, text: str) -> None:
         """Discard the line: simulated servers have no log."""

@@ -168,7 +168,7 @@ class RequestPort:
         self._send(call, lane_of(request))
 
     def ask_status(self, to: Address, request: api.Request[Any], report: Report) -> None:
-        """Send a non-Raft request on the connection that all such requests share."""
+        """Send a non-Raft request on the shared connection."""
         self._send(_Call(to, Frame(request), IO_TIMEOUT, report), _STATUS)
 
     def _send(self, call: _Call, lane: Hashable) -> None:

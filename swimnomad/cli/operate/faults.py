@@ -136,7 +136,7 @@ def clear(*, agent: AgentClient, names: tuple[str, ...]) -> Answers:
         for name in names:
             if name not in known:
                 listed = ", ".join(map(repr, known)) or "none"
-                text = f"faults clear: no fault named {name!r}; active faults: {listed}"
+                text = f"faults clear: unknown fault {name!r}; active faults: {listed}"
                 raise OperationError(text + did_you_mean(name, known), may_have_happened=False)
     answers = [agent.write(path, method="DELETE").read(Removed) for path in paths]
     removed = sum(answer.removed for answer in answers)

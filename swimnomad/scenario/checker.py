@@ -1,4 +1,4 @@
-"""Starts, evaluates and decides the checks of a run, as the runner reports steps and time."""
+"""Starts, evaluates and finalizes the checks of a run as the runner advances."""
 
 from __future__ import annotations
 
@@ -21,9 +21,9 @@ from swimnomad.scenario.steps.links import HealStep
 from swimnomad.scenario.steps.loops import LoopStep
 
 COSTLY_POLL = 1.0
-"""Seconds between two evaluations of a check that asks every node."""
+"""Polling interval in seconds for checks that query every node."""
 STARTING = ("start", "restart")
-"""Steps that take real processes a while, and simulated ones no time."""
+"""Steps that take time on real processes but are instantaneous in a simulation."""
 EPSILON = 1e-9
 """Tolerance for deadlines, in seconds, since the clock is a float."""
 
@@ -54,14 +54,14 @@ class Checker:
         self._origin = scenario.settle
         self._pending = [Pending(one, self._origin) for one in scenario.expect]
         self._late: list[tuple[str, Action]] = []
-        """IDs of steps whose fault must end before a check starts, each with what starts it."""
+        """Deferred checks: the ID of the step whose fault must end first, and a start callback."""
 
     def results(self) -> list[CheckResult]:
-        """Return the results so far, in the order of the file."""
+        """Return the results so far, in file order."""
         return [pending.result for pending in self._pending if pending.result]
 
     def undecided(self) -> list[str]:
-        """Return the names of the running checks that the end of the run must wait for."""
+        """Return the names of the running checks that must finish before the run ends."""
         return [one.expectation.word for one in self._pending if one.is_open and one.check]
 
     def next_deadline(self) -> float:
@@ -72,14 +72,14 @@ class Checker:
         )
 
     async def open(self) -> None:
-        """Start the checks that do not count from a step."""
+        """Start the checks that are not tied to a step."""
         for pending in self._pending:
             expectation = pending.expectation
             if not expectation.of and (expectation.within is None or not self._scenario.steps):
                 await self._begin(pending, self.scene(self._origin))
 
     async def before_step(self, step: TimedStep, place: str) -> list[Pending]:
-        """Return the checks that count from a step, and start those that start with it."""
+        """Return the checks tied to a step, and start any that begin with the step."""
         if step.args.DISTURBS:
             await self.supersede()
         checks = [pending for pending in self._pending if self._belongs(pending, step)]
@@ -92,7 +92,7 @@ class Checker:
     async def after_step(
         self, step: TimedStep, place: str, checks: Sequence[Pending], end: float
     ) -> None:
-        """Continue with the checks from `before_step`. The step's faults last until `end`."""
+        """Update the checks that `before_step` returned. The step's faults last until `end`."""
         now = self._backend.now
         for pending in checks:
             if _waits_for_end(pending.expectation, step):
@@ -105,7 +105,7 @@ class Checker:
             await self._begin_healed(step.args.step)
 
     async def judge(self) -> None:
-        """Evaluate the running checks, and decide those that can be decided."""
+        """Evaluate the running checks, and finalize any whose outcome is known."""
         now = self._backend.now
         for pending in self._pending:
             if pending.result is not None or pending.check is None:
@@ -128,7 +128,7 @@ class Checker:
                     self._decide(pending, False, "always")
 
     async def _judge_within(self, pending: Pending, now: float, *, is_final: bool = False) -> None:
-        """Decide a check with `within`, if possible. `is_final`: the next fault is imminent."""
+        """Finalize a `within` check if possible. `is_final` means the next fault is imminent."""
         judgement = await pending.judge()
         since = now if judgement.since is None else judgement.since
         when = f"within {show_seconds(pending.deadline - pending.start)}"
@@ -169,7 +169,7 @@ class Checker:
         return min(time, pending.deadline) if pending.is_superseded else time
 
     def _may_still_act(self, fault: Fault, pending: Pending) -> bool:
-        """Return whether a fault could yet break a check that passes now."""
+        """Return whether a fault could still make a currently passing check fail."""
         # A leave has taken effect when its step returns.
         if fault.start > pending.step_done or fault.word in ("leave", NETWORK_STALL):
             return False
@@ -180,7 +180,7 @@ class Checker:
         return not (pending.has_changed and has_ended)
 
     async def supersede(self) -> None:
-        """Decide what can be decided about earlier steps, before the cluster is disturbed again."""
+        """Finalize the checks of earlier steps where possible, before the next fault."""
         for pending in self._pending:
             if pending.is_open and pending.step_done < math.inf:
                 if pending.is_unconfirmed:
@@ -196,7 +196,7 @@ class Checker:
         )
 
     async def _begin(self, pending: Pending, scene: Scene) -> None:
-        """Start a check. Its time limit counts from the start of the scene."""
+        """Start a check. Its time limit is measured from the start of its context."""
         expectation, start = pending.expectation, scene.start
         if expectation.word == "load":
             usage = await self._backend.usage()
@@ -230,23 +230,23 @@ class Checker:
                 await begin()
 
     def _time_needed(self, check: CheckKind) -> float:
-        """Return the computed time in which a check must pass again, in seconds."""
+        """Return the computed bound on a check's recovery time, in seconds."""
         return check.time_needed(self._scenario.cluster, self._node_count())
 
     def _belongs(self, pending: Pending, step: TimedStep) -> bool:
-        """Return whether an expectation counts from this step; the default is the last step."""
+        """Return whether an expectation is tied to this step; the default is the last step."""
         of = pending.expectation.of
         if pending.check is not None or pending.result is not None:
             return False
         return step.id == of if of else step is self._scenario.steps[-1]
 
     async def finish(self, calm_since: float) -> None:
-        """Decide the remaining checks at the end of a run whose last step was at `calm_since`."""
+        """Finalize the remaining checks. `calm_since` is the time of the run's last step."""
         for pending in self._pending:
             if pending.result is not None:
                 continue
             if pending.check is None:
-                word, found = pending.expectation.word, "the run ended before its step"
+                word, found = pending.expectation.word, "the run ended before its step ran"
                 pending.result = CheckResult(word, False, "the check runs", found)
                 self._observer(CheckDecided(self._backend.now, pending.result))
                 continue
@@ -270,11 +270,11 @@ class Checker:
         # `within` counts from the last step, so it cannot help a check of earlier events.
         if kind == "state" and (not steps or expectation.of in ("", steps[-1].id)):
             within = "bound" if expectation.args.HAS_BOUND else f"{math.ceil(needed)}s"
-            ways = f"`within: {within}` beside {word}, or {duration}"
+            ways = f"`within: {within}` next to {word}, or {duration}"
         return f"the run ended {show_seconds(passed)} after {since}, too soon; add {ways}"
 
     def scene(self, start: float, word: str = "", place: str = "") -> Scene:
-        """Return what a check that starts at this time, for this step, can look at."""
+        """Return the context for a check with this start time and step."""
         cluster = self._scenario.cluster
         return Scene(self._facts, self._backend, cluster, start, word=word, place=place)
 

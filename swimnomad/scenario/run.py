@@ -195,6 +195,6 @@ def expects_invariants(scenario: Scenario) -> bool:
 
 
 def excuse_grace(scenario: Scenario) -> float:
-    """Return the seconds after a fault in which it may still get a node marked failed."""
+    """Return how long after a fault ends it can still cause a failure event, in seconds."""
     bound = scenario.cluster.bound(sum(scenario.cluster.sizes.values()))
     return bound.suspicion_max + bound.spread

@@ -75,7 +75,7 @@ class Runner:
         self._agenda = Agenda()
         self._context = StepContext(scenario.cluster, backend, facts, self._agenda, rng)
         self._origin = scenario.settle
-        """The time from which the times in the scenario file count."""
+        """The origin for the times in the scenario file."""
         self._traffic = TrafficMeter(backend, facts)
         self._checker = Checker(
             scenario, backend, facts, self._agenda, self._node_count, self._converged_since
@@ -87,7 +87,7 @@ class Runner:
         """The time of the most recent step or fault change."""
         self._executed: list[ExecutedStep] = []
         self._recurring: dict[str, TimedStep] = {}
-        """Recurring faults that no heal has stopped, by the place of their step."""
+        """Recurring faults that have not been healed, by step position."""
         network = scenario.network
         if network.loss or any(link.loss for link in network.links):
             facts.faults.add(Fault(NETWORK_LOSS, -math.inf, None))
@@ -121,7 +121,7 @@ class Runner:
             await backend.close()
 
     async def open(self) -> None:
-        """Start the cluster, and the checks that do not count from a step.
+        """Start the cluster, and the checks that are not tied to a step.
 
         Raises:
             OperationError: If the cluster could not be started.
@@ -222,7 +222,7 @@ class Runner:
         return step.args.injections(self._origin + self._scenario.duration - start)
 
     def _recur(self, step: TimedStep, place: str, previous: float, remaining: int) -> None:
-        """Schedule the next of the remaining injections of a recurring fault."""
+        """Schedule the next injection of a recurring fault, if any remain."""
         due = previous + step.args.period
 
         async def inject() -> None:
@@ -238,7 +238,7 @@ class Runner:
             self._agenda.add(due, f"{place} ({step.word})", inject)
 
     def _stop_recurring(self, ids: Sequence[str]) -> None:
-        """Stop the recurring faults that a heal of these steps, or of all steps, ends."""
+        """Stop the recurring faults of these steps, or of all steps."""
         for place, step in list(self._recurring.items()):
             if step.args.ENDED_BY == "heal" and (not ids or step.id in ids):
                 del self._recurring[place]
@@ -329,11 +329,11 @@ class Runner:
         return names
 
     async def _select(self, args: RollingStep) -> tuple[str, ...]:
-        """Return the nodes of a rolling step, in the order of their turns."""
+        """Return the nodes of a rolling step, in processing order."""
         return self._context.choose((await self._context.settled(args)).target)
 
     def _end_of(self, step: TimedStep, start: float) -> float:
-        """Return when the last fault of a step that started at `start` ends by itself."""
+        """Return the expiry time of the last fault of a step that started at `start`."""
         repeats = (self._injections(step, start) - 1) * step.args.period
         return self._backend.now + repeats + step.args.span
 
@@ -394,7 +394,7 @@ class Runner:
         return self._facts.converged.holds_since
 
     async def _wait_for_effects(self) -> None:
-        """Wait until peers can have reacted to the last step, then until they have converged."""
+        """Give peers time to react to the last step, then wait for convergence."""
         bound = self._scenario.cluster.bound(self._node_count())
         await self.wait_until(self._calm_since + bound.detection)
         limit = self._calm_since + bound.total
@@ -402,10 +402,10 @@ class Runner:
             await self.wait_until(min(self._backend.now + POLL, limit))
 
     async def _finish(self) -> None:
-        """Wait until all timed checks are decided, then decide the remaining ones."""
+        """Wait for all timed checks to finish, then finalize the rest."""
         self._agenda.clear()
         if undecided := self._checker.undecided():
-            self._tell(f"waiting until these are decided: {', '.join(dict.fromkeys(undecided))}")
+            self._tell(f"waiting for checks: {', '.join(dict.fromkeys(undecided))}")
         while self._checker.undecided():
             await self.wait_until(self._backend.now + POLL)
         await self._checker.finish(self._calm_since)
@@ -420,7 +420,7 @@ class Runner:
         self._observer(CheckDecided(self._backend.now, failure))
 
     async def _result(self) -> Result:
-        """Return the result without its summary, including what the backend must be asked for."""
+        """Return the result, including backend statistics but without the summary."""
         backend = self._backend
         await backend.collect_warnings()
         total = await backend.total_usage()
@@ -434,7 +434,7 @@ class Runner:
         )
 
     def _figures(self) -> Result:
-        """Return the part of the result that follows from the facts so far."""
+        """Return the partial result, computed from the facts so far."""
         checks = [*self._failures, *self._checker.results()]
         facts, since = self._facts, self._converged_since()
         calls = facts.close_calls

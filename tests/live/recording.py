@@ -22,8 +22,8 @@ import trio
 from swimnomad.scenario.runtime.linearizability import (
     AccessOutcome,
     Action,
+    HistoryStatus,
     KeyAccess,
-    Verdict,
     judge_registers,
     take_census,
 )
@@ -195,8 +195,8 @@ class Recording:
             if names
         ]
         judgement = judge_registers(self.renamed, initial=FIRST)
-        if judgement.verdict is not Verdict.LINEARIZABLE:
-            problems.append(f"the names of {REGISTERS} tokens are {judgement.verdict.value}")
+        if judgement.status is not HistoryStatus.LINEARIZABLE:
+            problems.append(f"the names of {REGISTERS} tokens are {judgement.status.value}")
         return [*problems, *map(str, judgement.counterexamples)]
 
     async def _tokens(self, server: AgentProcess, query: str = "?stale") -> list[tuple[str, str]]:

@@ -33,5 +33,5 @@ def test_steps_waits_and_checks_are_told_in_their_order() -> None:
         "step 2 (resume)",
         "step 3 (kill) runs at 40 s",
         "step 3 (kill)",
-        "waiting until these are decided: detected",
+        "waiting for checks: detected",
     ]

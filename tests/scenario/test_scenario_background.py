@@ -53,7 +53,7 @@ def test_the_next_step_waits_unless_one_is_in_the_background(background: bool) -
     ],
 )
 def test_only_steps_that_take_time_can_be_in_the_background(step: str) -> None:
-    with pytest.raises(ConfigError, match="only for steps that take time, and not inside a loop"):
+    with pytest.raises(ConfigError, match="only on steps that take time, and not inside a loop"):
         load_text(f"cluster: {{nodes: 3}}\nsteps: [{step}]\nexpect: [converged]")
 
 

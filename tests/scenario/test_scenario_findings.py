@@ -56,7 +56,7 @@ def test_every_check_that_settles_is_known() -> None:
 
 def test_a_run_without_steps_counts_from_its_beginning() -> None:
     (check,) = checks("expect: [converged]")
-    hint = "after the cluster was started, too soon; add `within: bound` beside converged, or `dur"
+    hint = "after the cluster was started, too soon; add `within: bound` next to converged, or `du"
     assert hint in check.measured
     for cure in ("expect: [{converged: , within: bound}]", "duration: 83s\nexpect: [converged]"):
         assert checks(cure)[0].passed
@@ -140,7 +140,7 @@ expect: [{dissemination: {of: node-8, as: failed, max: 1ms}, of: crash, at: 60s}
 """)
     assert not check.passed
     assert re.search(
-        r"node-8 reached all peers in .*s; node-\d was the last to learn it$", check.measured
+        r"node-8 reached all peers in .*s; node-\d was the last to be updated$", check.measured
     )
 
 

@@ -34,13 +34,13 @@ def only_check(text: str) -> CheckResult:
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [
-        ("expect: [leader: ]\n", "expect[0].leader: leader needs servers that elect a leader"),
-        ("expect: [peers: ]\n", "peers needs servers that elect a leader; set cluster.raft: true"),
-        ("steps: [kill: leader]\nexpect: [agree: ]\n", "kill.target: leader needs servers that"),
-        ("steps: [write: ]\nexpect: [agree: ]\n", "write needs servers that elect a leader"),
+        ("expect: [leader: ]\n", "expect[0].leader: leader requires Raft"),
+        ("expect: [peers: ]\n", "peers requires Raft; set cluster.raft: true"),
+        ("steps: [kill: leader]\nexpect: [agree: ]\n", "kill.target: leader requires Raft"),
+        ("steps: [write: ]\nexpect: [agree: ]\n", "write requires Raft"),
         (
             "cluster: {cleanup: true}\nexpect: [agree: ]\n",
-            "cluster.cleanup: requires raft: true, since only a leader cleans up",
+            "cluster.cleanup: requires raft: true, because the leader performs the cleanup",
         ),
         (
             "cluster: {nodes: 65, raft: true}\nexpect: [agree: ]\n",
@@ -71,10 +71,10 @@ def only_check(text: str) -> CheckResult:
             "cluster: {regions: {a: 1, b: 1}, raft: true}\nsteps: [write: ]\nexpect: [agree: ]\n",
             "not supported with several regions or labelled clusters",
         ),
-        (FIVE + "expect: [linearizable: ]\n", "expect[0].linearizable: no step writes anything"),
+        (FIVE + "expect: [linearizable: ]\n", "expect[0].linearizable: requires a `write` step"),
         (
             FIVE + "steps: [write: ]\nexpect:\n  - {no-lost-writes: , always: true}\n",
-            "checks the whole history; use `at`, or nothing for the end of the run",
+            "checks the whole history; use `at`, or omit the timing to check at the end",
         ),
         ("expect: [transitions: {of: node-1, as: alive}]\n", "expected at least two statuses"),
         (
@@ -125,7 +125,7 @@ expect: [leader: {none: true}]
 """
     )
     assert failed.name == "step 2 (kill)"
-    assert failed.measured == "leader: there is no leader at this moment"
+    assert failed.measured == "leader: there is no leader at this point of the run"
 
 
 def test_without_a_majority_there_is_no_leader_and_the_checks_say_so() -> None:

@@ -171,11 +171,11 @@ expect: [{detected: , within: 40s, of: short}, {detected: , within: 40s, of: lon
         ),
         (
             "expect: [{detected: node-3, within: 5s, of: crash}]",
-            "expected nodes of its step (node-1), got node-3",
+            "expected nodes affected by its step (node-1), got node-3",
         ),
         (
             "expect: [{detected: node-3, within: 5s, of: cut}]",
-            "expected nodes of its step (node-1, node-2), got node-3",
+            "expected nodes affected by its step (node-1, node-2), got node-3",
         ),
     ],
 )

@@ -1,4 +1,4 @@
-"""Checks of failure detection: its completeness, its speed, and its mistakes."""
+"""Checks for the completeness, speed and accuracy of failure detection."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from swimnomad.scenario.spec.targets import is_late, some_names
 from swimnomad.scenario.spec.units import show_seconds
 
 FAILED_NODES = {"pause": "the paused nodes", "partition": "the other side"}
-"""How a result refers to the nodes of each kind of step."""
+"""The term used in results for the affected nodes, by step type."""
 ALREADY_FAILED = "all peers had already marked it failed"
 NO_OBSERVER = "no peer was running to notice it"
 NO_FALSE_POSITIVES = "no false positives"
@@ -49,7 +49,7 @@ class DetectedCheck(CheckKind, tag="detected"):
         if expectation.within is None:
             yield Problem(key, "detected requires `within`")
         elif step is None:
-            text = "there is no step to count from; it needs a kill, a pause or a partition"
+            text = "requires an earlier kill, pause or partition step"
             yield Problem(f"{key}.within", text)
         elif not step.args.IS_DETECTED:
             place = next(name for name, one in survey.steps.items() if one is step)
@@ -60,26 +60,26 @@ class DetectedCheck(CheckKind, tag="detected"):
             hit += getattr(step.args, "against", ())
             may_match = any(is_late(one) or "*" in one for one in hit)
             if not may_match and not survey.matching(hit) & survey.matching(self.of):
-                allowed = f"expected nodes of its step ({', '.join(hit)})"
+                allowed = f"expected nodes affected by its step ({', '.join(hit)})"
                 yield Problem(f"{key}.detected.of", f"{allowed}, got {', '.join(self.of)}")
 
     def expected(self) -> str:
-        """Return which nodes must be marked failed."""
+        """Describe which nodes must be marked failed."""
         nodes = FAILED_NODES.get(self.scene.word, "the killed nodes")
         return f"all peers mark {named(self.of, self.scene.facts) if self.of else nodes} failed"
 
     def begin(self, scene: Scene) -> None:
-        """Follow the outages that its step causes."""
+        """Track the outages caused by this check's step."""
         super().begin(scene)
         self._of = TargetNodes(self.of, scene.facts)
         self._outages: dict[str, Outage] = {}
-        """The first outage of each node; a repeat may kill it again."""
+        """The first outage of each node, since a `repeat` may kill a node again."""
         self._before: set[tuple[str, str]] = set()
-        """Pairs of observer and node that were already marked failed when the outage began."""
+        """(observer, node) pairs where the node was already marked failed before the outage."""
         scene.facts.outages.followers.append(self._follow)
 
     def _follow(self, outage: Outage) -> None:
-        """Keep an outage if this check's step caused it, rather than another step."""
+        """Record an outage only if this check's step caused it."""
         subject, views = outage.subject, self.scene.facts.views
         if outage.place == self.scene.place and subject not in self._outages:
             self._outages[subject] = outage
@@ -114,7 +114,7 @@ class DetectedCheck(CheckKind, tag="detected"):
         return Judgement(is_known and bool(ends or observers), since=since)
 
     def measured(self) -> str:
-        """Return the time of the last failure event, or the peers that have not had one."""
+        """Return the time of the last failure event, or the peers that have not reported one."""
         times = [seconds for _, seconds in self._times()]
         observers = self._observers()
         missing = [(who, one.subject, "") for one, who in observers if not self._knows(one, who)]
@@ -128,7 +128,7 @@ class DetectedCheck(CheckKind, tag="detected"):
 
 
 def detected_text(peers: int, nodes: str, seconds: float) -> str:
-    """Return the result of a `detected` check whose last failure event took this long."""
+    """Format the result of a passing `detected` check with the given detection time."""
     return f"{all_of(peers, 'peer')} marked {nodes} failed after {show_seconds(seconds)}"
 
 
@@ -144,7 +144,7 @@ class FlapsCheck(CheckKind, tag="flaps"):
     max: int = 0
 
     def expected(self) -> str:
-        """Return the limit in words."""
+        """Describe the limit."""
         return f"at most {plural(self.max, 'flap')}" if self.max else "no flaps"
 
     def begin(self, scene: Scene) -> None:
@@ -177,7 +177,7 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
     max: int = 0
 
     def expected(self) -> str:
-        """Return the limit in words."""
+        """Describe the limit."""
         return f"at most {plural(self.max, 'false positive')}" if self.max else NO_FALSE_POSITIVES
 
     def begin(self, scene: Scene) -> None:
@@ -185,7 +185,7 @@ class FalsePositivesCheck(CheckKind, tag="false-positives"):
         self._before = len(scene.facts.false_positives)
 
     async def judge(self) -> Judgement:
-        """Count."""
+        """Compare the number of false positives with the limit."""
         facts = self.scene.facts
         looked = self.scene.backend.now > self.scene.start and len(facts.running) > 1
         return Judgement(len(facts.false_positives) - self._before <= self.max, looked=looked)
@@ -217,7 +217,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         yield from one_node(self.of, survey, f"{key}.dissemination")
 
     def expected(self) -> str:
-        """Return the limit in words."""
+        """Describe the limit."""
         who, limit = named((self.of,), self.scene.facts), show_seconds(self.max)
         return f"all peers list {who} as {self.seen}, the last at most {limit} after the first"
 
@@ -225,14 +225,14 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         super().begin(scene)
         self._of = TargetNodes((self.of,), scene.facts)
         self._times: dict[str, dict[str, float]] = {}
-        """When each observer first gave each node the status, by node."""
+        """The time at which each observer first reported the status, by node."""
         scene.facts.listeners.append(self._listen)
 
     def _subjects(self) -> list[str]:
         return [name for name in self.scene.facts.lives if name in self._of]
 
     def _missing(self) -> list[tuple[str, str, str]]:
-        """Return the pairs whose status is still missing, in the form that `grouped` takes."""
+        """Return the pairs whose status is still missing, as input for `grouped`."""
         return [
             (observer, subject, self.seen)
             for subject in self._subjects()
@@ -261,7 +261,7 @@ class DisseminationCheck(CheckKind, tag="dissemination"):
         worst = max(subjects, key=self._spread)
         times, spread = self._times[worst], self._spread(worst)
         last = max(times, key=lambda observer: times[observer])
-        late = f"; {last} was the last to learn it" if spread > self.max else ""
+        late = f"; {last} was the last to be updated" if spread > self.max else ""
         return f"{self.spread_text(worst, spread)}{late}"
 
     def spread_text(self, node: str, seconds: float) -> str:

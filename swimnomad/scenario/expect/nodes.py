@@ -1,4 +1,4 @@
-"""Checks of individual nodes: their traffic, events, queries, errors and health."""
+"""Per-node checks for traffic, events, queries, errors and health."""
 
 from __future__ import annotations
 
@@ -97,12 +97,12 @@ def _since(now: int | None, before: int | None) -> int:
 
 
 class ArrivalCheck(CheckKind):
-    """Base of the checks that the event or query `name` has reached some nodes."""
+    """Base class for checks that the event or query `name` was delivered."""
 
     KIND: ClassVar = "news"
     SHORT: ClassVar[str] = "name"
     WORD: ClassVar[str] = ""
-    """The step that sends it."""
+    """The type of step that sends the event or query."""
     VERB: ClassVar[tuple[str, str]] = ("reach", "reached")
     name: str
 
@@ -120,7 +120,7 @@ class ArrivalCheck(CheckKind):
             yield Problem(f"{key}.name", text)
 
     def waits_from(self, facts: Facts, now: float) -> float:
-        """Return the time it was sent, so that arrivals before the wait began count too."""
+        """Return the send time, so that deliveries before the wait are also counted."""
         return facts.asked.get((self.WORD, self.name), now)
 
     def begin(self, scene: Scene) -> None:
@@ -190,7 +190,7 @@ class NoErrorsCheck(CheckKind, tag="no-errors"):
         self._before = scene.facts.error_count
 
     async def judge(self) -> Judgement:
-        """Count."""
+        """Evaluate the check against the current count."""
         facts = self.scene.facts
         looked = self.scene.backend.now > self.scene.start and bool(facts.running)
         return Judgement(facts.error_count == self._before, looked=looked)
@@ -261,7 +261,7 @@ class InvariantsCheck(CheckKind, tag="invariants"):
         return self.scene.backend.violations()[self._before :]
 
     async def judge(self) -> Judgement:
-        """Count."""
+        """Evaluate the check against the current count."""
         looked = self.scene.backend.now > self.scene.start
         return Judgement(not self._found(), looked=looked)
 

@@ -1,4 +1,4 @@
-"""Checks of Raft servers: their leader, their peers, and the history of client operations."""
+"""Raft checks for the leader, the peer set and the history of client operations."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ from swimnomad.scenario.runtime.clients import KEPT
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.runtime.linearizability import (
     AccessOutcome,
+    HistoryStatus,
     KeyAccess,
-    Verdict,
     judge_registers,
     take_census,
 )
@@ -35,8 +35,8 @@ from swimnomad.scenario.spec.prose import listed, plural
 
 LOOK_INTERVAL = 0.1
 _SILENT = "no leader (no answer)"
-_NOBODY = ""
-"""The expected leader if no server names one of the group, so that every answer is wrong."""
+_NO_LEADER = ""
+"""Placeholder for when no server reports a leader in the group. It matches no response."""
 
 
 class LeaderCheck(CheckKind, tag="leader"):
@@ -51,21 +51,21 @@ class LeaderCheck(CheckKind, tag="leader"):
     none: bool = False
 
     def time_needed(self, cluster: ScenarioCluster, count: int) -> float:
-        """Return the time that an election may take."""
+        """Return the maximum duration of an election."""
         return election_bound()
 
     def reaction_time(self, cluster: ScenarioCluster, count: int) -> float:
-        """Return the time of an election: Raft notices a fault long before gossip does."""
+        """Return the election bound: Raft notices a fault long before gossip does."""
         return election_bound()
 
     @property
     def expects_health(self) -> bool:
-        """Whether it expects a leader."""
+        """Whether the check expects a leader."""
         return not self.none
 
     def expected(self) -> str:
-        """Return which servers must know a leader, or none."""
-        what = "no leader is known to" if self.none else "one leader is accepted by"
+        """Describe which servers must report a leader, or no leader."""
+        what = "no leader is reported by" if self.none else "the same leader is reported by"
         return f"{what} {self._servers()}"
 
     def _servers(self) -> str:
@@ -78,7 +78,7 @@ class LeaderCheck(CheckKind, tag="leader"):
         self._has_failed = False
         self._leaders: list[str] = []
         self._wrong: list[tuple[str, str, str]] = []
-        """The servers that name another leader, in the form that `grouped` takes."""
+        """The servers that report a different leader, as input for `grouped`."""
 
     async def judge(self) -> Judgement:
         facts, backend = self.scene.facts, self.scene.backend
@@ -101,7 +101,7 @@ class LeaderCheck(CheckKind, tag="leader"):
         else:
             # Take the majority's choice as the leader, provided that it is one of these servers.
             claims = Counter(one for one in names.values() if one in servers)
-            leader = claims.most_common(1)[0][0] if claims else _NOBODY
+            leader = claims.most_common(1)[0][0] if claims else _NO_LEADER
         wrong = {name: one for name, one in names.items() if one != leader}
         self._wrong += [(name, one or "no leader", "") for name, one in wrong.items()]
         if not wrong and leader is not None:
@@ -111,7 +111,7 @@ class LeaderCheck(CheckKind, tag="leader"):
         """Return the leader and when it was agreed on, or the servers that disagree."""
         if self._since is None:
             wrong = grouped(self._wrong, "{} follows {}{}", "{} follow {}{}")
-            return wrong or "there was no server to ask"
+            return wrong or "no server was available to query"
         what = (
             f"agreed on {listed(self._leaders)} as the leader"
             if self._leaders
@@ -145,7 +145,7 @@ class PeersCheck(CheckKind, tag="peers"):
         self._since: float | None = None
         self._has_failed = False
         self._wrong: list[tuple[str, str, str]] = []
-        """The wrong entries of each server, in the form that `grouped` takes."""
+        """The wrong entries of each server, as input for `grouped`."""
 
     async def judge(self) -> Judgement:
         scene, facts = self.scene, self.scene.facts
@@ -167,7 +167,7 @@ class PeersCheck(CheckKind, tag="peers"):
     def _differences(
         self, name: str, view: RaftInfo | None, servers: AbstractSet[str], paused: AbstractSet[str]
     ) -> Iterator[str]:
-        """Yield the servers that are missing from, or wrongly in, one server's two lists."""
+        """Yield the missing and unexpected entries in a server's peer and member lists."""
         if view is None:
             yield "no answer"
             return
@@ -184,16 +184,16 @@ class PeersCheck(CheckKind, tag="peers"):
                 yield f"unexpected {what}: {some(extra)}"
 
     def measured(self) -> str:
-        """Return the time it took, or the first differences."""
+        """Describe the convergence time, or the first few differences."""
         if self._since is None:
             wrong = grouped(self._wrong, "on {}, {}{}")
-            return wrong or "there was no server to ask"
+            return wrong or "no server was available to query"
         after = f" {since_text(self._since - self.scene.start)}" if self._has_failed else ""
         return f"the Raft peers matched the running servers{after}"
 
 
 class WritesCheck(CheckKind):
-    """Base of the checks of the complete history of client operations."""
+    """Base class for checks on the complete history of client operations."""
 
     IS_COSTLY: ClassVar[bool] = True
     NEEDS_RAFT: ClassVar[bool] = True
@@ -203,10 +203,10 @@ class WritesCheck(CheckKind):
     ) -> Problems:
         """Require a `write` step, and a single time at which to check its history."""
         if expectation.always or expectation.within is not None:
-            text = "checks the whole history; use `at`, or nothing for the end of the run"
+            text = "checks the whole history; use `at`, or omit the timing to check at the end"
             yield Problem(key, text)
         if not any(step.word == "write" for step in survey.steps.values()):
-            yield Problem(f"{key}.{expectation.word}", "no step writes anything")
+            yield Problem(f"{key}.{expectation.word}", "requires a `write` step")
 
     def begin(self, scene: Scene) -> None:
         super().begin(scene)
@@ -226,19 +226,21 @@ class LinearizableCheck(WritesCheck, tag="linearizable"):
         judgement = judge_registers(accesses)
         done = [access.key for access in accesses if access.outcome is AccessOutcome.DONE]
         count, keys = len(done), len(set(done))
-        if judgement.verdict is Verdict.LINEARIZABLE:
+        if judgement.status is HistoryStatus.LINEARIZABLE:
             self._found = f"{plural(count, 'operation')} on {plural(keys, 'key')} are linearizable"
         elif judgement.counterexamples:
             self._found = str(judgement.counterexamples[0])
         else:
             self._found = f"the history of {some(judgement.undecided)} is too complex to check"
-        return Judgement(judgement.verdict is Verdict.LINEARIZABLE, looked=count > 0)
+        return Judgement(judgement.status is HistoryStatus.LINEARIZABLE, looked=count > 0)
 
 
 class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
     """Every acknowledged write is stored exactly once, and no failed write is stored."""
 
-    EXPECTED: ClassVar[str] = "every acknowledged write is stored once, and no failed write is"
+    EXPECTED: ClassVar[str] = (
+        "every acknowledged write is stored once, and no failed write is stored"
+    )
 
     async def judge(self) -> Judgement:
         """Compare the acknowledged writes with the leader's list of tokens."""
@@ -246,7 +248,7 @@ class NoLostWritesCheck(WritesCheck, tag="no-lost-writes"):
         looked = any(access.outcome is AccessOutcome.DONE for access in writes)
         answer = await self._all_tokens()
         if answer.outcome is not AccessOutcome.DONE:
-            self._found = f"the tokens cannot be read: {answer.why}"
+            self._found = f"cannot read the tokens: {answer.why}"
             return Judgement(False, looked=looked)
         names = [name for name in answer.names if name.startswith(KEPT)]
         census = take_census(writes, names)

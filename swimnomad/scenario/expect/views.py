@@ -28,7 +28,7 @@ from swimnomad.scenario.spec.units import show_seconds
 View = Literal["alive", "failed", "left", "none"]
 VIEWS = ("alive", "failed", "left", "none")
 Pair = tuple[str, str]
-"""An observer and a member of its list."""
+"""An (observer, member) pair."""
 
 
 class ConvergedCheck(CheckKind, tag="converged"):
@@ -49,7 +49,7 @@ class ConvergedCheck(CheckKind, tag="converged"):
         return _judge_watch(self._watch)
 
     def measured(self) -> str:
-        """Return the time it took, or the first wrong views."""
+        """Describe the convergence time, or the first few incorrect views."""
         scene, watch = self.scene, self._watch
         if watch.holds_since is None:
             return wrong_views(watch, scene.facts)
@@ -98,7 +98,7 @@ class AgreeCheck(CheckKind, tag="agree"):
         )
 
     def measured(self) -> str:
-        """Return which nodes have a different member list than most, and one difference."""
+        """Describe which nodes disagree with the majority, with one example."""
         if self._wrong_addresses:
             what = "an outdated address for {}{}"
             return grouped(self._wrong_addresses, "{} has " + what, "{} have " + what)
@@ -142,9 +142,9 @@ class StatusCheck(CheckKind, tag="status"):
     by: Targets = ("*",)
 
     def problems(self, survey: Survey, key: str) -> Problems:
-        """Reject a check that could not fail."""
+        """Reject a check that can never fail."""
         if set(self.seen) >= set(VIEWS):
-            yield Problem(f"{key}.as", "lists every status, so the check could not fail")
+            yield Problem(f"{key}.as", "lists every status, so the check can never fail")
         if not self.seen:
             yield Problem(f"{key}.as", f"expected at least one of {', '.join(VIEWS)}")
         if any(map(is_late, (*self.of, *self.by))):
@@ -155,7 +155,7 @@ class StatusCheck(CheckKind, tag="status"):
             yield Problem(key, f"{subjects.pop()} would be the only observer of itself")
 
     def expected(self) -> str:
-        """Return who must list whom as what."""
+        """Describe the expected statuses."""
         return f"{_lists(self.by, self.of, self.scene.facts, 'list')} {_as(self.seen, ' or ')}"
 
     @property
@@ -184,14 +184,14 @@ class StatusCheck(CheckKind, tag="status"):
         return _judge_watch(self._watch)
 
     def measured(self) -> str:
-        """Return since when the statuses have been as expected, or the first wrong ones."""
+        """Describe when the statuses became correct, or the first few mismatches."""
         watch, scene = self._watch, self.scene
         if watch.holds_since is None:
             return wrong_views(watch, scene.facts)
         return self.passed_text(watch.holds_since)
 
     def passed_text(self, since: float) -> str:
-        """Return the result of this check if it has passed since a time."""
+        """Format the result of a check that has been passing since the given time."""
         listed = _lists(self.by, self.of, self.scene.facts, "listed")
         return f"{listed} {_as(self.seen, ' or ')} {since_text(since - self.scene.start)}"
 
@@ -220,7 +220,7 @@ class TransitionsCheck(CheckKind, tag="transitions"):
         yield from one_node(self.of, survey, where)
 
     def expected(self) -> str:
-        """Return who must list whom as what, in which order."""
+        """Describe the expected sequence of statuses."""
         return f"{_lists(self.by, (self.of,), self.scene.facts, 'list')} {_as(self.seen)}"
 
     def begin(self, scene: Scene) -> None:

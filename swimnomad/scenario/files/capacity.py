@@ -26,7 +26,7 @@ SMALL = 200
 """Clusters up to this size need less memory than the program itself."""
 RESERVE_BYTES = 200e6
 GUARD_NODE_SECONDS = 500
-"""Node-seconds of simulated time between two checks of the free memory."""
+"""Interval between free memory checks, in simulated node-seconds."""
 _GROUP_LIMITS = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
 """The files with a container's memory limit, for cgroup v2 and v1."""
 

@@ -193,7 +193,7 @@ def _load(
 
 
 def _read_parts(**readers: Callable[[], object]) -> dict[str, Any]:
-    """Call every reader and return the values by name, or raise the errors of all of them."""
+    """Call every reader and return the values by name, or raise their combined errors."""
     return dict(zip(readers, read_each(readers.values(), lambda read: read()), strict=True))
 
 
@@ -201,7 +201,7 @@ class _Parser:
     """Builds the model from YAML nodes.
 
     Attributes:
-        errors: The errors in the parts that `scenario` had to leave out.
+        errors: The errors in the parts that `scenario` skipped.
     """
 
     def __init__(self, reader: Reader, folder: Path | None = None) -> None:
@@ -211,12 +211,12 @@ class _Parser:
         self._has_duration = False
         self._is_complete = True
         self._knows_nodes = True
-        """False if a part that was left out may define nodes."""
+        """False if a skipped part may define nodes."""
         self._keys: dict[str, list[str]] = {"steps": [], "expect": []}
         """Dotted names of the steps and checks that were read."""
 
     def scenario(self, root: yaml.MappingNode, name: str) -> Scenario:
-        """Return the parts of a scenario that can be read, and record errors for the others."""
+        """Parse the valid parts of a scenario, and record errors for the rest."""
         found = self._reader.pairs(root, "")
         parts: dict[str, Any] = {"name": name}
         self._has_duration = "duration" in found
@@ -230,7 +230,7 @@ class _Parser:
         return Scenario(**{**defaults, "duration": 0.0, "steps": (), "expect": (), **parts})
 
     def certain(self, found: Problems) -> Problems:
-        """Yield the problems that cannot be caused by a part that was left out."""
+        """Yield the validation errors that are not side effects of a skipped part."""
         for problem in found if self._knows_nodes else ():
             if self._is_complete:
                 yield problem
@@ -257,7 +257,7 @@ class _Parser:
     def _readable(
         self, node: yaml.Node, section: str, read: Callable[[yaml.Node, str], _Entry]
     ) -> tuple[_Entry, ...]:
-        """Return the steps or checks that can be read, and record errors for the others."""
+        """Parse the valid steps or checks, and record errors for the rest."""
         entries = []
         for place, item in enumerate(self._reader.items(node, section)):
             key = f"{section}[{place}]"
@@ -337,7 +337,7 @@ class _Parser:
         node: yaml.Node,
         key: str,
     ) -> Word:
-        """Parse the one step or check among the keys of a mapping."""
+        """Parse the single step or check that a mapping contains."""
         reader = self._reader
         words = [name for name in found if name not in others]
         if len(words) != 1:

@@ -1,4 +1,4 @@
-"""The part of the scenario language that the model supports. The rest is rejected by name."""
+"""The subset of the scenario language that the model supports. Anything else is an error."""
 
 from __future__ import annotations
 

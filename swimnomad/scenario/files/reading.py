@@ -78,7 +78,7 @@ class Reader:
     def __init__(self, source: str, folder: Path | None = None) -> None:
         self.lines: dict[str, int] = {}
         self._aliases: dict[str, str] = {}
-        """Dotted name of each field, in any spelling, to its spelling in the file."""
+        """Maps each field's dotted name, including aliases, to the name used in the file."""
         self._source = source
         self.traces = Traces(folder)
 
@@ -87,7 +87,7 @@ class Reader:
         raise self._error(node.start_mark.line + 1, key, text)
 
     def fail_at(self, key: str, text: str) -> NoReturn:
-        """Raise an error for a dotted name, at its line or at that of its nearest parent."""
+        """Raise an error at the line of a dotted name, falling back to its nearest parent."""
         place = key = self._aliases.get(key, key)
         while place not in self.lines and place:
             place = place[: max(place.rfind("."), place.rfind("["), 0)]
@@ -156,7 +156,7 @@ class Reader:
             return self._annotated(node, key, typing.get_args(kind)[1])
         if origin in (typing.Union, types.UnionType):
             options = [one for one in typing.get_args(kind) if one is not type(None)]
-            assert len(options) == 1, f"{kind} is not a type of the model"
+            assert len(options) == 1, f"{kind} is not a supported field type"
             return None if is_empty(node) else self.read(node, options[0], key)
         if origin is Literal:
             return self._choice(node, key, typing.get_args(kind))
@@ -375,7 +375,7 @@ class Reader:
         return bandwidth
 
     def _check_range(self, value: Latency | Bandwidth, node: _Node, key: str) -> None:
-        """Fail if a number of a distribution or a bandwidth is out of range."""
+        """Raise an error if a distribution or bandwidth parameter is out of range."""
         try:
             value.validate("")
         except UsageError as error:

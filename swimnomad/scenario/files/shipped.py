@@ -117,13 +117,13 @@ def _read_head(name: str) -> ShippedScenario:
     path = library_folder() / f"{name}{ENDING}"
     text = path.read_text(encoding="utf-8")
     about = _ABOUT.search(text)
-    assert about is not None, f"{path} does not name its topic and backends"
+    assert about is not None, f"{path} has no topic and backends in its header"
     lesson = text.partition("\n")[0].removeprefix("# ")
     return ShippedScenario(name, about[1], about[2], lesson, path)
 
 
 def traces_of(path: Path) -> dict[str, Path]:
-    """Return the trace files that a built-in scenario uses, by the names it gives them."""
+    """Return the trace files that a built-in scenario uses, keyed by name."""
     text = path.read_text(encoding="utf-8")
     traces = sorted((library_folder() / "traces").iterdir())
     named = {Path(os.path.relpath(trace, path.parent)).as_posix(): trace for trace in traces}

@@ -1,8 +1,9 @@
-"""Validates a parsed scenario: rejects what would fail mid-run, and what could never fail.
+"""Validates a parsed scenario: rejects steps that would fail and checks that never can.
 
 A passing run proves something only if its checks could have failed and its faults were real. Steps
-without an effect and checks that cannot fail are therefore errors, as far as the file shows it. If
-only the run reveals it (no node was running, no time passed), the check fails there.
+without an effect and checks that cannot fail are therefore errors, where this can be detected
+statically. Cases that appear only at run time (no node was running, no time passed) fail the check
+instead.
 
 Each step and check validates its own arguments; this module has the rules that they share. Rules
 yield errors by dotted name, and the loader adds line numbers. They are applied in file order, so a
@@ -116,7 +117,7 @@ class _Validator(Survey):
         elif step.timeout != STEP_TIMEOUT:
             yield Problem(f"{key}.timeout", "requires a condition in `after`")
         if step.background and (is_repeated or not can_overlap(step)):
-            text = "is only for steps that take time, and not inside a loop"
+            text = "allowed only on steps that take time, and not inside a loop"
             yield Problem(f"{key}.background", text)
         begin = self._earliest if is_repeated else _begin(step, self._earliest)
         yield from self._action(step.args, step.word, f"{key}.{step.word}")
@@ -160,9 +161,9 @@ class _Validator(Survey):
             yield from _recurrence(args, key)
 
     def _raft(self, word: str, key: str) -> Problems:
-        """Yield an error if the cluster has no Raft, which `word` needs."""
+        """Yield an error saying that `word` requires Raft, unless Raft is enabled."""
         if not self.cluster.raft:
-            yield Problem(key, f"{word} needs servers that elect a leader; set cluster.raft: true")
+            yield Problem(key, f"{word} requires Raft; set cluster.raft: true")
 
     def _repeated(self, args: RepeatStep, key: str) -> Problems:
         length = _round_length(args)
@@ -253,16 +254,16 @@ class _Validator(Survey):
         if args.NEEDS_TWO and len(self.names) < 2:
             yield Problem(f"{key}.{word}", "needs at least two nodes")
         if (args.NEEDS_TIME or args.KIND == "count") and not self._takes_time():
-            text = "no time passes in this run, so there is nothing to count; give it a duration"
+            text = "no time passes in this run, so there is nothing to count; set `duration`"
             yield Problem(f"{key}.{word}", text)
         if args.KIND == "count" and within is not None:
-            text = "a count can only grow; use always, at, or neither for the end of the run"
+            text = "not supported for counts; use always or at, or omit it to check at the end"
             yield Problem(f"{key}.within", text)
         last = self.scenario.steps[-1] if self.scenario.steps and within is not None else None
         yield from args.problems_expected(expectation, self.ids.get(of, last), self, key)
 
     def _takes_time(self) -> bool:
-        """Return whether the file shows that any time passes in the run."""
+        """Return whether the scenario is known to take a nonzero amount of time."""
         scenario = self.scenario
         return (
             scenario.duration > 0

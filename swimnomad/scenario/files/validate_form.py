@@ -48,7 +48,7 @@ OTHER_WORDS: Mapping[str, str] = {
     "left": "`status: {of: node-1, as: left}`",
     "no-false-positives": "`false-positives: 0`",
 }
-"""Names that other tools use for a step or check, each with our spelling."""
+"""Maps the names that other tools use for steps and checks to swimnomad's names."""
 
 Nodes = Mapping[str, yaml.Node]
 Word = type[StepKind] | type[CheckKind]
@@ -95,9 +95,7 @@ def why_not_one(kind: str, found: Nodes, known: Mapping[str, Word], beside: Sequ
     first = found[word]
     if all(is_empty(found[name]) for name in strays) and not is_empty(first):
         # In a flow mapping, a comma outside brackets ends the value: {kill: node-1, node-2}.
-        return (
-            f"several values need brackets; write `{word}: [{', '.join([flow(first), *strays])}]`"
-        )
+        return f"a list needs brackets; write `{word}: [{', '.join([flow(first), *strays])}]`"
     for name in strays:
         if standard_key(known[word], name) not in fields:
             if kind == "condition":
@@ -146,7 +144,7 @@ def why_misplaced(kind: str, word: str, found: Nodes, known: Word, beside: Seque
 
 _STATUSES = (["alive"], ["failed"], ["left"], ["none"])
 _WAITS = ("timeout", "within", "at", "for")
-"""The keys that users try for the timeout of a condition."""
+"""Keys that users commonly mistake for a condition's timeout."""
 
 
 def _wait(name: str, node: yaml.Node) -> str:
@@ -159,7 +157,7 @@ def _wait(name: str, node: yaml.Node) -> str:
 
 def _beside(word: str, name: str, beside: Sequence[str]) -> str:
     if name == "for" and (end := _lasts_until(word)):
-        return f"a {word} lasts until a {end}, which is a step of its own"
+        return f"a {word} lasts until a {end} step"
     return f"the keys next to {word} can be {choices(name, beside)}"
 
 
@@ -205,5 +203,5 @@ def _arguments(word: Word, node: yaml.Node) -> dict[str, yaml.Node]:
 
 
 def _fields(word: Word) -> dict[str, bool]:
-    """Return the argument names of a step or check, each with whether it is required."""
+    """Map each argument name of a step or check to whether it is required."""
     return {name: field.required for name, field in fields_of(word).items()}

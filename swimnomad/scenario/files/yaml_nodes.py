@@ -19,7 +19,7 @@ VALUES_MAX = 100_000
 """Maximum number of nodes in a document, with aliases expanded."""
 DEPTH_MAX = 64
 _INDENT_OR_TAB = re.compile(r"^([ \t]++)(?![#\r\n\0])|\t", re.MULTILINE)
-"""The indentation of a line that has content, or a tab outside it."""
+"""Matches the indentation of a non-blank line, or a tab outside indentation."""
 
 
 class _LimitReached(Exception):

@@ -1,4 +1,4 @@
-"""The result of a run in words: its summary and its terminal output.
+"""Formats the result of a run as a summary and as terminal output.
 
 Start with `summary.py`.
 """

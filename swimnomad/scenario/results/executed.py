@@ -1,4 +1,4 @@
-"""The steps that a run has executed, and one sentence that describes them."""
+"""Records the executed steps of a run, and summarizes them in one sentence."""
 
 from __future__ import annotations
 
@@ -35,18 +35,18 @@ class ExecutedStep(NamedTuple):
     time: float
     nodes: tuple[str, ...]
     fault: Fault | None
-    """The first fault that it injected."""
+    """The first fault that the step injected."""
 
     @property
     def word(self) -> str:
-        """The step's word in scenario files."""
+        """The step's keyword in scenario files."""
         return word_of(type(self.args))
 
 
 def describe_steps(
     scenario: Scenario, steps: Sequence[ExecutedStep], nodes: int, now: float
 ) -> str:
-    """Return a sentence that says what was done to a cluster of `nodes` nodes up to `now`."""
+    """Summarize the steps executed up to `now` on a cluster of `nodes` nodes."""
     cluster = f"cluster of {plural(nodes, 'node')}{_network(scenario.network)}"
     phrases = list(_phrases(scenario, steps, nodes, now))
     if not phrases:
@@ -59,7 +59,7 @@ def describe_steps(
 
 
 def describe_nodes(nodes: Collection[str], scenario: Scenario, total: int) -> str:
-    """Name some of `total` nodes: as a zone or region if they are one, otherwise by name."""
+    """Describe a subset of `total` nodes by zone or region if possible, otherwise by name."""
     cluster = scenario.cluster
     if len(nodes) == total > 1:
         return all_of(total, "node")

@@ -1,4 +1,4 @@
-"""The two to five sentences that open a result, in the terminal, the report and the lab."""
+"""The short summary shown at the top of a result in the terminal, the report and the lab."""
 
 from __future__ import annotations
 
@@ -24,15 +24,15 @@ from swimnomad.scenario.spec.units import show_seconds
 
 SENTENCES_MAX = 5
 CLAUSES_MAX = 3
-"""Most regions, events or queries that one sentence describes."""
+"""Maximum number of regions, events or queries per sentence."""
 STOPPED_NODES_MAX = 100
-"""Most stopped nodes whose final status is looked up; each takes a pass over all nodes."""
+"""Maximum number of stopped nodes whose final status is looked up. Each lookup is O(n)."""
 EPSILON = 1e-6
 
 
 @dataclass(frozen=True)
 class Summary:
-    """What the summary of a run is made from.
+    """The inputs for a run's summary.
 
     On the model, `facts` holds no member lists, and the clauses that need them are left out.
     """
@@ -79,7 +79,7 @@ class Summary:
         return describe_nodes(nodes, self.scenario, self.result.nodes)
 
     def _shown_steps(self) -> list[ExecutedStep]:
-        """Return the steps, without user events that only mark a moment for a check."""
+        """Return the steps, excluding user events that only serve as markers for checks."""
         checks = [expectation.word for expectation in self.scenario.expect]
         has_events = not checks or "event-delivered" in checks
         return [step for step in self.steps if has_events or step.word != "event"]
@@ -132,7 +132,7 @@ class Summary:
         count = result.close_calls or 0
         spare = f"with {show_seconds(call.left_s)} to spare"
         if count == 1:
-            return f"{text}; {call.member} was suspected once, and refuted that {spare}"
+            return f"{text}; {call.member} was suspected once and refuted the suspicion {spare}"
         return (
             f"{text}; {count:,} suspicions were refuted in time, "
             f"the closest by {call.member} {spare}"
@@ -155,18 +155,18 @@ class Summary:
         if not gaps and len(leaders) == 1:
             return f"{leaders[0]} remained the leader"
         if len(leaders) == 1:
-            change = f"{leaders[0]} led again"
+            change = f"{leaders[0]} was re-elected"
         elif len(leaders) == 2:
             change = f"{leaders[1]} took over from {leaders[0]}"
         else:
             change = f"the leader changed {times(len(leaders) - 1)}"
         if not gaps:
-            return f"{change}, with no time without a leader"
+            return f"{change} with no leaderless period"
         total = show_seconds(sum(gaps))
         if len(gaps) == 1:
             return f"there was no leader for {total}, then {change}"
         longest = show_seconds(max(gaps))
-        return f"there was no leader for {total} in total ({longest} at a stretch), and {change}"
+        return f"there was no leader for {total} in total (longest gap {longest}), and {change}"
 
     def _clients(self) -> Iterator[str]:
         history = self.facts.history
@@ -182,7 +182,7 @@ class Summary:
                 yield "no acknowledged write was lost" if check.passed else check.measured
 
     def _messages(self) -> Iterator[str]:
-        """Yield how far user events and queries got."""
+        """Yield clauses that describe the delivery of user events and queries."""
         facts = self.facts
         shown = {step.word for step in self._shown_steps()}
         asked = [(word, name, time) for (word, name), time in facts.asked.items() if word in shown]
@@ -214,7 +214,7 @@ class Summary:
             yield f"agents {logged} warnings about {listed(clauses)}"
 
     def _checked(self, *words: str) -> Iterator[str]:
-        """Yield the last result of each of these checks, if it passed; no other clause has it."""
+        """Yield the last result of each given check if it passed. No other clause covers these."""
         for word in words:
             checks = [check for check in self.result.checks if check.name == word]
             if checks and all(check.passed for check in checks):
@@ -252,7 +252,7 @@ class Summary:
         return f"membership converged {show_seconds(since - time)} after {change}"
 
     def _changes(self) -> Iterator[tuple[float, str]]:
-        """Yield the time and name of everything that membership may have had to catch up with."""
+        """Yield the time and name of each event that may have changed membership."""
         for fault in self.facts.faults.all:
             if fault.word in ENDS_PROCESS:
                 yield fault.start, "the crash" if fault.word == "kill" else "the leave"
@@ -275,7 +275,7 @@ class Summary:
         )
 
     def _final_statuses(self) -> Iterator[str]:
-        """Yield how peers list the stopped nodes in the end, unless all simply list a crash."""
+        """Yield the final status of stopped nodes, except for crashes that all peers detected."""
         facts = self.facts
         stopped = [name for name, life in facts.lives.items() if life in ("killed", "left")]
         if self.converged_since is None or len(stopped) > STOPPED_NODES_MAX:

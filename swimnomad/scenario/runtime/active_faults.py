@@ -29,11 +29,11 @@ from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 
 NodeFault = Literal["starve", "disk", "skew"]
 NODE_FAULTS: tuple[NodeFault, ...] = ("starve", "disk", "skew")
-"""The faults that a node can have, in the order in which a heal ends them."""
+"""The types of node fault, in the order in which `heal` clears them."""
 
 
 TURN = 0.01
-"""Seconds between checks of whether another installation of faults has finished."""
+"""Polling interval in seconds while waiting for a concurrent fault update."""
 
 
 class Cause(Value, frozen=True):
@@ -58,7 +58,7 @@ class LastingFaults:
         self.title = ""
         """The current step as named in error messages."""
         self.word = ""
-        """Its word in scenario files."""
+        """The current step's keyword in scenario files."""
         self._turns = 0
         self._logged: dict[Cause, Fault] = {}
         """The entry of each active fault in the fault log."""
@@ -147,11 +147,11 @@ class LastingFaults:
 
     async def _install(self) -> None:
         lives, installed = self.facts.lives, self._installed
-        everybody, host_of = tuple(lives), self.backend.host_of
+        all_nodes, host_of = tuple(lives), self.backend.host_of
         wanted = {
             (node, f"{rule_name}.{suffix}"): fault
             for rule_name, rule in (*self._standing.items(), *self._rules.items())
-            for (node, suffix), fault in rule.faults(host_of, everybody).items()
+            for (node, suffix), fault in rule.faults(host_of, all_nodes).items()
             if lives[node] == "running"
         }
         failures: list[OperationError] = []

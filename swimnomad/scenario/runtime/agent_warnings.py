@@ -10,14 +10,14 @@ WarningKind = Literal["tcp-only-probe", "refutation", "name-conflict", "dropped-
 
 
 class WarningText(NamedTuple):
-    """How a kind of warning is described."""
+    """The display text for one type of warning."""
 
     log_line: str
-    """What operators find in the logs of Consul, Nomad or Serf."""
+    """The corresponding log message in Consul, Nomad or Serf."""
     noun: str
-    """What is counted, in the singular."""
+    """Singular noun for the counted item."""
     preposition: str
-    """The word before a node that all of these warnings involve."""
+    """The preposition used before the node name when all warnings involve one node."""
     detail: str = ""
 
 
@@ -45,7 +45,7 @@ class AgentWarnings:
         self._common: dict[str, tuple[str, ...]] = {}
 
     def add(self, kind: WarningKind, *nodes: str, count: int = 1) -> None:
-        """Count warnings that involve these nodes: the one that logs it, and the one it names."""
+        """Count warnings against both the logging node and the node named in the message."""
         if count:
             self.counts[kind] += count
             common = self._common.get(kind, nodes)

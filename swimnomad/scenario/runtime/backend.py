@@ -69,7 +69,7 @@ class Backend(Protocol):
         ...
 
     def start_soon(self, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
-        """Run an action concurrently with the caller, at most until the backend is closed."""
+        """Run an action in the background. It is cancelled when the backend is closed."""
         ...
 
     def do_at(self, time: float, action: Callable[[], Coroutine[Any, Any, None]]) -> None:
@@ -137,7 +137,7 @@ class Backend(Protocol):
         ...
 
     async def set_disk(self, name: str, *, crash: DiskCrash, full: bool, slow: float) -> None:
-        """Replace the faults of a node's disk; the arguments are those of the step `disk`."""
+        """Replace the faults of a node's disk; the arguments match the `disk` step."""
         ...
 
     async def starve(self, name: str, delay: Latency) -> None:
@@ -155,7 +155,7 @@ class Backend(Protocol):
     async def skew(
         self, name: str, *, rate: float | None, jump: float, drift: float, every: float
     ) -> None:
-        """Skew a node's clock; the arguments are those of the step `skew`."""
+        """Skew a node's clock; the arguments match the `skew` step."""
         ...
 
     async def start_twin(self, name: str, join: Sequence[str]) -> None:
@@ -173,7 +173,7 @@ class Backend(Protocol):
         ...
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
-        """Add a fault to a node's links, or replace the one of that name."""
+        """Add a fault to a node's links, replacing any fault with the same name."""
         ...
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
@@ -193,7 +193,7 @@ class Backend(Protocol):
         ...
 
     async def raft_views(self, names: Sequence[str]) -> dict[str, RaftInfo]:
-        """Return the Raft state of running servers, omitting those that do not answer at once."""
+        """Return the Raft state of running servers, skipping any that are unresponsive."""
         ...
 
     def ask(self, name: str, request: TokenRequest, then: Then) -> None:
@@ -209,7 +209,7 @@ class Backend(Protocol):
         return None
 
     async def collect_warnings(self) -> None:
-        """Add the warnings that nodes only count to the facts. Called once, at the end."""
+        """Add the nodes' warning counters to the facts. Called once, at the end of the run."""
         return
 
     def busy_seconds(self) -> float | None:

@@ -36,17 +36,17 @@ class Scene(Value, frozen=True):
     backend: Backend
     cluster: ScenarioCluster
     start: float
-    """The start time of the check: that of its step, or 0."""
+    """The check's start time: its step's start time, or 0."""
     usage: Mapping[str, Usage] | None = None
     """The traffic of each node at the start of the check."""
     word: str = ""
-    """The name of the step that the check counts from; empty if there is none."""
+    """The name of the step that the check is tied to; empty if there is none."""
     place: str = ""
     """The position of that step in the scenario file."""
 
 
 def some(items: Sequence[str], between: str = ", ") -> str:
-    """Join the first few items, followed by the number of the remaining ones."""
+    """Join the first few items, followed by a count of the rest."""
     more = len(items) - EXAMPLES_SHOWN_MAX
     if more <= 1:
         return between.join(items)

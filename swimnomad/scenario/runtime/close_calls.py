@@ -50,7 +50,7 @@ class CloseCalls:
     def refuted(self, call: CloseCall, reserve: float) -> bool:
         """Count a refuted suspicion; return whether it is a close call.
 
-        `reserve` is that of `SuspicionEnded`.
+        See `SuspicionEnded` for `reserve`.
         """
         if call.time_s < self._dead_before.get(call.member, call.time_s):
             return False

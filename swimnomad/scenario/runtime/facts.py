@@ -59,7 +59,7 @@ Begun = TypeVar("Begun")
 
 
 class Report(Value, frozen=True):
-    """A change in the status that an observer gives a subject."""
+    """A change in a subject's status in an observer's member list."""
 
     time: float
     observer: str
@@ -104,10 +104,10 @@ class Facts:
         self.leadership = Leadership()
         self.warnings = AgentWarnings()
         self.wrong_addresses: dict[str, set[str]] = {}
-        """Nodes whose name has had several addresses, each with the peers that have a wrong one."""
+        """Maps each node that has had multiple addresses to the peers with an incorrect address."""
         self.observer: RunObserver = ignore
         """The observer of the run. This class reports lives, errors and ended suspicions to it;
-        backends report member statuses, of which they know more detail."""
+        backends report member statuses, since they have more detail."""
         self.on_progress: OnProgress = ignore
         self.asked: dict[tuple[str, str], float] = {}
         """When each event or query was last sent, by step and name."""
@@ -123,7 +123,7 @@ class Facts:
         """The clients' reads and writes."""
         self._flap_tracker = FlapTracker(self.flaps, self.faults, self.peer_views)
         self._grace = excuse_grace
-        self._excused: dict[str, float] = {}
+        self._exempt_until: dict[str, float] = {}
         self.converged = self.watch(self.expected_view, 0.0, self.kind_of)
 
     @property
@@ -147,7 +147,7 @@ class Facts:
         return [one for one in self.running if not self.is_apart(one, name)]
 
     def peer_views(self, name: str) -> list[Seen]:
-        """Return the status that each running peer gives a node."""
+        """Return a node's status as seen by each running peer."""
         peers = (one for one in self.running_with(name) if one != name)
         return [self.views[peer].get(name, "none") for peer in peers]
 
@@ -168,7 +168,7 @@ class Facts:
                 watch.recount(now)
 
     def pool_of(self, name: str) -> str:
-        """Return the name of the servers that elect a leader with this one: region and label."""
+        """Return the name of a node's Raft cluster, derived from its region and label."""
         return "/".join(filter(None, (self.regions.get(name), self.labels.get(name))))
 
     def groups(self, names: Iterable[str]) -> list[list[str]]:
@@ -244,7 +244,7 @@ class Facts:
                 watch.recount(now)
 
     def has_wrong_address(self, observer: str, subject: str) -> bool:
-        """Return whether a peer has a running node at an address where it is not."""
+        """Return whether a peer lists a running node at an outdated address."""
         is_wrong = observer in self.wrong_addresses.get(subject, ())
         return is_wrong and self.lives.get(subject) == "running"
 
@@ -272,16 +272,16 @@ class Facts:
     def excuse(self, names: Iterable[str]) -> None:
         """Exempt partitioned or stopped nodes from false positives."""
         for name in names:
-            self._excused[name] = math.inf
+            self._exempt_until[name] = math.inf
 
     def end_excuse(self, now: float, names: Iterable[str]) -> None:
         """Let the exemption of these nodes expire after the grace period."""
         for name in names:
-            if name in self._excused:
-                self._excused[name] = now + self._grace
+            if name in self._exempt_until:
+                self._exempt_until[name] = now + self._grace
 
     def saw(self, now: float, observer: str, subject: str, seen: Seen) -> None:
-        """Record the status that an observer now gives a member."""
+        """Record a member's new status as seen by an observer."""
         if observer == subject:
             return
         views = self.views.setdefault(observer, {})
@@ -300,7 +300,7 @@ class Facts:
             listener(report)
 
     def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
-        """An observer no longer suspects a member; see `SuspicionResolved`."""
+        """Record that an observer no longer suspects a member; see `SuspicionResolved`."""
         is_close_call = False
         if ended.outcome == "refuted" and not self.is_apart(observer, ended.node):
             left = round(max(ended.left, 0.0), 6)
@@ -317,7 +317,7 @@ class Facts:
         self.replies.setdefault(query, {}).setdefault(node, []).append(now)
 
     def saw_error(self, now: float, observer: str, text: str) -> None:
-        """Count an error that a node reported, and keep the text of the first ones."""
+        """Count an error that a node reported, and keep the first few messages."""
         self.error_count += 1
         self.observer(ErrorOccurred(now, observer, text))
         if len(self.errors) < ERRORS_KEPT_MAX:
@@ -342,7 +342,7 @@ class Facts:
     def briefly(self, begin: Callable[[], Begun]) -> Iterator[Begun]:
         """Yield the result of `begin`, and remove its watches and listeners afterwards.
 
-        Those that others add in the meantime remain, since the run continues while a step waits.
+        Any that other tasks add in the meantime are kept, since the run continues during a wait.
         """
         watches, listeners = len(self.watches), len(self.listeners)
         begun = begin()
@@ -369,15 +369,15 @@ class Facts:
         self._flap_tracker.marked_failed(report.time, observer, subject)
         if life == "left":
             return
-        if life == "paused" or self._is_excused(subject, report.time):
+        if life == "paused" or self._is_exempt(subject, report.time):
             self.excused_reports += 1
         else:
             self.false_positives.append(report)
 
-    def _is_excused(self, name: str, now: float) -> bool:
-        if self._excused and self.converged.holds_since is not None:
-            self._excused = {one: end for one, end in self._excused.items() if end > now}
-        return name in self._excused
+    def _is_exempt(self, name: str, now: float) -> bool:
+        if self._exempt_until and self.converged.holds_since is not None:
+            self._exempt_until = {one: end for one, end in self._exempt_until.items() if end > now}
+        return name in self._exempt_until
 
     def kind_of(self, subject: str) -> Hashable:
         """Return the properties of a subject that `expected_view` depends on."""
@@ -386,7 +386,7 @@ class Facts:
         return self.lives.get(subject), self.labels.get(subject, "")
 
     def expected_view(self, observer: str, subject: str) -> Container[str] | None:
-        """Return the correct statuses for a pair; None if any will do, as for a paused member."""
+        """Return the correct statuses for a pair; None if any is valid, as for a paused member."""
         lives = self.lives
         if lives.get(observer) != "running" or observer == subject:
             return None

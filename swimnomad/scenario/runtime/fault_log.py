@@ -1,4 +1,4 @@
-"""The faults of a run with their start and end, and which of them explains a failure event."""
+"""Logs the start and end of each fault, and attributes failure events to faults."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ class Fault:
     """One injection of a fault."""
 
     word: str
-    """The step that injected it, or `NETWORK_LOSS` or `NETWORK_STALL`."""
+    """The step that injected the fault, or `NETWORK_LOSS` or `NETWORK_STALL`."""
     start: float
     nodes: Collection[str] | None
     """The faulty nodes; None for the whole network."""
@@ -34,7 +34,7 @@ class Fault:
         return (one in nodes and other in far) or (other in nodes and one in far)
 
     def is_on(self, node: str) -> bool:
-        """Return whether this fault singles out the node, other than by a partition."""
+        """Return whether this fault specifically targets the node and is not a partition."""
         return self.other_side is None and self.nodes is not None and node in self.nodes
 
 

@@ -1,4 +1,4 @@
-"""Flaps in words: a sentence for the summary, and a table by node."""
+"""Formats flaps as a summary sentence and as a per-node table."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ FAULT_NOUNS: Mapping[str, str] = {
     NETWORK_LOSS: "packet loss",
     NETWORK_STALL: "a network stall",
 }
-"""The name of each fault in a sentence, by the word of its step."""
+"""The display name of each fault, by step keyword."""
 NameNodes = Callable[[Sequence[str]], str]
 
 

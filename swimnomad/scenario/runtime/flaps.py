@@ -54,7 +54,7 @@ class FlapEpisode:
     end: float | None = None
 
     def to_flap(self) -> Flap:
-        """Return its current state as a value."""
+        """Return an immutable snapshot of the episode."""
         fault = self.blame.fault
         return Flap(
             node=self.node,
@@ -97,7 +97,7 @@ class _Open:
     marked: set[str] = field(default_factory=set)
     """Peers that have marked the node failed in this episode."""
     listing: set[str] = field(default_factory=set)
-    """Those of them that still list it as failed."""
+    """The subset of those peers that still list the node as failed."""
 
 
 class FlapTracker:
@@ -106,7 +106,7 @@ class FlapTracker:
     Args:
         log: Receives the episodes.
         faults: The faults of the run.
-        peer_views: Returns the status that each running peer currently gives a node.
+        peer_views: Returns a node's current status as seen by each running peer.
     """
 
     def __init__(

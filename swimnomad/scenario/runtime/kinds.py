@@ -33,7 +33,7 @@ def _key(field: str) -> str:
 
 
 class StepKind(Value, frozen=True, rename=_key):
-    """Base of all steps: their arguments, their validation and their execution.
+    """Base class for steps. It defines their arguments, validation and execution.
 
     Each step is a subclass in `steps/`, with its name as `tag`. Its docstring is its entry in
     docs/reference/scenarios.md and names every argument; the first line is also in the JSON Schema.
@@ -42,26 +42,26 @@ class StepKind(Value, frozen=True, rename=_key):
     SHORT: ClassVar[str] = ""
     """The argument that can be given without its name, as in `kill: node-3`."""
     LIVE: ClassVar[str] = "yes"
-    """How real agents implement it, for the reference; empty if only the simulator does."""
+    """How the step works on real agents, for the docs; empty if it is simulator-only."""
     RANGES: ClassVar[Mapping[str, tuple[int, int]]] = {}
     """The minimum and maximum of each integer argument."""
     ENDED_BY: ClassVar[str] = ""
-    """The step that ends its effect; empty if the effect ends by itself."""
+    """The step that undoes this step; empty if the effect ends automatically."""
     NEEDS_RAFT: ClassVar[bool] = False
     IS_DETECTED: ClassVar[bool] = False
-    """Whether peers should mark its nodes failed afterwards."""
+    """Whether peers should mark the target nodes failed afterwards."""
     TAKES_TIME: ClassVar[bool] = False
-    """Whether it has to wait for a node to report completion."""
+    """Whether the step has to wait for a node to report completion."""
     DISTURBS: ClassVar[bool] = True
-    """Whether it can change member lists or leadership."""
+    """Whether the step can change member lists or leadership."""
     RECURS: ClassVar[bool] = False
-    """Whether it has the arguments `for`, `every` and `times`."""
+    """Whether the step accepts `for`, `every` and `times`."""
     TEXT: ClassVar[str] = ""
     """A description that starts with a verb: `pause {who}`. Arguments are `{step.name}`."""
 
     @property
     def length(self) -> float:
-        """Seconds until its effect ends by itself; 0 if it does not."""
+        """Duration of the step's effect in seconds; 0 if it does not expire."""
         return getattr(self, "lasting", None) or 0.0
 
     @property
@@ -70,14 +70,14 @@ class StepKind(Value, frozen=True, rename=_key):
         return (getattr(self, "every", None) or 0.0) if self.RECURS else 0.0
 
     def injections(self, remaining: float) -> int:
-        """Return how often it is executed, with `remaining` seconds of `duration` left."""
+        """Return how many times the step runs, with `remaining` seconds of `duration` left."""
         if not self.period:
             return 1
         return getattr(self, "times", None) or max(math.ceil(remaining / self.period - ROUNDING), 1)
 
     @property
     def span(self) -> float:
-        """Seconds until the last effect of one injection has ended by itself."""
+        """Seconds until all effects of one injection have expired."""
         return self.length
 
     def problems(self, survey: Survey, key: str) -> Problems:
@@ -108,11 +108,11 @@ class StepKind(Value, frozen=True, rename=_key):
 
 
 class NodeStep(StepKind, frozen=True):
-    """Base of the steps that act on each selected node in turn."""
+    """Base class for steps that act on each selected node in turn."""
 
     SHORT: ClassVar[str] = "target"
     LIVES: ClassVar[tuple[Life, ...]] = ()
-    """The states that its nodes must be in; empty for any state."""
+    """The states that the target nodes must be in; empty for any state."""
     target: Targets
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
@@ -127,7 +127,7 @@ class NodeStep(StepKind, frozen=True):
 
 
 class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"}):
-    """Base of all checks: their arguments, their validation and their evaluation.
+    """Base class for checks. It defines their arguments, validation and evaluation.
 
     Each check is a subclass in `expect/`, with its name as `tag`. Its docstring is its entry in
     docs/reference/scenarios.md. The scenario's instance never changes: each run uses a copy, which
@@ -137,23 +137,23 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     SHORT: ClassVar[str] = ""
     """The argument that can be given without its name, as in `event-delivered: deploy`."""
     LIVE: ClassVar[bool] = True
-    """Whether real agents support it."""
+    """Whether real agents support the check."""
     KIND: ClassVar[Literal["state", "news", "story", "count", ""]] = ""
-    """What it checks: the current state, an arrival (`news`), a sequence (`story`), or a count
+    """What is checked: the current state, an arrival (`news`), a sequence (`story`), or a count
     that only grows. Steps can wait for the first two; the first three need time to pass."""
     IS_COSTLY: ClassVar[bool] = False
-    """Whether it queries every node, and so must not be evaluated too often."""
+    """Whether the check queries every node, and so must not be evaluated too often."""
     NEEDS_TWO: ClassVar[bool] = False
-    """Whether it needs one node's view of another."""
+    """Whether the check needs one node's view of another."""
     NEEDS_TIME: ClassVar[bool] = False
-    """Whether it needs time to pass. This is implied for the kind `count`."""
+    """Whether the check needs time to pass. This is implied for the kind `count`."""
     NEEDS_RAFT: ClassVar[bool] = False
     HAS_BOUND: ClassVar[bool] = False
-    """Whether it supports `within: bound`."""
+    """Whether the check supports `within: bound`."""
     RECOVERS: ClassVar[bool] = False
-    """Whether it passes until a fault is noticed, and again some time after the fault."""
+    """Whether the check passes until a fault is detected, and again after recovery."""
     SERF_TELLS: ClassVar[bool] = True
-    """Whether real Serf agents report the data that it needs."""
+    """Whether real Serf agents report the data that the check needs."""
     EXPECTED: ClassVar[str] = ""
     """A description of the expected outcome. Arguments are `{check.name}`."""
 
@@ -178,7 +178,7 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
 
         Args:
             expectation: The check with its timing.
-            step: The step that it counts from, if any.
+            step: The step that the check is tied to, if any.
             survey: The whole scenario.
             key: The dotted name of the expectation.
         """
@@ -265,7 +265,7 @@ class TimedStep(Value, frozen=True):
         return word_of(type(self.args))
 
     def text(self, nodes: Sequence[str]) -> str:
-        """What it did to some nodes, in a few words: `pause node-1 for 5 s`."""
+        """Return a short description of the step, such as `pause node-1 for 5 s`."""
         text, length = self.args.text(some_names(nodes)), self.args.length
         return f"{text} for {show_short(length)}" if length else text
 
@@ -310,14 +310,14 @@ class Scenario(Setup, frozen=True):
     duration: float = 0.0
     """Minimum length of the run, in seconds."""
     settle: float = 0.0
-    """Seconds that the cluster idles first, after which its traffic is measured; 0 for neither.
+    """Warm-up time in seconds before traffic is measured; 0 disables both.
     Scenario files cannot set this; `compare` does."""
 
     @property
     def waits_for_effects(self) -> bool:
-        """Whether the run continues after its last step until that has had its effect.
+        """Whether the run continues until its last step has taken effect.
 
-        Otherwise a file with no checks, or one that counts flaps, would end before anything shows.
+        Otherwise a scenario with no checks, or one that counts flaps, would end too early.
         """
         counts_flaps = any(one.word == "flaps" for one in self.expect)
         return not self.duration and (counts_flaps or not self.expect)
@@ -332,14 +332,14 @@ class Survey:
         self.on = on
         """The backend."""
         self.names = dict(scenario.cluster.node_regions)
-        """The nodes so far, each with its region."""
+        """The region of each node defined so far."""
         self.places = scenario.cluster.node_places
-        """The same nodes, each with its zone if it has one, or else its region."""
+        """The zone of each node, or its region if it has no zone."""
         self.steps: dict[str, TimedStep] = {}
         """The steps so far by dotted name, including those inside loops."""
         self.ids: dict[str, TimedStep] = {}
         """The steps so far by ID."""
 
     def matching(self, targets: Sequence[str]) -> set[str]:
-        """Return the nodes so far that names, globs, zones and regions mean."""
+        """Return the known nodes that match these names, globs, zones and regions."""
         return {name for one in targets for name in matching(one, self.names, self.places)}

@@ -1,4 +1,4 @@
-"""Who led each region during a run, and for how long no running server did."""
+"""Tracks the leaders and the leaderless periods of each region during a run."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ class RegionLeadership:
     leaders: list[str] = field(default_factory=list)
     """The elected leaders in order, without immediate repetitions."""
     gaps: list[float] = field(default_factory=list)
-    """Seconds of each period without a leader that has ended."""
+    """Duration of each completed leaderless period, in seconds."""
     leaderless_since: float | None = None
 
 
 class Leadership:
-    """Tracks leaders by what servers say about themselves. A paused leader does not count."""
+    """Tracks leaders from each server's self-reported state. A paused leader does not count."""
 
     def __init__(self) -> None:
         self.regions: dict[str, RegionLeadership] = {}
@@ -36,7 +36,7 @@ class Leadership:
         self._update(now)
 
     def stepped_down(self, now: float, node: str) -> None:
-        """Note that a server does not lead, or that its process has ended."""
+        """Record that a server is not the leader, or that its process has exited."""
         if self._claims.pop(node, None) is not None:
             self._update(now)
 

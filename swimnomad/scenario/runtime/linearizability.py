@@ -2,7 +2,7 @@
 
 A history is linearizable if each operation can be assigned a linearization point between its
 invocation and its response so that, in the order of these points, every read returns the latest
-write. Each key is a separate register, and a history is linearizable if that of each key is.
+write. Each key is a separate register, and a history is linearizable if every key's history is.
 
 The search processes invocations and responses in time order, and keeps every state that the key
 may be in. It decides nothing until a response forces it to, and prunes equivalent choices:
@@ -58,7 +58,7 @@ class AccessOutcome(Enum):
     """The outcome is indeterminate: the operation may have taken effect, or may do so later."""
 
 
-class Verdict(Enum):
+class HistoryStatus(Enum):
     """The result of a linearizability check."""
 
     LINEARIZABLE = "linearizable"
@@ -125,7 +125,7 @@ class Counterexample(Value, frozen=True):
 class HistoryResult(Value, frozen=True):
     """The result of checking all keys of a history."""
 
-    verdict: Verdict
+    status: HistoryStatus
     counterexamples: tuple[Counterexample, ...] = ()
     """One for each key that is not linearizable, in order of the keys."""
     undecided: tuple[str, ...] = ()
@@ -155,10 +155,10 @@ def judge_registers(
             continue
         if misfit is not None:
             counterexamples.append(_explain(accesses, misfit, initial, states_max))
-    verdict = Verdict.UNDECIDED if undecided else Verdict.LINEARIZABLE
+    status = HistoryStatus.UNDECIDED if undecided else HistoryStatus.LINEARIZABLE
     if counterexamples:
-        verdict = Verdict.NOT_LINEARIZABLE
-    return HistoryResult(verdict, tuple(counterexamples), tuple(undecided))
+        status = HistoryStatus.NOT_LINEARIZABLE
+    return HistoryResult(status, tuple(counterexamples), tuple(undecided))
 
 
 class _TooMuchWork(Exception):
@@ -327,7 +327,7 @@ def _as_known_at(now: float, access: KeyAccess) -> KeyAccess:
 def _without(accesses: Sequence[KeyAccess], numbers: range, misfit: KeyAccess) -> list[KeyAccess]:
     """Remove some operations, but keep the violating read and any write that is still read.
 
-    The rest then cannot fail merely because of what was removed.
+    This ensures that the removal does not itself introduce a violation.
     """
     kept = [access for number, access in enumerate(accesses) if number not in numbers]
     read = {access.value for access in (*kept, misfit) if access.action is Action.READ}

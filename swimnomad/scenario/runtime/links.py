@@ -40,32 +40,32 @@ class LinkRule(Value, frozen=True):
     direction: Direction = "both"
     """The direction of the affected traffic, from the point of view of the targets."""
     is_partition: bool = False
-    """Whether it partitions the targets from the peers."""
+    """Whether the rule partitions the targets from the peers."""
     for_all: bool = False
     """Whether all nodes are targets, including those started later."""
     with_all: bool = False
     """Whether all nodes are peers."""
     is_stall: bool = False
-    """Whether it is a stall, which nodes must survive: a failure event during it is a false
+    """Whether the rule is a stall. A failure event during a stall is a false
     positive."""
     tcp_fault: LinkFault | None = None
-    """What happens to TCP in addition, if `fault` is about UDP only."""
+    """An additional TCP fault, if `fault` applies only to UDP."""
 
     @property
     def is_cut(self) -> bool:
-        """Whether it is a partition, or blocks all traffic in both directions as one does."""
+        """Whether the rule is a partition, or blocks all traffic in both directions."""
         is_total = self.fault.blocked and self.fault.transport == self.direction == "both"
         return self.is_partition or (is_total and not self.is_stall)
 
     @property
     def faulty(self) -> tuple[str, ...] | None:
-        """The nodes that it singles out; None if it affects the whole network."""
+        """The nodes that the rule targets; None if it affects the whole network."""
         if self.is_cut or not self.for_all:
             return self.targets
         return None if self.with_all else self.peers
 
     def faults(
-        self, host_of: Callable[[str], str], everybody: Sequence[str]
+        self, host_of: Callable[[str], str], all_nodes: Sequence[str]
     ) -> dict[tuple[str, str], LinkFault]:
         """Return the faults to install, by node and name suffix, for the current addresses."""
         if self.is_partition:
@@ -75,13 +75,13 @@ class LinkRule(Value, frozen=True):
                 one_way=self.direction == "out",
             )
             return {(name, "cut"): fault for name, fault in found.items()}
-        targets = everybody if self.for_all else self.targets
+        targets = all_nodes if self.for_all else self.targets
         if self.is_stall and self.with_all:
             # It is enough for one end of a link to block it.
             return {(name, "stall"): self.fault for name in targets}
         # An empty host list means all hosts, which avoids a million entries for a thousand nodes.
         peers = None if self.with_all else self.peers
-        outside = list(everybody) if peers is None else list(peers)
+        outside = list(all_nodes) if peers is None else list(peers)
         if self.direction != "out":
             within = dict.fromkeys(targets)
             outside = [name for name in outside if name not in within]
@@ -163,13 +163,13 @@ def standing_rules(
         names: The zone or region of each node.
         has_links: Whether the backend simulates links itself, so that only the rest needs rules.
     """
-    everybody = tuple(names)
+    all_nodes = tuple(names)
     rules: dict[str, LinkRule] = {}
     if not has_links:
         rules = {f"link.{number}": rule for number, rule in enumerate(link_rules(network, names))}
     names = places_of(network, names)
     for fault in _faults(network):
-        rule = LinkRule(fault, everybody, everybody, "in", for_all=True, with_all=True)
+        rule = LinkRule(fault, all_nodes, all_nodes, "in", for_all=True, with_all=True)
         rules[f"network.{len(rules)}"] = rule
     for spec in network.links:
         for sources, targets in ends_of(spec):
@@ -184,11 +184,11 @@ def link_rules(network: NetworkSpec, names: Mapping[str, str]) -> Iterator[LinkR
 
     See `standing_rules` for the arguments. Unspecified properties are left to the real network.
     """
-    everybody = tuple(names)
+    all_nodes = tuple(names)
     usual = _link_faults(given_of(network), given_of(network))
     if not network.links:
         for fault in usual:
-            yield LinkRule(fault, everybody, everybody, "in", for_all=True, with_all=True)
+            yield LinkRule(fault, all_nodes, all_nodes, "in", for_all=True, with_all=True)
         return
     places, ways = places_of(network, names), dict(link_fields(network, names))
     known: dict[tuple[Way | None, ...], tuple[LinkFault, ...]] = {}

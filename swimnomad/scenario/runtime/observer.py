@@ -231,7 +231,7 @@ OnProgress = Callable[[str], None]
 def ignore(_: object) -> None:
     """Discard an event or a status line.
 
-    This is the default observer. Backends skip collecting events when they find it.
+    This is the default observer. Backends skip event collection when this observer is used.
     """
 
 

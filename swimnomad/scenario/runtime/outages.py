@@ -16,7 +16,7 @@ Cause = Literal["kill", "pause", "partition"]
 
 
 class Outage(Value, frozen=True):
-    """A node's unreachability. `reported` has the seconds until each observer marked it failed."""
+    """A period in which a node is unreachable. `reported` has each observer's detection time."""
 
     subject: str
     cause: Cause

@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Container, Hashable, Iterable,
 from swimnomad.base.overlay import Overlay
 
 Allowed = Callable[[str, str], Container[str] | None]
-"""Returns the allowed statuses for an observer and a subject; None if any status will do."""
+"""Returns the allowed statuses for an observer and a subject; None if any status is valid."""
 KindOf = Callable[[str], Hashable]
 """Returns equal values for subjects that a rule treats alike, except for the observer itself."""
 

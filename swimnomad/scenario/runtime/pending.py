@@ -1,4 +1,4 @@
-"""An expectation from the start of the run until it is decided."""
+"""Tracks an expectation from the start of the run until its result is known."""
 
 from __future__ import annotations
 
@@ -11,28 +11,28 @@ from swimnomad.scenario.runtime.result import CheckResult
 
 
 class Pending:
-    """The state of one expectation. `origin` is the time from which `at` counts."""
+    """The state of one expectation. `at` is measured from `origin`."""
 
     def __init__(self, expectation: Expectation, origin: float) -> None:
         self.expectation = expectation
         self._origin = origin
         self.check: CheckKind | None = None
-        """The running check; None until its step, if it has one."""
+        """The running check; None while it is waiting for its step."""
         self.start = 0.0
         self.acted = 0.0
-        """When its step took effect: the start, or later if processes had to start."""
+        """When the step took effect. This is after its start time if it launched processes."""
         self.step_done = math.inf
-        """When its step returned. Faults that start later are not its concern."""
+        """When the step returned. The check ignores faults that start later."""
         self.follows_disturbance = False
-        """Whether its step can change member lists or leadership."""
+        """Whether the step can change member lists or leadership."""
         self.deadline = math.inf
         self.judged_at = -math.inf
         self.has_looked = False
-        """Whether the check ever had anything to look at."""
+        """Whether the check ever had any data to evaluate."""
         self.has_changed = False
-        """Whether the state that it checks has changed since it started."""
+        """Whether the checked state has changed since the check started."""
         self.is_unconfirmed = False
-        """Whether it passed when last judged, but its step may not have taken effect yet."""
+        """Whether the check last passed, but possibly before its step took effect."""
         self.is_superseded = False
         """Whether a later step has disturbed the cluster again."""
         self.result: CheckResult | None = None
@@ -40,13 +40,13 @@ class Pending:
 
     @property
     def is_open(self) -> bool:
-        """Whether the run must continue for its sake."""
+        """Whether the run must wait for this check."""
         timed = self.expectation.within is not None or self.expectation.at is not None
         return timed and self.result is None
 
     @property
     def due(self) -> float:
-        """Its deadline; infinity if only the end of the run decides it."""
+        """The check's deadline; infinity if it is finalized at the end of the run."""
         at = self.expectation.at
         return self.deadline if at is None else self._origin + at
 
@@ -64,11 +64,11 @@ class Pending:
     def decide(
         self, passed: bool, when: str, after: float | None = None, *, hint: str = ""
     ) -> CheckResult:
-        """Record and return the result. A check that never had anything to look at fails.
+        """Record and return the result. A check that never had any data to evaluate fails.
 
         Args:
             passed: Whether the check passed.
-            when: When it had to pass, in words.
+            when: A description of the check's timing.
             after: Seconds until it passed, if it has a time limit.
             hint: An explanation or remedy, shown if it failed.
         """

@@ -42,7 +42,7 @@ class Detection(Value, frozen=True):
 
 
 class Load(Value, frozen=True):
-    """The mean traffic per node and second, over the nodes that ran the whole time.
+    """The mean traffic per node per second, over the nodes that ran the whole time.
 
     `messages` counts UDP packets and TCP connections, and is null if the backend cannot count them.
     """
@@ -72,7 +72,7 @@ class Result(Value, frozen=True):
             confirmations instead of n. Negative if a member would then have been marked failed.
         flaps: The number of `flap_episodes` that are not across a partition.
         warnings: The number of agent warnings by kind; null on the model.
-        summary: The sentences that open the result.
+        summary: The summary sentences shown at the top of the result.
     """
 
     scenario: str

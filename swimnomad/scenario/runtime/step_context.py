@@ -26,7 +26,7 @@ JOIN_SEEDS_MAX = 3
 
 @dataclass(eq=False, repr=False)
 class StepContext:
-    """The cluster of one run, as steps access it."""
+    """The interface through which steps access the cluster."""
 
     cluster: ScenarioCluster
     backend: Backend
@@ -43,7 +43,7 @@ class StepContext:
         """The ID of the current step; empty if it has none."""
 
     def note_hit(self, names: Sequence[str]) -> None:
-        """Record the nodes of the current step early, since checks may refer to them already."""
+        """Record the current step's nodes early, since running checks may refer to them."""
         if self.acting:
             self.facts.set_hits(self.backend.now, self.acting, tuple(names))
 
@@ -102,7 +102,7 @@ class StepContext:
         for servers in facts.groups(facts.running):
             if region in ("", facts.regions.get(servers[0])):
                 if (leader := await leading(self.backend, servers)) is None:
-                    raise UsageError(f"{target}: there is no leader at this moment")
+                    raise UsageError(f"{target}: there is no leader at this point of the run")
                 leaders.append(leader)
         if not leaders:
             raise UsageError(f"{target}: no server is running in that region")

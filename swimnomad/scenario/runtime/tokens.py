@@ -1,4 +1,4 @@
-"""The requests with which clients write and read ACL tokens, and their responses."""
+"""Client requests for reading and writing ACL tokens, and their responses."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ Then = Callable[[TokenAnswer], None]
 
 
 class History:
-    """The operations of all clients, in order. One that is in flight counts as indeterminate."""
+    """The operations of all clients, in order. In-flight operations count as indeterminate."""
 
     def __init__(self) -> None:
         self._registers: dict[int, KeyAccess] = {}

@@ -98,13 +98,13 @@ def convergence_bound(
 
 
 def election_bound() -> float:
-    """Return the seconds within which a connected majority of servers elects a new leader."""
+    """Return the maximum time in seconds for a connected majority to elect a leader."""
     raft = timings()
     return 2 * raft["heartbeat_timeout"] + ELECTION_ROUNDS * 2 * raft["election_timeout"]
 
 
 def peers_bound(gossip: ConvergenceBound) -> float:
-    """Return the seconds within which Raft's peer set matches gossip."""
+    """Return the maximum time in seconds for Raft's peer set to match gossip."""
     forced_out = AUTOPILOT_INTERVAL + gossip.spread + gossip.push_pull
     return gossip.total + election_bound() + forced_out + SWEEP_INTERVAL
 

@@ -21,7 +21,7 @@ DiskCrash = Literal["keep", "lose", "tear"]
 
 
 class Kinds(Value, frozen=True):
-    """The nodes that run a program other than our agent."""
+    """The nodes that run a program other than the swimnomad agent."""
 
     serf: Targets = ()
     """The nodes that run the real Serf agent."""
@@ -35,7 +35,7 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     regions: dict[str, Nodes] = msgspec.field(default_factory=dict)
     """The nodes of each region; if given, it replaces `nodes`."""
     zones: dict[str, Nodes] = msgspec.field(default_factory=dict)
-    """Zone to its nodes; if given, it replaces `nodes`. All zones are in one region."""
+    """The nodes of each zone; if given, it replaces `nodes`. All zones are in one region."""
     profile: Literal["lan", "wan", "local", "nomad", "paper"] = "local"
     scale: float = 1.0
     """Multiplier for every duration of the profile."""

@@ -11,7 +11,7 @@ from msgspec.structs import FieldInfo
 from swimnomad.base.names import Value
 
 STANDARD_KEYS = {"share": "rate"}
-"""Released name of a field to its standard name in files. Files may use either."""
+"""Maps a field's legacy name to its standard name. Files may use either."""
 
 
 class Problem(Value, frozen=True):

@@ -72,7 +72,7 @@ def override_problems(cluster: ScenarioCluster) -> Problems:
     for name, value in cluster.overrides.items():
         usual = PROFILES[cluster.profile].get(name)
         if value is None and usual is not None:
-            text = f"real agents cannot turn this off; set a number (the default is {usual})"
+            text = f"cannot be disabled on real agents; set a number (the default is {usual})"
             yield Problem(f"cluster.overrides.{name}", text)
 
 

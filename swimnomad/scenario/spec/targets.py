@@ -27,7 +27,7 @@ NO_NAME = "*?[ /.+"
 """Characters that node and region names must not contain, as globs and addresses use them."""
 NAME_ALLOWED = "a name of letters, digits and hyphens"
 NAMES_SHOWN_MAX = 4
-"""Most nodes that a sentence names; beyond that it gives their number."""
+"""Maximum number of nodes listed by name in a sentence. Larger sets are shown as a count."""
 Places = Mapping[str, str]
 """The zone of each node, or its region if the cluster has no zones."""
 NO_PLACES: Places = MappingProxyType({})
@@ -87,7 +87,7 @@ def some_names(nodes: Sequence[str]) -> str:
 
 
 def rewritten(text: str) -> str:
-    """Return the correct syntax for what an invalid target probably means, or an empty string."""
+    """Return a suggested correction for an invalid target, or an empty string."""
     if "," in text:
         return f"[{', '.join(part.strip() for part in text.split(',') if part.strip())}]"
     if match := _SO_MANY.fullmatch(text):
@@ -100,7 +100,7 @@ _OTHER_WORDS = {"all": "'*'", "everybody": "'*'", "any": "random", "one": "rando
 
 
 def matching(text: str, names: Iterable[str], places: Places = NO_PLACES) -> list[str]:
-    """Return the names that a node name, glob, zone or region means, in their order."""
+    """Return the names that match a node name, glob, zone or region, preserving order."""
     if text == "*":
         return list(names)
     if not is_glob(text):

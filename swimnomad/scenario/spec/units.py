@@ -42,7 +42,7 @@ SHARE_ALLOWED = "a percentage or fraction such as 5% or 0.05"
 
 
 def comma_advice(text: str) -> str:
-    """Return how to write a number such as `1,5s` without its comma; empty for other text."""
+    """Return a hint for a number with a comma, such as `1,5s`; otherwise an empty string."""
     match = _COMMA.fullmatch(text.strip())
     if match is None:
         return ""
@@ -60,7 +60,7 @@ def invalid(text: str, allowed: str) -> UsageError:
 
 
 def parse_duration(text: str) -> float:
-    """Return the seconds in text such as `200ms`, `5min` or `1m30s`; `0` needs no unit.
+    """Parse a duration such as `200ms`, `5min` or `1m30s` into seconds; `0` needs no unit.
 
     Raises:
         UsageError: If the text is not a duration, or is longer than a week.
@@ -74,7 +74,7 @@ def parse_duration(text: str) -> float:
 
 
 def duration_seconds(text: str) -> float | None:
-    """Return the seconds in a duration of any length, or None if the text is not a duration."""
+    """Parse a duration into seconds with no upper limit; return None if it is invalid."""
     if not is_duration(text):
         return None
     parts = [(float(number), UNITS[unit]) for number, unit in re.findall(_DURATION_PART, text)]
@@ -93,7 +93,7 @@ def is_duration(text: str) -> bool:
 
 
 def parse_signed(text: str) -> float:
-    """Return the seconds in a duration that may be negative.
+    """Parse a possibly negative duration into seconds.
 
     Raises:
         UsageError: If the text is not a duration.
@@ -108,7 +108,7 @@ def write_signed(seconds: float) -> str:
 
 
 def parse_share(text: str) -> float:
-    """Return the probability in text such as `5%` or `0.05`.
+    """Parse a probability such as `5%` or `0.05`.
 
     Raises:
         UsageError: If the text is not a rate, or is above 100%.
@@ -122,7 +122,7 @@ def parse_share(text: str) -> float:
 
 
 def parse_bytes(text: str) -> float:
-    """Return the bytes, or bytes per second, in text such as `1500B`, `64kB` or `10Mbit`.
+    """Parse a size or rate such as `1500B`, `64kB` or `10Mbit` into bytes or bytes per second.
 
     Raises:
         UsageError: If the text is not a size.

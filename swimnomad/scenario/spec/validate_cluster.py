@@ -71,7 +71,9 @@ def _raft(cluster: ScenarioCluster) -> Problems:
     if cluster.raft_protocol != "2" and not cluster.raft:
         yield Problem("cluster.raft-protocol", "requires raft: true")
     if cluster.cleanup and not cluster.raft:
-        yield Problem("cluster.cleanup", "requires raft: true, since only a leader cleans up")
+        yield Problem(
+            "cluster.cleanup", "requires raft: true, because the leader performs the cleanup"
+        )
     for region, size in cluster.sizes.items() if cluster.raft else ():
         if size > SERVERS_MAX:
             text = f"supports up to {SERVERS_MAX} servers per region, got {size} in {region}"
@@ -93,7 +95,7 @@ def _node_names(cluster: ScenarioCluster) -> Problems:
         nodes for nodes in (cluster.zones or cluster.groups).values() if isinstance(nodes, int)
     )
     if len(cluster.node_regions) != numbered + len(seen):
-        yield Problem(section, "a listed name is also the name of a numbered node")
+        yield Problem(section, "a listed name conflicts with a generated node name")
 
 
 def _settings(cluster: ScenarioCluster, on: str) -> Problems:

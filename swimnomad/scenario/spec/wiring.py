@@ -92,12 +92,12 @@ def link_fields(
 
 
 def default_link(network: NetworkSpec) -> Link:
-    """Return the link that applies where no rule does."""
+    """Return the default link, which is used when no rule matches."""
     return make_link(given_of(network))
 
 
 def make_link(fields: Mapping[str, object]) -> Link:
-    """Return a link with these fields, and otherwise like a quiet local network."""
+    """Return a link with these fields. The defaults model an idle LAN."""
     usual = Link()
     latency, loss, length = fields.get("latency"), fields.get("loss", 0.0), fields.get("burst", 0.0)
     bandwidth, mtu = fields.get("bandwidth"), fields.get("mtu", 0)
@@ -223,7 +223,7 @@ def _rule_problems(rule: LinkSpec, key: str) -> Problems:
 def _end_problems(
     rule: LinkSpec, key: str, names: Mapping[str, str], sites: Mapping[str, object]
 ) -> Problems:
-    """Yield errors for ends of a rule that match no site, region or node."""
+    """Yield errors for rule endpoints that match no site, region or node."""
     places = sites or dict.fromkeys(names.values())
     for field, ends in (("between", rule.between), ("from", rule.source), ("to", rule.target)):
         for end in ends:

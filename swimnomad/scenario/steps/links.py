@@ -16,7 +16,7 @@ from swimnomad.scenario.spec.targets import is_late, some_names
 from swimnomad.scenario.spec.units import show_latency, write_share
 from swimnomad.scenario.spec.wiring import burst_problems, bursts
 
-EVERYBODY = ("*",)
+ALL_NODES = ("*",)
 SHIM = "fault shim"
 
 
@@ -33,7 +33,7 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
     IS_DETECTED: ClassVar[bool] = True
     RECURS: ClassVar[bool] = True
     side: Targets
-    against: Targets = EVERYBODY
+    against: Targets = ALL_NODES
     one_way: bool = False
     lasting: Duration | None = None
     every: Duration | None = None
@@ -49,9 +49,9 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
             yield Problem(key, "there is no node on the other side")
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        everybody = tuple(run.facts.lives)
-        targets = tuple(run.draw(self.side, everybody))
-        others = [name for name in everybody if name not in targets]
+        all_nodes = tuple(run.facts.lives)
+        targets = tuple(run.draw(self.side, all_nodes))
+        others = [name for name in all_nodes if name not in targets]
         peers = tuple(run.draw(self.against, others))
         run.facts.cut_off(run.backend.now, targets, peers, place)
         way: Literal["out", "both"] = "out" if self.one_way else "both"
@@ -60,19 +60,19 @@ class PartitionStep(StepKind, frozen=True, tag="partition"):
         return targets
 
     def text(self, who: str) -> str:
-        """Return a text such as `partition node-1 from node-2 (one way)`."""
-        others = "the other nodes" if self.against == EVERYBODY else some_names(self.against)
+        """Return a description such as `partition node-1 from node-2 (one way)`."""
+        others = "the other nodes" if self.against == ALL_NODES else some_names(self.against)
         return f"partition {who} from {others}" + (" (one way)" if self.one_way else "")
 
 
 class LinkStep(StepKind, frozen=True):
-    """Base of the steps that degrade the links between `target` and `peers`."""
+    """Base class for steps that degrade the links between `target` and `peers`."""
 
     LIVE: ClassVar[str] = SHIM
     ENDED_BY: ClassVar[str] = "heal"
     RECURS: ClassVar[bool] = True
-    target: Targets = EVERYBODY
-    peers: Targets = EVERYBODY
+    target: Targets = ALL_NODES
+    peers: Targets = ALL_NODES
     direction: Literal["in", "out", "both"] = "both"
     """The direction of the affected traffic, from the point of view of `target`."""
     lasting: Duration | None = None
@@ -84,36 +84,36 @@ class LinkStep(StepKind, frozen=True):
         raise NotImplementedError
 
     def tcp_fault(self) -> LinkFault | None:
-        """Return what happens to TCP in addition, if `fault` is about UDP only."""
+        """Return an additional TCP fault, if `fault` applies only to UDP."""
         return None
 
     def effect(self) -> str:
-        """Describe it, with `{}` in place of the affected links."""
+        """Describe the fault, with `{}` in place of the affected links."""
         raise NotImplementedError
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        everybody = tuple(run.facts.lives)
-        targets = tuple(run.draw(self.target, everybody))
-        peers = tuple(run.draw(self.peers, everybody))
+        all_nodes = tuple(run.facts.lives)
+        targets = tuple(run.draw(self.target, all_nodes))
+        peers = tuple(run.draw(self.peers, all_nodes))
         rule = LinkRule(
             self.fault(),
             targets,
             peers,
             self.direction,
-            for_all=self.target == EVERYBODY,
-            with_all=self.peers == EVERYBODY,
+            for_all=self.target == ALL_NODES,
+            with_all=self.peers == ALL_NODES,
             tcp_fault=self.tcp_fault(),
         )
         await run.lasting.add(rule, self.lasting)
         return targets
 
     def text(self, who: str) -> str:
-        """Return a text such as `drop 10% of UDP packets to and from node-1`."""
-        if self.peers != EVERYBODY:
+        """Return a description such as `drop 10% of UDP packets to and from node-1`."""
+        if self.peers != ALL_NODES:
             peers = some_names(self.peers)
             ways = {"in": f"from {peers} to {who}", "out": f"from {who} to {peers}"}
             links = ways.get(self.direction, f"between {who} and {peers}")
-        elif self.target == EVERYBODY:
+        elif self.target == ALL_NODES:
             links = "on every link"
         else:
             links = f"{ {'in': 'to', 'out': 'from', 'both': 'to and from'}[self.direction] } {who}"
@@ -121,21 +121,21 @@ class LinkStep(StepKind, frozen=True):
 
 
 class ShareStep(LinkStep, frozen=True):
-    """Base of the steps that affect packets at a given rate."""
+    """Base class for steps that affect packets at a given rate."""
 
     SHORT: ClassVar[str] = "share"
     VERB: ClassVar[str] = ""
     share: Share = 0.1
 
     def effect(self) -> str:
-        """Return a text such as `corrupt 10% of UDP packets {}`."""
+        """Return a description such as `corrupt 10% of UDP packets {}`."""
         return f"{self.VERB} {write_share(self.share)} of UDP packets {{}}"
 
 
 class LossStep(ShareStep, frozen=True, tag="loss"):
     """Drops packets at a `rate`, in bursts of `burst` packets on average if that is given.
 
-    `transport` is `udp` (the default), `tcp` or `both`. TCP loses time, not data.
+    `transport` is `udp` (the default), `tcp` or `both`. On TCP, loss appears as delay.
     """
 
     burst: float = 0.0
@@ -160,7 +160,7 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
         return LinkFault(transport=transport, loss=self.share)
 
     def effect(self) -> str:
-        """Name the transports, since users often expect a loss to affect TCP too."""
+        """Describe the affected transports, since users often expect loss to affect TCP too."""
         packets = {"udp": "UDP packets (not TCP)", "tcp": "TCP packets (not UDP)"}
         what = packets.get(self.transport, "UDP and TCP packets")
         return f"drop {write_share(self.share)} of {what} {{}}"
@@ -177,7 +177,7 @@ class LatencyStep(LinkStep, frozen=True, tag="latency"):
         return LinkFault(transport=self.transport, latency=self.delay)
 
     def effect(self) -> str:
-        """Return a text such as `delay packets {} by 200 ms`."""
+        """Return a description such as `delay packets {} by 200 ms`."""
         what = "packets" if self.transport == "both" else f"{self.transport.upper()} packets"
         return f"delay {what} {{}} by {show_latency(self.delay)}"
 
@@ -220,7 +220,7 @@ class BlockStep(LinkStep, frozen=True, tag="block"):
         return LinkFault(transport=self.transport, blocked=True)
 
     def effect(self) -> str:
-        """Return a text such as `block UDP {}`."""
+        """Return a description such as `block UDP {}`."""
         what = "all traffic" if self.transport == "both" else self.transport.upper()
         return f"block {what} {{}}"
 
@@ -237,24 +237,24 @@ class StallStep(StepKind, frozen=True, tag="stall"):
     ENDED_BY: ClassVar[str] = "heal"
     RECURS: ClassVar[bool] = True
     lasting: Duration
-    target: Targets = EVERYBODY
-    peers: Targets = EVERYBODY
+    target: Targets = ALL_NODES
+    peers: Targets = ALL_NODES
     packets: Stalled = "lost"
     every: Duration | None = None
     times: int | None = None
 
     async def do(self, run: StepContext, place: str) -> tuple[str, ...]:
-        everybody = tuple(run.facts.lives)
-        targets = run.draw(self.target, everybody)
-        peers = None if self.peers == EVERYBODY else run.draw(self.peers, everybody)
-        for_all = self.target == EVERYBODY
+        all_nodes = tuple(run.facts.lives)
+        targets = run.draw(self.target, all_nodes)
+        peers = None if self.peers == ALL_NODES else run.draw(self.peers, all_nodes)
+        for_all = self.target == ALL_NODES
         rule = stall_rule(targets, self.packets, peers=peers, for_all=for_all)
         await run.lasting.add(rule, self.lasting)
         return rule.targets
 
     def text(self, who: str) -> str:
-        """Return a text such as `drop all packets to and from node-1`."""
-        others = "" if self.peers == EVERYBODY else some_names(self.peers)
+        """Return a description such as `drop all packets to and from node-1`."""
+        others = "" if self.peers == ALL_NODES else some_names(self.peers)
         return stall_text(self.packets, who, others)
 
 
@@ -277,7 +277,7 @@ class HealStep(StepKind, frozen=True, tag="heal"):
             if one in survey.ids:
                 step = survey.ids[one]
                 ended_by = step.args.ENDED_BY
-                instead = f"use {ended_by}" if ended_by else "it ends by itself"
+                instead = f"use {ended_by}" if ended_by else "it ends automatically"
                 text = f"{one!r} is a {step.word}, which cannot be healed; {instead}"
                 yield Problem(key, text)
             elif one in ("all", "*"):
@@ -290,7 +290,7 @@ class HealStep(StepKind, frozen=True, tag="heal"):
         return await run.lasting.heal(self.step)
 
     def text(self, who: str) -> str:
-        """Return a text such as `end the fault "cut"`."""
+        """Return a description such as `end the fault "cut"`."""
         if not self.step:
             return "end all faults"
         names = some_names([f'"{step}"' for step in self.step])

@@ -21,9 +21,9 @@ from swimnomad.scenario.spec.quantities import Duration
 from swimnomad.scenario.spec.targets import TARGET_FIELDS
 
 EACH = "each"
-"""The target that means the current batch, inside `rolling`."""
+"""The target that refers to the current batch inside `rolling`."""
 BATCH_ID = "the batch"
-"""The step ID under which the nodes of the current batch are known; `each` is `of` this."""
+"""The internal step ID of the current batch. `each` expands to `of` with this ID."""
 Args = TypeVar("Args", StepKind, CheckKind)
 
 
@@ -38,7 +38,7 @@ class RepeatStep(StepKind, frozen=True, tag="repeat"):
     every: Duration = 0.0
 
     def text(self, who: str) -> str:
-        """Return a text such as `repeat 2 times: kill, restart`."""
+        """Return a description such as `repeat 2 times: kill, restart`."""
         return f"repeat {self.times} times: {_words(self.steps)}"
 
 
@@ -75,7 +75,7 @@ class RollingStep(StepKind, frozen=True, tag="rolling"):
             yield Problem(f"{key}.steps", f"no step acts on the batch; write `kill: {EACH}`")
 
     def text(self, who: str) -> str:
-        """Return a text such as `roll through 30 nodes, 1 at a time: leave, restart`."""
+        """Return a description such as `roll through 30 nodes, 1 at a time: leave, restart`."""
         return f"roll through {who}, {self.batch} at a time: {_words(self.steps)}"
 
 

@@ -24,7 +24,7 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
     """Starves nodes of CPU: each packet, connection and timer waits for a random `delay`.
 
     With `cpu` in place of `delay`, nodes are limited to this fraction of one CPU. It ends after
-    `for`, or by a `heal`. `every` and `times` make it recur.
+    `for`, or on `heal`. `every` and `times` make it recur.
     """
 
     LIVE: ClassVar[str] = (
@@ -61,7 +61,7 @@ class StarveStep(NodeStep, frozen=True, tag="starve"):
         return names
 
     def text(self, who: str) -> str:
-        """Return a text such as `starve node-1 of CPU (delays of 0 s to 1 s)`."""
+        """Return a description such as `starve node-1 of CPU (delays of 0 s to 1 s)`."""
         if self.cpu is not None:
             return f"limit {who} to {100 * self.cpu:g}% of a CPU"
         return f"starve {who} of CPU (delays of {show_latency(self.delay)})"
@@ -72,7 +72,7 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
 
     `rate` is the clock's seconds per real second. `jump` advances it at once; a negative jump stops
     it for that long, since monotonic clocks never go back. With `drift`, a new rate within that
-    fraction of 1 is picked at intervals of `every`. Rate and drift end after `for`, or by a `heal`.
+    fraction of 1 is picked at intervals of `every`. Rate and drift end after `for`, or on `heal`.
     """
 
     LIVE: ClassVar[str] = ""
@@ -115,7 +115,7 @@ class SkewStep(NodeStep, frozen=True, tag="skew"):
         return names
 
     def text(self, who: str) -> str:
-        """Return a text such as `advance the clock of node-1 by 5 s`."""
+        """Return a description such as `advance the clock of node-1 by 5 s`."""
         clock = f"the clock of {who}"
         if self.jump < 0:
             return f"stop {clock} for {show_short(-self.jump)}"

@@ -107,7 +107,7 @@ class GracefulLeaveStep(NodeStep, frozen=True, tag="leave"):
 
 
 class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
-    """Asks the node `by` (default: a random node) to force nodes into the status left."""
+    """Asks the node `by` (default: a random node) to force nodes into the `left` state."""
 
     LIVE: ClassVar[str] = "`PUT /v1/agent/force-leave`"
     ENDED_BY: ClassVar[str] = "join, or restart if the node is dead"
@@ -120,7 +120,7 @@ class ForceLeaveStep(NodeStep, frozen=True, tag="force-leave"):
         others = [one for one in near if one != name]
         by = run.draw((self.by or "random",), others)[0]
         if by not in others:
-            raise UsageError(f"{by} is not running, or is itself the node to be forced out")
+            raise UsageError(f"{by} is not running, or is the force-leave target itself")
         if run.facts.lives[name] in ("running", "paused"):
             now = run.backend.now
             run.facts.faults.add(Fault(word_of(type(self)), now, (name,), end=now))
@@ -135,7 +135,7 @@ class PruneStep(ForceLeaveStep, frozen=True, tag="prune"):
 
 
 class OutageStep(NodeStep, frozen=True):
-    """Base of `kill` and `pause`, which can end by themselves and recur."""
+    """Base class for `kill` and `pause`, which can expire and recur."""
 
     IS_DETECTED: ClassVar[bool] = True
     RECURS: ClassVar[bool] = True

@@ -22,7 +22,7 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration
 
 KEY_ATTEMPTS_MAX = 20
-"""Attempts at each keyring change before the step fails; a query can miss a node."""
+"""Maximum attempts per keyring change, since a query can miss a node."""
 ROUNDING = 1e-9
 
 
@@ -69,19 +69,19 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
     """Installs a new gossip key on all nodes, makes it the primary key, and removes the old one.
 
     `target` (default: a random node) requests each change, with up to 20 attempts until all nodes
-    have made it. Requires `encrypt`.
+    have applied it. Requires `encrypt`.
     """
 
     LIVE: ClassVar[str] = "`/v1/agent/keyring`"
     LIVES: ClassVar[tuple[Life, ...]] = ("running",)
     TAKES_TIME: ClassVar[bool] = True
     DISTURBS: ClassVar[bool] = False
-    TEXT: ClassVar[str] = "rotate the gossip key from {who}"
+    TEXT: ClassVar[str] = "rotate the gossip key via {who}"
     target: Targets = ("random",)
 
     def problems(self, survey: Survey, key: str) -> Problems:
         if not survey.cluster.encrypt:
-            yield Problem(key, "the nodes have no keys; set cluster.encrypt: true")
+            yield Problem(key, "gossip encryption is disabled; set cluster.encrypt: true")
         if survey.cluster.labels:
             yield Problem(key, "not supported with several labelled clusters")
 
@@ -92,7 +92,7 @@ class KeyRotateStep(NodeStep, frozen=True, tag="key-rotate"):
         await self._change(run, name, KeyAction.REMOVE, old)
 
     async def _change(self, run: StepContext, name: str, action: KeyAction, key: bytes) -> None:
-        """Repeat a keyring change until all nodes have made it, as an operator must."""
+        """Retry a keyring change until all nodes have applied it, as an operator would."""
         for attempt in range(KEY_ATTEMPTS_MAX):
             try:
                 await run.backend.change_keys(name, action, key)
@@ -196,4 +196,4 @@ class AnnounceStep(NodeStep, frozen=True, tag="announce"):
 
 
 async def _nothing() -> None:
-    """Do nothing. On the agenda, this keeps the run going until its time."""
+    """Do nothing. Scheduling this action keeps the run alive until it is due."""

@@ -158,7 +158,7 @@ def test_an_unknown_backend_is_told_the_closest_one() -> None:
         ),
         (
             "steps: [{flood: node-1, id: x}, {heal: x}]",
-            "a flood, which cannot be healed; it ends by",
+            "a flood, which cannot be healed; it ends automatically",
         ),
         ("steps: [{heal: all}]", "unknown step ID 'all'; leave this empty to heal everything"),
         (

@@ -224,7 +224,7 @@ expect:
         ),
         ("steps:\n  - query: {}\n" + EXPECT, 2, "steps[0].query: name is missing"),
         ("steps:\n  - query: {name: q, relay: 256}\n" + EXPECT, 2, "expected 0 to 255, got 256"),
-        ("steps:\n  - key-rotate:\n" + EXPECT, 2, "have no keys; set cluster.encrypt: true"),
+        ("steps:\n  - key-rotate:\n" + EXPECT, 2, "is disabled; set cluster.encrypt: true"),
         (
             "cluster: {encrypt: true, labels: {red: node-1}}\nsteps:\n  - key-rotate:\n" + EXPECT,
             3,
@@ -334,7 +334,7 @@ expect:
             3,
             "unknown step ID 'storm'; expected one of (no step has an ID)",
         ),
-        ("expect:\n  - detected:\n    within: 5s\n", 3, "there is no step to count from"),
+        ("expect:\n  - detected:\n    within: 5s\n", 3, "requires an earlier kill, pause or"),
         (
             "steps:\n  - heal:\nexpect:\n  - agree:\n    within: bound\n",
             5,
@@ -410,7 +410,7 @@ def test_a_mistake_is_named_with_file_line_and_what_is_allowed(
         ),
         (
             "cluster: {profile: paper, overrides: {suspicion_confirmations: ~}}\n" + EXPECT,
-            "real agents cannot turn this off; set a number \\(the default is 3\\)",
+            "cannot be disabled on real agents; set a number \\(the default is 3\\)",
         ),
         ("steps:\n  - conflict: node-1\n" + EXPECT, "conflict: not supported on live"),
     ],

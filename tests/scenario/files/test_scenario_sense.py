@@ -24,7 +24,7 @@ TIMED = "duration: 5s\n"
         (
             "cluster:\n  regions: {eu: [us-1], us: 2}\n" + EXPECT,
             2,
-            "cluster.regions: a listed name is also the name of a numbered node",
+            "cluster.regions: a listed name conflicts with a generated node name",
         ),
         (
             "cluster:\n  overrides:\n    suspicion_mul: 3\n" + EXPECT,
@@ -238,7 +238,7 @@ def test_a_step_that_does_little_is_accepted(step: str) -> None:
             "steps:\n  - {after: 1s, kill: node-1}\nexpect:\n  - false-positives: 0\n"
             "    within: 5s\n",
             5,
-            "a count can only grow; use always, at, or neither for the end of the run",
+            "not supported for counts; use always or at, or omit it to check at the end",
         ),
         (
             TIMED + "expect:\n  - status: {of: [], as: alive}\n",
@@ -258,7 +258,7 @@ def test_a_step_that_does_little_is_accepted(step: str) -> None:
         (
             TIMED + "expect:\n  - status: {of: node-1, as: [alive, failed, left, none]}\n",
             3,
-            "lists every status, so the check could not fail",
+            "lists every status, so the check can never fail",
         ),
         (
             TIMED + "expect:\n  - status: {of: node-1, as: []}\n",
@@ -286,7 +286,7 @@ def test_a_step_that_does_little_is_accepted(step: str) -> None:
         (
             "steps:\n  - kill: node-1\nexpect:\n  - detected: {of: node-2}\n    within: 5s\n",
             4,
-            "expected nodes of its step (node-1), got node-2",
+            "expected nodes affected by its step (node-1), got node-2",
         ),
         (
             "steps:\n  - event: {name: deploy}\nexpect:\n  - event-delivered: update\n",

@@ -11,8 +11,8 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.linearizability import (
     AccessOutcome,
     Action,
+    HistoryStatus,
     KeyAccess,
-    Verdict,
     judge_registers,
     take_census,
 )
@@ -72,13 +72,13 @@ BAD = {
 
 @pytest.mark.parametrize("history", GOOD.values(), ids=GOOD)
 def test_what_one_register_can_show_is_linearizable(history: list[KeyAccess]) -> None:
-    assert judge_registers(history).verdict is Verdict.LINEARIZABLE
+    assert judge_registers(history).status is HistoryStatus.LINEARIZABLE
 
 
 @pytest.mark.parametrize("history", BAD.values(), ids=BAD)
 def test_what_no_register_can_show_is_not(history: list[KeyAccess]) -> None:
     found = judge_registers(history)
-    assert found.verdict is Verdict.NOT_LINEARIZABLE
+    assert found.status is HistoryStatus.NOT_LINEARIZABLE
     assert len(found.counterexamples) == 1
 
 
@@ -123,27 +123,27 @@ def test_keys_are_judged_one_by_one() -> None:
 
 
 def test_a_key_may_hold_something_from_the_start() -> None:
-    assert judge_registers([read(5, 0, 1)], initial=5).verdict is Verdict.LINEARIZABLE
-    assert judge_registers([read(None, 0, 1)], initial=5).verdict is Verdict.NOT_LINEARIZABLE
+    assert judge_registers([read(5, 0, 1)], initial=5).status is HistoryStatus.LINEARIZABLE
+    assert judge_registers([read(None, 0, 1)], initial=5).status is HistoryStatus.NOT_LINEARIZABLE
 
 
 def test_a_search_that_grows_too_large_is_given_up_and_says_so() -> None:
     together = [write(number, 0, 99) for number in range(30)]
     readers = [read(number, 1, 50 + number) for number in range(30)]
     found = judge_registers([*together, *readers], states_max=1000)
-    assert (found.verdict, found.undecided) == (Verdict.UNDECIDED, ("k",))
+    assert (found.status, found.undecided) == (HistoryStatus.UNDECIDED, ("k",))
     other = KeyAccess("c", "other", Action.READ, 1, 0, 1)
     found = judge_registers([*together, *readers, other], states_max=1000)
-    assert (found.verdict, found.undecided) == (Verdict.NOT_LINEARIZABLE, ("k",))
+    assert (found.status, found.undecided) == (HistoryStatus.NOT_LINEARIZABLE, ("k",))
 
 
 def test_many_writers_at_once_are_no_trouble() -> None:
     rounds = range(0, 2000, 10)
     history = [write((start, number), start, start + 5) for start in rounds for number in range(32)]
     history += [read((start, 7), start + 6, start + 7) for start in rounds]
-    assert judge_registers(history).verdict is Verdict.LINEARIZABLE
+    assert judge_registers(history).status is HistoryStatus.LINEARIZABLE
     stale = read((1980, 8), 1996, 1997)
-    assert judge_registers([*history, stale]).verdict is Verdict.NOT_LINEARIZABLE
+    assert judge_registers([*history, stale]).status is HistoryStatus.NOT_LINEARIZABLE
 
 
 @pytest.mark.parametrize(
@@ -199,7 +199,9 @@ def is_register(order: Sequence[KeyAccess]) -> bool:
 def test_the_search_finds_what_trying_all_orders_finds(history: list[KeyAccess]) -> None:
     found = judge_registers(history)
     expected = any(is_register(order) for order in orders(history))
-    assert found.verdict is (Verdict.LINEARIZABLE if expected else Verdict.NOT_LINEARIZABLE)
+    assert found.status is (
+        HistoryStatus.LINEARIZABLE if expected else HistoryStatus.NOT_LINEARIZABLE
+    )
     for example in found.counterexamples:
         assert not any(is_register(order) for order in orders(example.core))
 

@@ -162,7 +162,7 @@ def test_partitions_lost_packets_and_encrypted_ones(run):
     assert cuts == [(1.0, True), (11.0, False)]
     lost = [line for line in of(record, MessageLine) if line.arrived is None]
     assert lost
-    assert not [text for line in lost for text in line.contents if "cannot be read" in text]
+    assert not [text for line in lost for text in line.contents if "undecodable" in text]
     check = of(record, CheckLine)[-1]
     assert (check.name, check.passed) == ("converged", result.passed)
 

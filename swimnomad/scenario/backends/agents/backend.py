@@ -364,7 +364,7 @@ class AgentsBackend(Backend):
                     nursery.start_soon(ask, name)
 
     def busy_seconds(self) -> float:
-        """Return the number of seconds for which all CPUs of this machine were saturated."""
+        """Return how long this machine's CPUs were saturated, in seconds."""
         return round(self._busy.seconds, 3)
 
     def short_name(self, member: str) -> str:

@@ -183,7 +183,7 @@ class EventTranslator:
                 self.leaders.named(now, node, self._region_of(node), leader, event.term)
             case "events-lost":
                 observer(
-                    ErrorOccurred(now, node, f"{event.count} events are missing: read too late")
+                    ErrorOccurred(now, node, f"{event.count} events were dropped (slow reader)")
                 )
             case _ if (subject := self._name_of(event.node)) and subject != node:
                 self._note_member(now, node, subject, event)

@@ -38,7 +38,7 @@ MESSAGES_MAX = 2_000
 """Maximum number of packets reported per window."""
 WINDOWS_MAX = 25
 LATE_MAX = 60.0
-"""Seconds after a window in which its packets may still arrive, since a paused agent reads late."""
+"""Grace period in seconds for a window's packets to arrive, since a paused agent reads late."""
 CLOCK_ERROR = 0.002
 """Tolerated difference between two agents' clocks, in seconds."""
 _SUSPECTED, _REFUTED = b'"NodeSuspected"', b'"SelfRefuted"'

@@ -15,7 +15,7 @@ logger = logging.getLogger(__name__)
 
 
 def number_journal(folder: Path) -> None:
-    """Rename a dead agent's journal with a number, so that a restart does not overwrite it."""
+    """Add a numeric suffix to a dead agent's journal, so that a restart does not overwrite it."""
     journal = folder / JOURNAL
     if journal.exists():
         life = len(list(folder.glob(f"{JOURNAL}*")))
@@ -29,7 +29,7 @@ def journals_in(folder: Path) -> list[Path]:
 
 @contextmanager
 def run_folder(names: Sequence[str], keep_in: Path | None) -> Iterator[Path]:
-    """Yield a temporary directory for a `LocalCluster`. All agents must stop before the exit.
+    """Yield a temporary directory for a `LocalCluster`. Stop all agents before exiting it.
 
     Args:
         names: Scenario node names, in the order of the cluster's agents.

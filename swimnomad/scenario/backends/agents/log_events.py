@@ -1,8 +1,8 @@
 """Parse membership and user events from the logs of Serf agents and Nomad servers.
 
 The log shows the suspicions that the agent raises itself, but neither those it hears from peers nor
-their refutation. `longest_suspicion` bounds when one must have ended. Written for Serf 0.8 and
-Nomad 1.0, and later.
+their refutation. `longest_suspicion` bounds when one must have ended. Supports Serf 0.8+ and Nomad
+1.0+.
 """
 
 from __future__ import annotations
@@ -18,7 +18,7 @@ from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 from swimnomad.scenario.backends.agents.events import AgentEvent
 
 _SLOWEST: Final = msgspec.structs.replace(SwimConfig(name=""), **profile_settings("wan"))
-"""Nomad always uses the WAN profile. A Serf agent may, and its RPC does not say."""
+"""The WAN profile is assumed: Nomad always uses it, and Serf's RPC does not report the profile."""
 
 _USER_EVENT = re.compile(r"agent: Received event: user-event: (.+)")
 _MEMBER = re.compile(r"serf: EventMember(Join|Leave|Failed|Reap)( \(forced\))?: (\S+)")
@@ -60,6 +60,6 @@ def stamped(event: AgentEvent) -> AgentEvent:
 
 
 def longest_suspicion(members: int) -> float:
-    """Return the seconds after which a suspect has either refuted or been marked failed."""
+    """Return the maximum duration of a suspicion, in seconds."""
     shortest = suspicion_timeout_min(members, _SLOWEST.probe_interval, _SLOWEST.suspicion_mult)
     return shortest * _SLOWEST.suspicion_max_timeout_mult

@@ -93,7 +93,7 @@ class AgentsWatch:
             self._observer(HealthScoreChanged(now, node, gossip["HealthScore"]))
 
     def name_leader(self, now: float, node: str, view: RaftInfo) -> None:
-        """Report the leader that a server already has when watching it begins."""
+        """Report a server's current leader when the watch starts."""
         if view.term:
             region = self.facts.regions.get(node, "")
             self.translator.leaders.named(now, node, region, view.leader, view.term)

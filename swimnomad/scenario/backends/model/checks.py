@@ -127,7 +127,7 @@ class _Detected(DetectedCheck, tag="detected"):
         _facts(scene).outage_followers.append(self._take)
 
     def _take(self, outage: ModelOutage) -> None:
-        """Keep the first outage of each node that the step causes."""
+        """Record the first outage that the step causes for each node."""
         new = outage.subjects & ~self._is_followed
         if outage.place == self.scene.place and new.any():
             self._followed.append((outage, new))

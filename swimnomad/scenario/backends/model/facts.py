@@ -54,7 +54,7 @@ class ModelFacts:
         return Wanted(running, ~running & ~self.cluster.members.is_paused, running)
 
     def watch(self, wanted: Callable[[], Wanted]) -> ViewWatch:
-        """Return a watch that counts incorrect views for as long as it is referenced."""
+        """Return a watch that counts incorrect views until it is garbage-collected."""
         watch = ViewWatch(self.cluster, wanted)
         self._watches.add(watch)
         return watch

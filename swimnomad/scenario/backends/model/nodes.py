@@ -14,7 +14,7 @@ from swimnomad.scenario.spec.targets import Places, matching, of_step, random_co
 from swimnomad.sim.model.arrays import Ints, Mask, where
 
 SEARCHED_MAX = 8
-"""Number of names up to which a linear search is faster than building an index."""
+"""Maximum number of names for which a linear search is faster than building an index."""
 
 
 class NodeNumbers:
@@ -52,7 +52,7 @@ class NodeNumbers:
             is_group = target not in self._places and of_step(target) is None
             found = self._one(target) & eligible if is_group else self._one(target)
             if not found.any():
-                raise UsageError(f"{target}: there is no such node at this moment")
+                raise UsageError(f"{target}: no such node at this point of the run")
             chosen |= found
         return chosen
 
@@ -76,7 +76,7 @@ class NodeNumbers:
         return mask
 
     def number_of(self, name: str) -> int:
-        """Return the number of a node."""
+        """Return a node's index."""
         return self._numbers[name]
 
     def _one(self, target: str) -> Mask:

@@ -121,7 +121,7 @@ class ViewWatch:
             self._set(float(reports.times[worse != 0].max()), self.wrong + int(worse.sum()))
 
     def example(self) -> tuple[int, Ints]:
-        """Return a member with the wrong status, and its observers. One must exist."""
+        """Return a member with the wrong status and its observers, assuming that there is one."""
         subjects, is_wrong = self._stored_wrong()
         if is_wrong.any():
             row = is_wrong.any(1).argmax()

@@ -14,7 +14,7 @@ from swimnomad.sim.cores import gossip_node
 from swimnomad.sim.model.members import MessageSizes
 
 SAMPLE_MAX = 200
-"""Maximum sample size. This many nodes fill the LZW dictionary, so more compress no better."""
+"""Maximum sample size. The LZW dictionary is full at this size, so compression levels off."""
 
 
 @lru_cache(maxsize=32)

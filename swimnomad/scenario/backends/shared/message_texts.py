@@ -39,7 +39,7 @@ def describe_raw(message: bytes, shorten: Shorten = str) -> str:
     try:
         return describe_message(decode_untrusted(message), shorten)
     except MalformedMessage:
-        return f"{len(message)} bytes that cannot be read"
+        return f"{len(message)} undecodable bytes"
 
 
 def describe_message(message: PacketMessage | StreamMessage, shorten: Shorten = str) -> str:
@@ -58,7 +58,7 @@ def describe_message(message: PacketMessage | StreamMessage, shorten: Shorten = 
         case Alive(node, incarnation):
             return f"alive {shorten(node)} (incarnation {incarnation})"
         case Dead(node, incarnation, accuser) if node == accuser:
-            return f"dead {shorten(node)}, which leaves (incarnation {incarnation})"
+            return f"dead {shorten(node)} (graceful leave, incarnation {incarnation})"
         case Dead(node, incarnation, accuser):
             return f"dead {shorten(node)} by {shorten(accuser)} (incarnation {incarnation})"
         case PushPull():

@@ -62,4 +62,4 @@ class PacketDescriber:
 
 
 def _unreadable(data: bytes) -> tuple[str]:
-    return (f"{len(data)} bytes that cannot be read",)
+    return (f"{len(data)} undecodable bytes",)

@@ -452,7 +452,7 @@ class SimBackend(Backend):
         return self._spec.bound(nodes).total
 
     def patience(self, nodes: int) -> float:
-        """Return the seconds after which `nodes` nodes that disagree will never converge."""
+        """Return the seconds after which a disagreement among `nodes` nodes is permanent."""
         terms = self._spec.bound(nodes)
         return terms.total + (RECONNECT_ROUNDS - 1) * terms.reconnect
 

@@ -77,7 +77,7 @@ class SimMessages:
         self._log = world.network.log = PacketLog()
         self._windows: list[_Window] = []
         self._whole = 0
-        """Number of windows so far that show the packets of all nodes."""
+        """Number of windows opened so far that show the packets of all nodes."""
         self._addresses: dict[Address, str] = {}
 
     def explain_suspicion(self, now: float, accused: str, accuser: str, health: int) -> None:

@@ -1,4 +1,4 @@
-"""Simulated Raft servers that report to the facts of a run."""
+"""Simulated Raft servers that record their events in the run's `Facts`."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from swimnomad.sim.world import World
 
 
 class ServerCluster(SimCluster):
-    """Reports leader changes, and servers that stop by themselves, as after a disk failure."""
+    """Reports leader changes and unexpected server exits, such as after a disk failure."""
 
     def __init__(
         self, world: World, make_core: CoreFactory, raft: RaftSettings, facts: Facts
@@ -22,7 +22,7 @@ class ServerCluster(SimCluster):
         self.servers.observers.append(self._on_raft)
 
     def stop(self, name: str) -> None:
-        """Shut a node down; one that stops without having left counts as killed."""
+        """Shut a node down. A node that stops without leaving counts as killed."""
         super().stop(name)
         self._facts.leadership.stepped_down(self.world.now, name)
         if self._facts.lives.get(name) == "running":

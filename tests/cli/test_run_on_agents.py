@@ -54,7 +54,7 @@ def test_a_run_shows_its_steps_and_keeps_what_agents_wrote(
         out, _ = process.communicate()
     assert process.returncode == 0, out + text
     assert machine.agents() == []
-    told = [text.find(words) for words in ("starting 3 nodes", "step 2 (restart) comes in")]
+    told = [text.find(words) for words in ("starting 3 nodes", "step 2 (restart) runs in")]
     assert -1 < told[0] < told[1]
     assert "step" not in out
 

@@ -20,8 +20,8 @@ import httpx
 import trio
 
 from swimnomad.scenario.runtime.linearizability import (
+    AccessKind,
     AccessOutcome,
-    Action,
     HistoryStatus,
     KeyAccess,
     judge_registers,
@@ -133,7 +133,7 @@ class Recording:
         if answer.status_code in (200, 404):
             name = answer.json()["Name"] if answer.status_code == 200 else None
             now = trio.current_time()
-            self.renamed.append(KeyAccess(client, accessor, Action.READ, name, invoked, now))
+            self.renamed.append(KeyAccess(client, accessor, AccessKind.READ, name, invoked, now))
 
     @contextmanager
     def _noting(
@@ -141,12 +141,14 @@ class Recording:
     ) -> Iterator[Callable[[int, str], None]]:
         """Record a write, also one that is given up in the middle."""
         invoked = trio.current_time()
-        access = KeyAccess(client, key, Action.WRITE, value, invoked, None, AccessOutcome.UNKNOWN)
+        access = KeyAccess(
+            client, key, AccessKind.WRITE, value, invoked, None, AccessOutcome.UNKNOWN
+        )
 
         def note(status: int, text: str) -> None:
             nonlocal access
             outcome, now = outcome_of(status, text), trio.current_time()
-            access = KeyAccess(client, key, Action.WRITE, value, invoked, now, outcome)
+            access = KeyAccess(client, key, AccessKind.WRITE, value, invoked, now, outcome)
             if outcome is not AccessOutcome.DONE:
                 self.reasons[outcome, _ADDRESS.sub("…", text)] += 1
 

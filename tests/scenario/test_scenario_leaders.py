@@ -11,7 +11,7 @@ from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.linearizability import AccessOutcome, Action, KeyAccess
+from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.result import CheckResult, Result
 
 FIVE = "cluster: {nodes: 5, profile: local, raft: true}\n"
@@ -215,7 +215,9 @@ expect: [leader: ]
     assert "the Raft log is damaged" in failed.measured
 
 
-def access(action: Action, value: str | None, begin: float, *, key: str = "register") -> KeyAccess:
+def access(
+    action: AccessKind, value: str | None, begin: float, *, key: str = "register"
+) -> KeyAccess:
     return KeyAccess("client", key, action, value, begin, begin + 0.5)
 
 
@@ -229,7 +231,7 @@ def access(action: Action, value: str | None, begin: float, *, key: str = "regis
 def test_a_read_of_what_is_gone_is_not_linearizable(read: str, passed: bool, found: str) -> None:
     facts = Facts(0.0)
     for number, (action, value) in enumerate(
-        [(Action.WRITE, "old"), (Action.WRITE, "new"), (Action.READ, read)]
+        [(AccessKind.WRITE, "old"), (AccessKind.WRITE, "new"), (AccessKind.READ, read)]
     ):
         facts.history.begin(access(action, value, float(number)), is_kept=False)
     check = judged(facts, "linearizable")
@@ -243,7 +245,7 @@ def test_a_read_of_what_is_gone_is_not_linearizable(read: str, passed: bool, fou
 )
 def test_an_acknowledged_write_that_is_nowhere_is_lost(outcome: AccessOutcome, found: str) -> None:
     facts = Facts(0.0)
-    written = KeyAccess("client", "x", Action.WRITE, "kept-invented", 0.0, 1.0, outcome)
+    written = KeyAccess("client", "x", AccessKind.WRITE, "kept-invented", 0.0, 1.0, outcome)
     facts.history.begin(written, is_kept=True)
     check = judged(facts, "no-lost-writes")
     assert check.passed is (found == "")

@@ -313,7 +313,7 @@ def test_a_refusal_of_what_is_no_command_counts_as_raising(incoming: type) -> No
 def test_a_refused_command_is_the_callers_fault() -> None:
     world, cluster, invariants = pool()
     host = cluster.host("node-1")
-    with pytest.raises(UsageError, match="once"):
+    with pytest.raises(UsageError, match="already started"):
         host.give(Start(host.address, 1))
     world.run_for(1.0)
     assert invariants.violations == []

@@ -298,8 +298,8 @@ class Reader:
         parameters = value.value if isinstance(value, yaml.SequenceNode) else [value]
         wanted = [one for one in LATENCIES[name] if one]
         if len(parameters) != len(wanted):
-            what = " and a ".join(wanted)
-            self.fail(value, key, f"expected a list with a {what}, got {show(value)}")
+            what = ", ".join(wanted)
+            self.fail(value, key, f"expected a list of the form [{what}], got {show(value)}")
         numbers = [
             self.quantity(item, key, _QUANTITIES[quantity])
             for item, quantity in zip(parameters, wanted, strict=True)

@@ -16,7 +16,7 @@ import msgspec
 
 from swimnomad.scenario.runtime.backend import Backend
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.runtime.linearizability import AccessOutcome, Action, KeyAccess
+from swimnomad.scenario.runtime.linearizability import AccessKind, AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.observer import OperationEnded
 from swimnomad.scenario.runtime.tokens import TokenAnswer, TokenRequest
 
@@ -78,7 +78,7 @@ class Clients:
         history, is_kept = self._history, kind == KEPT
         name = history.next_name(kind)
         now = self._backend.now
-        access = KeyAccess(client, name, Action.WRITE, name, now, None, AccessOutcome.UNKNOWN)
+        access = KeyAccess(client, name, AccessKind.WRITE, name, now, None, AccessOutcome.UNKNOWN)
         number = history.begin(access, is_kept=is_kept)
         self._making += not is_kept
 
@@ -96,7 +96,7 @@ class Clients:
         """Read or rename a register."""
         history, accessor = self._history, self._registers[key]
         value = None if is_read else history.next_name("value")
-        action = Action.READ if is_read else Action.WRITE
+        action = AccessKind.READ if is_read else AccessKind.WRITE
         now = self._backend.now
         access = KeyAccess(client, key, action, value, now, None, AccessOutcome.UNKNOWN)
         number = history.begin(access, is_kept=False)

@@ -41,7 +41,7 @@ STATES_MAX = 200_000
 """Maximum number of states explored for one key, which takes a few seconds."""
 
 
-class Action(Enum):
+class AccessKind(Enum):
     """The kind of a client operation."""
 
     READ = "read"
@@ -75,7 +75,7 @@ class KeyAccess(Value, frozen=True):
 
     client: str
     key: str
-    action: Action
+    action: AccessKind
     value: Hashable
     """The value written or read. None means absent, so writing it deletes the key."""
     invoked: float
@@ -196,7 +196,7 @@ class _Search:
 
     def misfit(self, accesses: Sequence[KeyAccess]) -> KeyAccess | None:
         """Return the first operation, by return time, that cannot be linearized, or None."""
-        self._wanted = {access.value for access in accesses if access.action is Action.READ}
+        self._wanted = {access.value for access in accesses if access.action is AccessKind.READ}
         bits: dict[int, int] = {}
         for _, is_return, number in _moments(accesses):
             access = accesses[number]
@@ -214,7 +214,7 @@ class _Search:
 
     def _invoke(self, access: KeyAccess, bit: int) -> None:
         """Mark an operation as pending."""
-        if access.action is Action.WRITE:
+        if access.action is AccessKind.WRITE:
             self._writes[bit] = access
             self._owed |= bit if access.outcome is AccessOutcome.DONE else 0
             return
@@ -239,7 +239,7 @@ class _Search:
                 found.add(state)
             if state.had & bit:
                 continue
-            if access.action is Action.WRITE:
+            if access.action is AccessKind.WRITE:
                 found.add(self._write(state, bit))
             for value, writes in awaited.items():
                 if not self._reads[value] & ~state.had:
@@ -274,7 +274,7 @@ def _moments(accesses: Sequence[KeyAccess]) -> list[tuple[float, bool, int]]:
     for number, access in enumerate(accesses):
         if access.outcome is AccessOutcome.DONE:
             moments.append((_end(access), True, number))
-        elif access.outcome is AccessOutcome.NOT_DONE or access.action is Action.READ:
+        elif access.outcome is AccessOutcome.NOT_DONE or access.action is AccessKind.READ:
             continue  # A failed operation or an unanswered read carries no information.
         moments.append((access.invoked, False, number))
     return sorted(moments)
@@ -289,7 +289,7 @@ def _explain(
         _as_known_at(known_at, access)
         for access in accesses
         if access.invoked <= known_at
-        and (access.action is Action.WRITE or _end(access) <= known_at)
+        and (access.action is AccessKind.WRITE or _end(access) <= known_at)
     ]
     return Counterexample(misfit, tuple(prefix), tuple(_core(prefix, misfit, initial, states_max)))
 
@@ -330,13 +330,13 @@ def _without(accesses: Sequence[KeyAccess], numbers: range, misfit: KeyAccess) -
     This ensures that the removal does not itself introduce a violation.
     """
     kept = [access for number, access in enumerate(accesses) if number not in numbers]
-    read = {access.value for access in (*kept, misfit) if access.action is Action.READ}
+    read = {access.value for access in (*kept, misfit) if access.action is AccessKind.READ}
     return [
         access
         for number, access in enumerate(accesses)
         if number not in numbers
         or access is misfit
-        or (access.action is Action.WRITE and access.value in read)
+        or (access.action is AccessKind.WRITE and access.value in read)
     ]
 
 
@@ -356,7 +356,9 @@ def take_census(history: Iterable[KeyAccess], found: Iterable[Hashable]) -> Cens
 
     Reads are ignored. An indeterminate write may be stored once or not at all.
     """
-    fates = {access.value: access.outcome for access in history if access.action is Action.WRITE}
+    fates = {
+        access.value: access.outcome for access in history if access.action is AccessKind.WRITE
+    }
     counts = Counter(found)
     return Census(
         tuple(

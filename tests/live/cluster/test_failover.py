@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 import trio
 
-from swimnomad.scenario.runtime.linearizability import Action, KeyAccess
+from swimnomad.scenario.runtime.linearizability import AccessKind, KeyAccess
 from tests.live.failover import Journal, freeze_leader, kill_leader
 from tests.live.recording import FIRST, Recording
 from tests.live.server_processes import region_of
@@ -27,9 +27,9 @@ async def test_what_clients_see_of_a_killed_and_a_frozen_leader_is_linearizable(
         assert await recording.problems() == []
         # What must not be would be noticed.
         now = trio.current_time()
-        recording.made.append(KeyAccess("liar", "made", Action.WRITE, "never made", now, now))
+        recording.made.append(KeyAccess("liar", "made", AccessKind.WRITE, "never made", now, now))
         key = recording.renamed[0].key
-        recording.renamed.append(KeyAccess("liar", key, Action.READ, FIRST, now, now))
+        recording.renamed.append(KeyAccess("liar", key, AccessKind.READ, FIRST, now, now))
         lost, verdict, example = await recording.problems()
         assert "lost, such as 'never made'" in lost
         assert "not linearizable" in verdict

@@ -144,7 +144,7 @@ async def test_tasks_threads_and_memory_are_told_with_functions() -> None:
     async with server() as (_, http):
         tasks = (await http.get("/v1/agent/pprof/goroutine?debug=2")).text
         assert "[running, " in tasks
-        assert "\nswimnomad.nomad.profiles._look_up()\n" in tasks
+        assert "\nswimnomad.nomad.requests.profiles._look_up()\n" in tasks
         assert "\nswimnomad.live.endpoint.GossipEndpoint." in tasks
         threads = (await http.get("/v1/agent/pprof/threadcreate?debug=1")).text
         assert "\tswimnomad.live.profiler.ProcessProfiler.threads+0x0\t" in threads

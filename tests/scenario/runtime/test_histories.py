@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from swimnomad.errors import UsageError
 from swimnomad.scenario.runtime.linearizability import (
+    AccessKind,
     AccessOutcome,
-    Action,
     HistoryStatus,
     KeyAccess,
     judge_registers,
@@ -25,11 +25,11 @@ def write(
 ) -> KeyAccess:
     if returned is None and outcome is DONE:
         outcome = UNKNOWN
-    return KeyAccess("w", "k", Action.WRITE, value, invoked, returned, outcome)
+    return KeyAccess("w", "k", AccessKind.WRITE, value, invoked, returned, outcome)
 
 
 def read(value: object, invoked: float, returned: float, client: str = "r") -> KeyAccess:
-    return KeyAccess(client, "k", Action.READ, value, invoked, returned)
+    return KeyAccess(client, "k", AccessKind.READ, value, invoked, returned)
 
 
 GOOD = {
@@ -116,8 +116,11 @@ def test_writes_that_were_still_under_way_are_of_unknown_fate_in_the_counterexam
 
 
 def test_keys_are_judged_one_by_one() -> None:
-    good = [KeyAccess("c", "a", Action.WRITE, 1, 0, 1), KeyAccess("c", "a", Action.READ, 1, 2, 3)]
-    bad = [KeyAccess("c", key, Action.READ, 1, 2, 3) for key in ("z", "b")]
+    good = [
+        KeyAccess("c", "a", AccessKind.WRITE, 1, 0, 1),
+        KeyAccess("c", "a", AccessKind.READ, 1, 2, 3),
+    ]
+    bad = [KeyAccess("c", key, AccessKind.READ, 1, 2, 3) for key in ("z", "b")]
     found = judge_registers([*bad, *good])
     assert [example.misfit.key for example in found.counterexamples] == ["b", "z"]
 
@@ -132,7 +135,7 @@ def test_a_search_that_grows_too_large_is_given_up_and_says_so() -> None:
     readers = [read(number, 1, 50 + number) for number in range(30)]
     found = judge_registers([*together, *readers], states_max=1000)
     assert (found.status, found.undecided) == (HistoryStatus.UNDECIDED, ("k",))
-    other = KeyAccess("c", "other", Action.READ, 1, 0, 1)
+    other = KeyAccess("c", "other", AccessKind.READ, 1, 0, 1)
     found = judge_registers([*together, *readers, other], states_max=1000)
     assert (found.status, found.undecided) == (HistoryStatus.NOT_LINEARIZABLE, ("k",))
 
@@ -151,7 +154,7 @@ def test_many_writers_at_once_are_no_trouble() -> None:
 )
 def test_what_cannot_have_happened_is_refused(returned: float | None, text: str) -> None:
     with pytest.raises(UsageError, match=text):
-        KeyAccess("c", "k", Action.READ, None, 1.0, returned)
+        KeyAccess("c", "k", AccessKind.READ, None, 1.0, returned)
 
 
 @st.composite
@@ -187,7 +190,7 @@ def orders(history: Sequence[KeyAccess]) -> Iterator[Sequence[KeyAccess]]:
 def is_register(order: Sequence[KeyAccess]) -> bool:
     held: object = None
     for access in order:
-        if access.action is Action.WRITE:
+        if access.action is AccessKind.WRITE:
             held = access.value
         elif access.value != held:
             return False

@@ -71,7 +71,7 @@ def test_kept_results_of_the_two_simulators_do_not_mix(swimnomad) -> None:
 def test_a_sweep_stays_exact_if_the_model_lacks_a_word(swimnomad) -> None:
     file, settings = Path("large.yaml"), [parse_setting("cluster.encrypt=false,true")]
     with pytest.raises(
-        UsageError, match=r"(?s)cannot run on sim.*20000 nodes.*cannot run on model.*encrypt"
+        UsageError, match=r"(?s)cannot run on sim.*got 20000.*cannot run on model.*encrypt"
     ):
         choose_grid(file, settings, "auto")
     file.write_text(TEXT.replace("20000", "1001"))

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.runtime.linearizability import Action, KeyAccess
+from swimnomad.scenario.runtime.linearizability import AccessKind, KeyAccess
 from swimnomad.tools.engines.local import SerialEngine
 from swimnomad.tools.explore.search import search
 from swimnomad.tools.explore.trial import LINEARIZABLE, unexplained
@@ -14,9 +14,9 @@ BASE = Path(__file__).resolve().parents[3] / "scenarios" / "explore-servers.yaml
 
 
 def test_a_read_of_what_was_never_written_is_a_failure() -> None:
-    written = KeyAccess("a", "key", Action.WRITE, "one", 0.0, 1.0)
-    assert unexplained([written, KeyAccess("b", "key", Action.READ, "one", 2.0, 3.0)]) is None
-    failure = unexplained([written, KeyAccess("b", "key", Action.READ, "two", 2.0, 3.0)])
+    written = KeyAccess("a", "key", AccessKind.WRITE, "one", 0.0, 1.0)
+    assert unexplained([written, KeyAccess("b", "key", AccessKind.READ, "one", 2.0, 3.0)]) is None
+    failure = unexplained([written, KeyAccess("b", "key", AccessKind.READ, "two", 2.0, 3.0)])
     assert failure is not None
     assert failure.invariant == LINEARIZABLE
 

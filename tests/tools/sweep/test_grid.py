@@ -98,7 +98,7 @@ def test_an_anchor_that_others_use_stays_as_it_is(tmp_path: Path) -> None:
         (["loss=3%"], "did you mean 'network.loss'"),
         (["cluster.overrides.probe_intervall=3s"], "did you mean 'probe_interval'"),
         (["network.loss=5%,x"], "--set network.loss: expected a percentage"),
-        (["network.latency={normal: 5ms}"], "--set network.latency.normal: found '5ms'"),
+        (["network.latency={normal: 5ms}"], "--set network.latency.normal: expected a list"),
         (["steps[7].at=3s"], r"--set steps\[7\]: index out of range for a list of length 3"),
         (["steps[0].at.x=3s"], r"steps\[0\].at.x: steps\[0\].at is '1s', not a mapping; set"),
         (["cluster.nodes=1"], r"with cluster.nodes=1: .*lab.yaml:5: steps\[1\].loss.target"),

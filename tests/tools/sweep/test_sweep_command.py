@@ -140,7 +140,9 @@ def test_what_cannot_be_done_is_said_before_anything_runs(
     monkeypatch.setattr(sweep_module, "run_all", run)
     lab = ("sweep", "lab.yaml")
     swimnomad(*lab).assert_usage_error("--set")
-    swimnomad(*lab, "--set", "cluster.nodes=3,x").assert_usage_error("cluster.nodes: found 'x'")
+    swimnomad(*lab, "--set", "cluster.nodes=3,x").assert_usage_error(
+        "cluster.nodes: expected a number"
+    )
     swimnomad(*lab, "--set", "cluster.nodes").assert_usage_error("KEY=VALUE")
     swimnomad(*lab, "--set", PROBES, "--seeds", "1..900000").assert_usage_error(
         "2 combinations with 900,000 seeds need 1,800,000 runs; the limit is 1,000,000"

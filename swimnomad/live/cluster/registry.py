@@ -69,7 +69,9 @@ def find(base: str | None = None) -> LocalCluster:
         for cluster in clusters:
             if _address(base_of(cluster)) == wanted:
                 return cluster
-        raise ClusterRefusal(f"no cluster is up at {base}, only at {_listed(clusters)}")
+        raise ClusterRefusal(
+            f"no cluster is up at {base}; clusters are running at {_listed(clusters)}"
+        )
     # Ignore clusters whose processes are gone, for example after a reboot.
     choice = [cluster for cluster in clusters if cluster.is_up()] or clusters
     if len(choice) > 1:

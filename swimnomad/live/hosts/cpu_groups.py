@@ -147,7 +147,7 @@ def _type_of(folder: Path) -> str:
 
 
 def _make(folder: Path) -> None:
-    """Create the directory, and check that a group in it can be limited."""
+    """Create the directory, and check that CPU limits can be set on its cgroups."""
     # Version 2 needs the controller enabled in every ancestor. It stays enabled in the machine's
     # root group, because another program may rely on it by the time this one ends.
     is_version_2 = (folder.parent / "cgroup.subtree_control").exists()

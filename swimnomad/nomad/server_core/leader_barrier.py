@@ -21,7 +21,7 @@ BARRIER_PAUSE: Final = 0.1
 
 
 class LeaderBarrier:
-    """One server's leadership state, as seen in the order of its effects.
+    """One server's leadership state, updated in the order in which Raft's effects run.
 
     Attributes:
         term: The term in which this server is leader, or None.

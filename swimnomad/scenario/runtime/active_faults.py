@@ -61,7 +61,7 @@ class LastingFaults:
         """The current step's keyword in scenario files."""
         self._turns = 0
         self._logged: dict[Cause, Fault] = {}
-        """The entry of each active fault in the fault log."""
+        """The fault log entry for each active fault."""
         self._rules: dict[str, LinkRule] = {}
         """The rule of each link fault, by name."""
         self._causes: dict[str, Cause] = {}

@@ -106,7 +106,7 @@ class LinkRule(Value, frozen=True):
 def lossy_links(
     network: NetworkSpec, names: Mapping[str, str]
 ) -> Iterator[tuple[str, Sequence[str]]]:
-    """Yield a description of each packet loss in a `network` section, with the affected nodes.
+    """Yield a description of each loss setting in a `network` section, with the affected nodes.
 
     `names` maps each node to its zone or region.
     """

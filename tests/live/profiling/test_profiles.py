@@ -145,9 +145,9 @@ async def test_tasks_threads_and_memory_are_told_with_functions() -> None:
         tasks = (await http.get("/v1/agent/pprof/goroutine?debug=2")).text
         assert "[running, " in tasks
         assert "\nswimnomad.nomad.requests.profiles._look_up()\n" in tasks
-        assert "\nswimnomad.live.endpoint.GossipEndpoint." in tasks
+        assert "\nswimnomad.live.gossip.endpoint.GossipEndpoint." in tasks
         threads = (await http.get("/v1/agent/pprof/threadcreate?debug=1")).text
-        assert "\tswimnomad.live.profiler.ProcessProfiler.threads+0x0\t" in threads
+        assert "\tswimnomad.live.profiling.profiler.ProcessProfiler.threads+0x0\t" in threads
         heap = (await http.get("/v1/agent/pprof/heap?debug=1&gc=1")).text
         assert heap.startswith("heap profile: ")
         assert "\tswimnomad." in heap

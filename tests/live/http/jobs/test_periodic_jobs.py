@@ -202,7 +202,7 @@ async def test_periodic_and_other_jobs_do_not_mix():
         (periodic(SpecType="other"), "Unknown periodic specification type"),
         (periodic(TimeZone="Nowhere/Town"), "Invalid time zone"),
         (periodic(TimeZone="../zone"), "Invalid time zone"),
-        (job(ID="x" * 45, Type="batch", Periodic={"Spec": EACH_MINUTE}), "more than 44 bytes"),
+        (job(ID="x" * 45, Type="batch", Periodic={"Spec": EACH_MINUTE}), "longer than 44 bytes"),
     ],
 )
 async def test_a_bad_periodic_job_is_refused_with_its_cause(body, text):

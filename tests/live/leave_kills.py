@@ -102,16 +102,17 @@ class Pool:
 
     async def kill_in_leave(self, delay: float | None) -> None:
         """Tell the guest to leave and kill it after `delay`; None: once it has left for others."""
-        if self.rng.random() < 0.5:
-            self.guest.signal(signal.SIGTERM)
-        else:
-            # Its answer comes when the guest has left, so nobody waits for it.
-            with trio.move_on_after(0.05):
-                await self.region.put(self.guest, "/v1/swimnomad/leave", None)
-        if delay is None:
-            await until(partial(self.is_seen, "left"), PATIENCE)
-        else:
-            await trio.sleep(delay)
+        async with trio.open_nursery() as nursery:
+            if self.rng.random() < 0.5:
+                self.guest.signal(signal.SIGTERM)
+            else:
+                # The response comes only after the guest has left, so do not wait for it.
+                nursery.start_soon(self.region.put, self.guest, "/v1/swimnomad/leave", None)
+            if delay is None:
+                await until(partial(self.is_seen, "left"), PATIENCE)
+            else:
+                await trio.sleep(delay)
+            nursery.cancel_scope.cancel()
         was_running = self.guest.is_running
         self.end()
         self.counts["killed while leaving" if was_running else "left before the kill"] += 1

@@ -134,6 +134,7 @@ def test_the_modules_in_c_are_built_where_that_is_possible(swimnomad: Installed)
 
 
 @pytest.mark.parametrize("setting", [("CC", "no-such-compiler"), ("SWIMNOMAD_COMPILE", "none")])
+@pytest.mark.needs("time")
 def test_a_wheel_in_pure_python_gives_the_same_journals(tmp_path, monkeypatch, setting) -> None:
     monkeypatch.setenv(*setting)
     installed = install(tmp_path, "--no-index", str(ROOT))

@@ -33,6 +33,7 @@ def test_details_belong_to_routes() -> None:
     assert set(DETAILS) <= routes
 
 
+@pytest.mark.needs("time")
 async def test_reads_are_answered_as_described() -> None:
     """Writes are left alone: they would join whatever address is drawn."""
     async with region() as (one, _), httpx.AsyncClient(base_url=one.url, timeout=30) as client:

@@ -32,6 +32,7 @@ BROKEN: dict[str, tuple[Callable[[RaftNode], None], int]] = {
 
 
 @pytest.mark.parametrize("first", [0, CHUNK, 2 * CHUNK, 3 * CHUNK])
+@pytest.mark.needs("time")
 def test_random_schedules_keep_every_invariant(first: int) -> None:
     counts = run_many(first, CHUNK)
     assert counts["Written"] > 5 * CHUNK

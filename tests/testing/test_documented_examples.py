@@ -13,6 +13,7 @@ PAGE = Path(__file__).parents[2] / "docs" / "how-to" / "testing.md"
 
 @pytest.mark.live
 @pytest.mark.long
+@pytest.mark.needs("time")
 def test_the_examples_with_client_nodes_acls_and_jobs_pass(tmp_path):
     section = PAGE.read_text().partition("## Client nodes, ACLs and jobs")[2]
     (tmp_path / "test_tool.py").write_text(section.partition("```python")[2].partition("```")[0])

@@ -168,6 +168,7 @@ async def test_a_peer_that_never_reads_its_answers() -> None:
                 tasks.start_soon(demand, endpoint)
 
 
+@pytest.mark.needs("time")
 async def test_thousands_of_connections_a_hundred_at_a_time() -> None:
     core = guarded_echo(20)
     limits = EndpointLimits(streams=StreamLimits(streams_max=64))

@@ -35,6 +35,7 @@ def documented() -> dict[str, str]:
     return {f"{method} {path}": needed for method, path, needed in rows}
 
 
+@pytest.mark.needs("time")
 async def test_the_documented_roles_are_the_real_ones() -> None:
     """acl-1, acl-2, acl-3, acl-4, acl-6, acl-8, acl-9, acl-10, \
 acl-11, acl-15, acl-17, acl-18"""

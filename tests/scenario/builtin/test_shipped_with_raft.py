@@ -74,6 +74,7 @@ def with_servers(path: Path) -> Scenario:
 
 
 @pytest.mark.parametrize("path", OTHERS, ids=lambda path: path.stem)
+@pytest.mark.needs("time")
 def test_the_peers_of_raft_are_in_the_end_the_members_of_gossip(path: Path) -> None:
     scenario = with_servers(path)
     check_scenario(scenario)

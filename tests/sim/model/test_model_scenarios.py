@@ -32,6 +32,7 @@ def on_both(**parts):
     return [run_scenario(load_text(text, on), on=on, has_journal=False) for on in ("sim", "model")]
 
 
+@pytest.mark.needs("time")
 def test_shipped_scenarios_pass_or_are_refused_by_name() -> None:
     passed, refusals = {}, []
     for file in sorted((ROOT / "scenarios").glob("*.yaml")):

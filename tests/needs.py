@@ -22,12 +22,14 @@ from swimnomad.scenario.backends.compose.engine import ContainerEngine
 
 PROGRAMS = {
     "chromium": "the Debian package chromium",
+    "consul": "the conda-forge package consul, version 1.7.3",
     "curl": "the Debian package curl",
     "go": "Go, or requirements/go.txt",
     "ip": "the Debian package iproute2",
     "nft": "the Debian package nftables",
     "nomad": "the conda-forge package nomad, version 1.11.3",
     "openssl": "the Debian package openssl",
+    "prometheus-alertmanager": "the Debian package prometheus-alertmanager",
     "serf": "the Debian package serf",
 }
 """Program -> what it comes with."""

@@ -1,0 +1,1 @@
+"""Find the cause of gossip trouble in the logs of a cluster."""

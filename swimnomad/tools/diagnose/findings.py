@@ -1,0 +1,84 @@
+"""The result of a diagnosis. Times are seconds since the Unix epoch, as in the log events."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+from swimnomad.base.names import Value
+
+Cause = Literal[
+    "crash",
+    "pause",
+    "udp-blocked",
+    "inbound-blocked",
+    "packet-loss",
+    "partition",
+    "cluster-wide",
+    "name-conflict",
+    "address-change",
+    "bad-advertise-address",
+    "wrong-key",
+    "foreign-cluster",
+]
+Confidence = Literal["high", "medium", "low"]
+
+
+class Evidence(Value, frozen=True):
+    """A log line that supports a finding."""
+
+    file: str
+    line: int
+    text: str
+    """The message as logged. It is untrusted."""
+
+
+class Alternative(Value, frozen=True):
+    """Another explanation that fits the same evidence."""
+
+    cause: Cause
+    nodes: tuple[str, ...]
+
+
+class InferredFault(Value, frozen=True):
+    """Estimated parameters of the fault, from which a scenario can be written."""
+
+    intervals: tuple[tuple[float, float | None], ...] = ()
+    """Start and end of each occurrence. The end is None if the fault outlasts the logs."""
+    loss: float | None = None
+    """Fraction of UDP packets lost in each direction, for `packet-loss` and `cluster-wide`."""
+    sides: tuple[tuple[str, ...], ...] = ()
+    """The sides of a partition, smallest first. For `udp-blocked`, set if only the paths between
+    two groups are blocked."""
+    addresses: tuple[str, ...] = ()
+    """The addresses involved: old and new, both claimants, or the advertised one."""
+
+
+class Finding(Value, frozen=True):
+    """One incident and its most likely cause. All strings may contain untrusted names."""
+
+    cause: Cause
+    nodes: tuple[str, ...]
+    """The nodes at fault, by address if the logs give no name. Empty for `cluster-wide`, and if
+    the node at fault wrote a log without naming itself."""
+    confidence: Confidence
+    start: float | None
+    """The first symptom (`from` in JSON), or None if the lines have no timestamps."""
+    end: float | None
+    """The last symptom (`to` in JSON)."""
+    summary: str
+    """One sentence that says what happened and why the logs show it."""
+    evidence: tuple[Evidence, ...] = ()
+    """A few representative lines."""
+    alternatives: tuple[Alternative, ...] = ()
+    decide: str = ""
+    """The log or command that would decide between the alternatives; empty if there are none."""
+    advice: tuple[str, ...] = ()
+    """What to check or change for this product, one sentence or two each."""
+    fault: InferredFault = InferredFault()
+    pool: str = ""
+    """The gossip pool, as in the log events."""
+
+    @property
+    def is_tunable(self) -> bool:
+        """Whether gossip settings can reduce the symptoms."""
+        return self.cause in ("pause", "packet-loss", "cluster-wide")

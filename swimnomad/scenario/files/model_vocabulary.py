@@ -34,7 +34,7 @@ SETTINGS = (
     *("packet_bytes_max", "compression", "push_pull_interval", "tcp_timeout", "reconnect_interval"),
 )
 CLUSTER_KEYS = ("nodes", "regions", "zones", "profile", "scale", "overrides", "start")
-NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls")
+NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls", "observed")
 LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
 NOT_POSSIBLE = "not supported on model"
 

@@ -5,18 +5,26 @@ Scenarios refer to them (`network: office.yaml`), `tune` reads them, and `measur
 
 from __future__ import annotations
 
+import re
 from pathlib import Path
 
 import yaml
+from msgspec.structs import replace
 
 from swimnomad.base.inputs import note_input
 from swimnomad.base.suggestions import did_you_mean
+from swimnomad.base.texts import decode_text
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.reading import Reader
 from swimnomad.scenario.files.shipped import find_network, network_names
 from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
-from swimnomad.scenario.spec.cluster import NetworkSpec
+from swimnomad.scenario.spec.cluster import NetworkSpec, Observed
+from swimnomad.scenario.spec.units import duration_seconds
 from swimnomad.scenario.spec.wiring import network_problems
+
+_PINGS_COMMENT = re.compile(
+    r"^# \d+ pings (?:of|to) .* in ([\d.]{1,9} \w+), \d+ \w+\.$", re.MULTILINE
+)
 
 
 def read_network(path: Path) -> NetworkSpec:
@@ -28,15 +36,31 @@ def read_network(path: Path) -> NetworkSpec:
     Raises:
         ConfigError: If the file is invalid.
     """
-    path, root = network_tree(path)
+    path, data = _load(path)
     reader = Reader(str(path), path.parent)
+    root = compose(data, str(path), "a network file")
     network: NetworkSpec = reader.read(root, NetworkSpec, "network")
     reader.report(network_problems(network, None, "sim"))
+    if network.observed is None:
+        return replace(network, observed=_observed_in_comment(decode_text(data, path)))
     return network
+
+
+def _observed_in_comment(text: str) -> Observed | None:
+    """Read the observation time from the header, where older versions of `measure` put it."""
+    if not text.startswith("# Measured by swimnomad."):
+        return None
+    found = _PINGS_COMMENT.search(text)
+    return Observed.during((duration_seconds(found[1]) or 0.0) if found else 0.0)
 
 
 def network_tree(path: Path) -> tuple[Path, yaml.MappingNode]:
     """Return the path and YAML nodes of a network file; see `read_network`."""
+    path, data = _load(path)
+    return path, compose(data, str(path), "a network file")
+
+
+def _load(path: Path) -> tuple[Path, bytes]:
     if not path.exists() and (shipped := find_network(path.name)) is not None:
         path = shipped
     note_input(path)
@@ -46,7 +70,7 @@ def network_tree(path: Path) -> tuple[Path, yaml.MappingNode]:
     except OSError as error:
         guess = did_you_mean(path.stem, network_names())
         raise ConfigError(f"{path}: {error.strerror or error}{guess}") from None
-    return path, compose(data, str(path), "a network file")
+    return path, data
 
 
 def read_named(name: str, folder: Path | None, reader: Reader) -> NetworkSpec:

@@ -41,6 +41,7 @@ from swimnomad.scenario.spec.units import (
     invalid,
     parse_bytes,
     parse_duration,
+    parse_period,
     parse_share,
     parse_signed,
 )
@@ -467,6 +468,7 @@ _SCALARS: dict[Any, Callable[[str], Any]] = {
 }
 _QUANTITIES: dict[str, Callable[[str], float]] = {
     "duration": parse_duration,
+    "period": parse_period,
     "signed": parse_signed,
     "share": parse_share,
     "number": _parse_number,

@@ -36,6 +36,10 @@ DEFINITIONS: Mapping[str, Json] = {
         "description": "a duration: 200ms, 5s, 5min, 1m30s",
         "oneOf": [{"type": "string", "pattern": _DURATION}, {"const": 0}],
     },
+    "period": {
+        "description": "a duration that may exceed a week, such as 30d",
+        "oneOf": [{"type": "string", "pattern": _DURATION}, {"const": 0}],
+    },
     "signed": {
         "description": "a duration that may be negative, such as -5s",
         "oneOf": [{"type": "string", "pattern": rf"^\s*-?{_DURATION[1:]}"}, {"const": 0}],

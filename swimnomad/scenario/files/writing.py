@@ -229,6 +229,7 @@ def _latency(latency: Latency) -> object:
 
 _QUANTITIES: dict[str, typing.Callable[[Any], object]] = {
     "duration": write_duration,
+    "period": write_duration,
     "signed": write_signed,
     "share": write_share,
     "number": lambda number: number,

@@ -10,7 +10,7 @@ import msgspec
 from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
 from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
-from swimnomad.scenario.spec.quantities import Duration, Nodes, Settings, Share
+from swimnomad.scenario.spec.quantities import Duration, Nodes, Period, Settings, Share
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.sim.cluster import node_names
 
@@ -169,6 +169,33 @@ class StallSpec(Value, frozen=True, rename={"lasting": "for"}):
     packets: Stalled = "lost"
 
 
+class Observed(
+    Value,
+    frozen=True,
+    rename={
+        "seconds": "for",
+        "shortest_stall": "shortest-stall",
+        "unseen_every": "unseen-stalls-every",
+        "loss_max": "loss-at-most",
+    },
+):
+    """How long a network was measured, and what that cannot exclude. It is not simulated."""
+
+    seconds: Period
+    """Time during which a stall would have been seen; 0 if the source cannot show stalls."""
+    shortest_stall: Duration = 0.0
+    """Shortest stall that could be told from packet loss; 0 if unknown."""
+    unseen_every: Period = 0.0
+    """Stalls longer than any seen may still occur this often (95% bound); 0 for no bound."""
+    loss_max: Share | None = None
+    """95% upper bound on `loss`; None if unknown."""
+
+    @classmethod
+    def during(cls, seconds: float) -> Observed:
+        """Return the bound on unseen stalls after this many seconds, by the rule of three."""
+        return cls(seconds, unseen_every=float(f"{seconds / 3:.3g}"))
+
+
 class NetworkSpec(LinkFields, frozen=True):
     """The default link properties, with rules for the links that differ."""
 
@@ -177,6 +204,8 @@ class NetworkSpec(LinkFields, frozen=True):
     """Locations that link rules can name, each with its relative number of nodes. The default is
     the cluster's zones or regions."""
     stalls: tuple[StallSpec, ...] = ()
+    observed: Observed | None = None
+    """The limits of the measurement; None if the description was not measured."""
 
 
 class Setup(Value, frozen=True):

@@ -6,6 +6,8 @@ from typing import Annotated
 
 Duration = Annotated[float, "duration"]
 """Seconds, written with a unit."""
+Period = Annotated[float, "period"]
+"""Seconds that are never simulated, and so may exceed a week."""
 SignedDuration = Annotated[float, "signed"]
 """Seconds that may be negative."""
 Share = Annotated[float, "share"]

@@ -19,6 +19,7 @@ _UNIT_NAMES = {
 }
 UNITS = {name: seconds for seconds, names in _UNIT_NAMES.items() for name in names}
 DURATION_MAX = 7 * 24 * 3600.0
+PERIOD_MAX = 3653 * 24 * 3600.0
 NUMBER_PATTERN = r"(\d+(?:\.\d+)?|\.\d+)"
 _DURATION_PART = rf"{NUMBER_PATTERN}\s*({'|'.join(sorted(UNITS, key=len, reverse=True))})\s*"
 DURATION_PATTERN = rf"(?:{_DURATION_PART})+"
@@ -70,6 +71,18 @@ def parse_duration(text: str) -> float:
     seconds = duration_seconds(text)
     if seconds is None or seconds > DURATION_MAX:
         raise invalid(text, f"{DURATION_ALLOWED}, at most a week")
+    return seconds
+
+
+def parse_period(text: str) -> float:
+    """Parse a duration that may be longer than a week into seconds.
+
+    Raises:
+        UsageError: If the text is not a duration, or is longer than ten years.
+    """
+    seconds = 0.0 if text.strip() == "0" else duration_seconds(text)
+    if seconds is None or seconds > PERIOD_MAX:
+        raise invalid(text, f"{DURATION_ALLOWED}, at most ten years")
     return seconds
 
 

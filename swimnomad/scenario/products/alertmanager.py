@@ -1,0 +1,38 @@
+"""Prometheus Alertmanager, which has its own reconnect loop on top of memberlist.
+
+Source: prometheus/alertmanager, cluster/cluster.go, Create, and cmd/alertmanager/main.go.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.syntax import bare
+
+
+def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
+    own = product.own_names(changed)
+    return "".join(f"--cluster.{name}={bare(value)}\n" for name, value in own.items())
+
+
+ALERTMANAGER = Product(
+    name="alertmanager",
+    title="Alertmanager",
+    aliases=("prometheus-alertmanager",),
+    defaults={
+        "push_pull_interval": 60.0,
+        "reconnect_interval": 10.0,
+        "reconnect_timeout": 6 * 3600.0,
+    },
+    settings={
+        "gossip_interval": "gossip-interval",
+        "probe_interval": "probe-interval",
+        "probe_timeout": "probe-timeout",
+        "push_pull_interval": "pushpull-interval",
+        "tcp_timeout": "tcp-timeout",
+        "reconnect_interval": "reconnect-interval",
+        "reconnect_timeout": "reconnect-timeout",
+    },
+    syntax=_syntax,
+)

@@ -1,0 +1,52 @@
+"""All products, by name."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from types import MappingProxyType
+
+from swimnomad.base.suggestions import choices
+from swimnomad.errors import UsageError
+from swimnomad.scenario.products.alertmanager import ALERTMANAGER
+from swimnomad.scenario.products.consul import CONSUL, CONSUL_WAN
+from swimnomad.scenario.products.dskit import DSKIT
+from swimnomad.scenario.products.go_libraries import MEMBERLIST, SERF_LIBRARY
+from swimnomad.scenario.products.metallb import METALLB
+from swimnomad.scenario.products.nomad import NOMAD
+from swimnomad.scenario.products.product import Product
+from swimnomad.scenario.products.serf_agent import SERF_AGENT
+from swimnomad.scenario.products.swarm import SWARM
+from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
+from swimnomad.scenario.products.weaviate import WEAVIATE
+
+PRODUCTS: tuple[Product, ...] = (
+    CONSUL,
+    CONSUL_WAN,
+    NOMAD,
+    SERF_AGENT,
+    DSKIT,
+    ALERTMANAGER,
+    WEAVIATE,
+    SWARM,
+    METALLB,
+    MEMBERLIST,
+    SERF_LIBRARY,
+    SWIMNOMAD,
+)
+
+BY_NAME: Mapping[str, Product] = MappingProxyType(
+    {name: product for product in PRODUCTS for name in (product.name, *product.aliases)}
+)
+"""The products by name and by alias."""
+
+
+def product_named(name: str) -> Product:
+    """Return the product with this name or alias, in any letter case.
+
+    Raises:
+        UsageError: If there is none. The message suggests a similar name.
+    """
+    product = BY_NAME.get(name.lower().replace("_", "-"))
+    if product is None:
+        raise UsageError(f"unknown product {name!r}; expected {choices(name, BY_NAME)}")
+    return product

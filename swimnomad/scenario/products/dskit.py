@@ -1,0 +1,44 @@
+"""Loki, Mimir and Tempo, which use memberlist through Grafana's dskit.
+
+Source: grafana/dskit, kv/memberlist/memberlist_client.go, RegisterFlagsWithPrefix and
+buildMemberlistConfig.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
+from swimnomad.scenario.products.syntax import bare
+
+
+def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
+    lines = [f"  {name}: {bare(value)}\n" for name, value in product.own_names(changed).items()]
+    return "".join(["memberlist:\n", *lines]) if lines else ""
+
+
+DSKIT = Product(
+    name="dskit",
+    title="dskit (Loki, Mimir, Tempo)",
+    aliases=("loki", "mimir", "tempo"),
+    defaults={
+        **WITHOUT_RECONNECT,
+        "probe_interval": 5.0,
+        "probe_timeout": 2.0,
+        "stream_pings": False,
+        "tcp_timeout": 2.0,
+    },
+    settings={
+        "gossip_interval": "gossip_interval",
+        "gossip_nodes": "gossip_nodes",
+        "retransmit_mult": "retransmit_factor",
+        "push_pull_interval": "pull_push_interval",
+        "tcp_timeout": "stream_timeout",
+        "gossip_to_the_dead_time": "gossip_to_dead_nodes_time",
+        "dead_node_reclaim_time": "dead_node_reclaim_time",
+        "compression": "compression_enabled",
+        "reconnect_interval": "rejoin_interval",
+    },
+    packets="tcp",
+    syntax=_syntax,
+)

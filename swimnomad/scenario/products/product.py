@@ -1,0 +1,106 @@
+"""The definition of a product. Settings have swimnomad's names, and durations are in seconds."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import Literal
+
+import msgspec
+
+from swimnomad.base.names import Value
+from swimnomad.base.suggestions import did_you_mean
+from swimnomad.errors import UsageError
+from swimnomad.nomad.config.gossip_settings import (
+    SERF_TYPES,
+    SWIM_TYPES,
+    gossip_settings,
+    serf_settings,
+)
+from swimnomad.protocol.serf.config import SerfConfig
+
+Profile = Literal["lan", "wan", "local", "nomad", "paper"]
+
+WITHOUT_RECONNECT: Mapping[str, object] = {"reconnect_interval": 0.0}
+"""The defaults of a product that uses memberlist without Serf's reconnect loop."""
+
+
+class Product(Value, frozen=True, kw_only=True, eq=False):
+    """A program or library that runs a gossip pool."""
+
+    name: str
+    """The name in scenarios and on the command line."""
+    title: str
+    """The name in messages."""
+    aliases: tuple[str, ...] = ()
+    profiles: tuple[Profile, ...] = ("lan",)
+    """The timing profiles that users can select. The first is the default."""
+    defaults: Mapping[str, object] = msgspec.field(default_factory=dict)
+    """Values that differ from the profile. Those not in `settings` are fixed."""
+    settings: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The settings that users can change, each with the product's own name for it."""
+    serf: bool = False
+    """Whether the product runs Serf, with its events, queries and graceful leave."""
+    packets: Literal["udp", "tcp"] = "udp"
+    """The transport of probes and gossip."""
+    compat: Literal["safe", "upstream"] = "upstream"
+    syntax: Callable[[Product, Mapping[str, object], Profile], str] | None = None
+    """Formats settings and a profile as configuration; None if nothing can be configured."""
+
+    @property
+    def profile(self) -> Profile:
+        """The default timing profile."""
+        return self.profiles[0]
+
+    @property
+    def reconnects(self) -> bool:
+        """Whether the product retries failed members by default, which heals long partitions."""
+        return self.values()["reconnect_interval"] != 0
+
+    def values(
+        self, changed: Mapping[str, object] | None = None, profile: Profile | None = None
+    ) -> dict[str, object]:
+        """Return the effective value of every gossip setting, after applying `changed`."""
+        given = {**self.defaults, **(changed or {})}
+        base = SerfConfig(swim=gossip_settings(profile or self.profile))
+        config = serf_settings(given, base)
+        return {
+            **{name: getattr(config.swim, name) for name in SWIM_TYPES},
+            **{name: getattr(config, name) for name in SERF_TYPES},
+        }
+
+    def setting(self, name: str) -> str:
+        """Return swimnomad's name of a changeable setting, given that or the product's name.
+
+        Raises:
+            UsageError: If users of the product cannot change such a setting.
+        """
+        if name in self.settings:
+            return name
+        for ours, own in self.settings.items():
+            if name == own:
+                return ours
+        if not self.settings:
+            raise UsageError(f"{self.title} has no setting {name!r}, nor any other gossip setting")
+        known = self.settings.values()
+        hint = did_you_mean(name, known) if name not in {*SWIM_TYPES, *SERF_TYPES} else ""
+        raise UsageError(f"{self.title} has no setting {name!r}; it has {', '.join(known)}{hint}")
+
+    def render(self, changed: Mapping[str, object], profile: Profile | None = None) -> str:
+        """Format settings in the product's syntax, in the given order.
+
+        Raises:
+            UsageError: If the product lacks one of the settings, or the profile.
+        """
+        ours = {self.setting(name): value for name, value in changed.items()}
+        self.check_profile(profile or self.profile)
+        return self.syntax(self, ours, profile or self.profile) if self.syntax else ""
+
+    def check_profile(self, profile: str) -> None:
+        """Raise UsageError unless users of the product can select this profile."""
+        if profile not in self.profiles:
+            expected = " or ".join(self.profiles)
+            raise UsageError(f"{self.title} has no profile {profile!r}; expected {expected}")
+
+    def own_names(self, changed: Mapping[str, object]) -> dict[str, object]:
+        """Return the settings under the product's own names."""
+        return {self.settings[name]: value for name, value in changed.items()}

@@ -1,1 +1,4 @@
-"""Find the cause of gossip trouble in the logs of a cluster."""
+"""Find the cause of gossip trouble in logs (`swimnomad diagnose`).
+
+`reading` turns files into the `Logs` of `model`, and the rules turn those into findings.
+"""

@@ -16,23 +16,19 @@ import msgspec
 from swimnomad.protocol.swim.config import SwimConfig, profile_settings
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
 from swimnomad.scenario.backends.agents.events import AgentEvent
+from swimnomad.scenario.logs.messages import MessageKind, parse_message
 
 _SLOWEST: Final = msgspec.structs.replace(SwimConfig(name=""), **profile_settings("wan"))
 """The WAN profile is assumed: Nomad always uses it, and Serf's RPC does not report the profile."""
 
 _USER_EVENT = re.compile(r"agent: Received event: user-event: (.+)")
-_MEMBER = re.compile(r"serf: EventMember(Join|Leave|Failed|Reap)( \(forced\))?: (\S+)")
-_MEMBER_WORDS: Final = {
-    "Join": "member-joined",
-    "Leave": "member-left",
-    "Failed": "member-failed",
-    "Reap": "member-reaped",
+_MEMBER_EVENTS: Final = {
+    MessageKind.JOINED: "member-joined",
+    MessageKind.LEFT: "member-left",
+    MessageKind.FAILED: "member-failed",
+    MessageKind.GONE: "member-failed",
+    MessageKind.REAPED: "member-reaped",
 }
-_SUSPECTS = re.compile(r"memberlist: Suspect (\S+) has failed, no acks received")
-_FAILS = re.compile(
-    r"memberlist: Marking (\S+) as failed, suspect timeout reached \((\d{1,9}) peer confirmations\)"
-)
-_REFUTES = re.compile(r"memberlist: Refuting an? (\w+) message \(from: ([^)]*)\)")
 
 
 def read_line(line: str, agent: str) -> AgentEvent | None:
@@ -40,17 +36,21 @@ def read_line(line: str, agent: str) -> AgentEvent | None:
     # Match user events first: their names are free text and may look like any other line.
     if found := _USER_EVENT.search(line):
         return AgentEvent("user-event", name=found[1])
-    if found := _MEMBER.search(line):
-        return AgentEvent(_MEMBER_WORDS[found[1]], node=found[3], forced=found[2] is not None)
-    if found := _SUSPECTS.search(line):
-        return AgentEvent("node-suspected", node=found[1], accuser=agent)
-    if found := _FAILS.search(line):
-        confirmations = int(found[2])
+    message = parse_message(line)
+    if message is None:
+        return None
+    kind, node = message.kind, message.subject
+    if kind in _MEMBER_EVENTS:
+        return AgentEvent(_MEMBER_EVENTS[kind], node=node, forced=message.detail == "forced")
+    if kind is MessageKind.SUSPECT:
+        return AgentEvent("node-suspected", node=node, accuser=agent)
+    if kind is MessageKind.MARKED_FAILED:
+        confirmations = message.confirmations or 0
         return AgentEvent(
-            "suspicion-ended", node=found[1], confirmations=confirmations, outcome="failed"
+            "suspicion-ended", node=node, confirmations=confirmations, outcome="failed"
         )
-    if found := _REFUTES.search(line):
-        return AgentEvent("self-refuted", node=agent, claim=found[1], accuser=found[2])
+    if kind is MessageKind.REFUTED and message.other:
+        return AgentEvent("self-refuted", node=agent, claim=message.detail, accuser=message.other)
     return None
 
 

@@ -1,0 +1,115 @@
+"""What the log reader passes to the rules.
+
+Times are seconds since the Unix epoch, corrected for time zones and clock skew. Names are member
+names, without the `.dc1` that Consul appends in its WAN pool.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections.abc import Mapping, Sequence
+from typing import Literal
+
+import msgspec
+
+from swimnomad.scenario.logs.messages import MessageKind, host_of
+
+Pool = Literal["lan", "wan"]
+"""Consul's gossip pools. The only pool of any other product is `lan`, whatever its profile."""
+
+
+class LogEvent(msgspec.Struct, kw_only=True, gc=False):
+    """A gossip message in a log. `MessageKind` says which fields each kind sets."""
+
+    time: float
+    writer: str
+    """The `name` of the log that holds the line."""
+    kind: MessageKind
+    log: int = 0
+    """Index in `Logs.logs`, which tells apart two processes with one name."""
+    pool: Pool = "lan"
+    subject: str = ""
+    other: str = ""
+    address: str = ""
+    other_address: str = ""
+    confirmations: int | None = None
+    detail: str = ""
+    startup: bool = False
+    """Whether this is normal right after a start, such as a refused join or a refutation."""
+    file: str = ""
+    line: int = 0
+    text: str = ""
+    """The line as logged, without colour codes. It may contain control characters."""
+
+
+class Gap(msgspec.Struct, frozen=True, gc=False):
+    """The time between two consecutive lines of one log; `file` and `line` locate the second."""
+
+    start: float
+    end: float
+    file: str = ""
+    line: int = 0
+
+
+class NodeLog(msgspec.Struct, kw_only=True):
+    """All lines that one node wrote at one address, from any number of files."""
+
+    name: str
+    """The member name, or if `named` is false a label such as the file name."""
+    named: bool = True
+    """Whether the member name is known."""
+    mixed: bool = False
+    """Whether the lines come from several nodes that cannot be told apart."""
+    address: str = ""
+    """The node's own IP address, if known."""
+    files: tuple[str, ...] = ()
+    first: float
+    last: float
+    """Times of the first and last line, gossip or not."""
+    times: Sequence[float] = ()
+    """Sorted times of the lines, gossip or not. In very large logs, a sample."""
+    gaps: Sequence[Gap] = ()
+    """Silences of at least 2 s. In very large logs, only those just before a gossip line."""
+    starts: Sequence[float] = ()
+    stops: Sequence[float] = ()
+    """Times of process starts and of graceful stops."""
+    debug: bool = False
+    """Whether the log has gossip lines at debug level."""
+    resolution: float = 0.001
+    """Precision of the timestamps in seconds: 1 if they have no fraction."""
+    skew: float = 0.0
+    """Seconds that were subtracted from the timestamps to match the other logs."""
+    gossip_lines: int = 0
+
+    def wrote_between(self, start: float, end: float) -> bool:
+        """Return whether a line is known to lie strictly between two times."""
+        index = bisect_right(self.times, start)
+        return index < len(self.times) and self.times[index] < end
+
+
+class Logs(msgspec.Struct, kw_only=True):
+    """Everything that was read."""
+
+    product: str
+    """`consul`, `nomad`, `serf`, `loki`, `mimir`, `tempo`, `alertmanager`, `weaviate`, `swarm`,
+    `metallb`, or `memberlist` if the lines do not show it."""
+    events: Sequence[LogEvent]
+    """Sorted by time."""
+    logs: Sequence[NodeLog]
+    members: Mapping[str, Sequence[str]] = {}
+    """Every member name that appears, with its IP addresses in order of appearance."""
+    lines: int = 0
+    """Number of lines read, gossip or not."""
+    timed: bool = True
+    """False if no line has a timestamp; the events are then one second apart."""
+    notes: Sequence[str] = ()
+    """Assumptions made and files skipped, as sentences for the user."""
+
+    def names_at(self, address: str) -> list[str]:
+        """Return the members that had this IP address, which may include a port."""
+        host = host_of(address)
+        return [name for name, hosts in self.members.items() if host in hosts]
+
+    def logs_of(self, name: str) -> list[NodeLog]:
+        """Return the logs that a member wrote."""
+        return [log for log in self.logs if log.name == name]

@@ -31,6 +31,7 @@ from swimnomad.sim.collector import collected_rarely
 
 if TYPE_CHECKING:
     from swimnomad.scenario.backends.sim.backend import Observe
+    from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 
 
 def run_file(
@@ -65,6 +66,7 @@ def run_scenario(
     watched_by: RunObserver = ignore,
     base: str | None = None,
     on_unwritten: Callable[[str], None] | None = None,
+    logs: NodeLogs | None = None,
 ) -> Result:
     """Run a scenario that has been validated for this backend.
 
@@ -81,6 +83,7 @@ def run_scenario(
         base: On `live`, the first of the agents' consecutive addresses; None picks any.
         on_unwritten: Called with a message if the journal fills the disk. The run then continues
             without the journal; with None it raises.
+        logs: On `sim`, receives each node's log lines.
 
     Raises:
         OperationError: If the cluster could not be started, or the journal could not be written.
@@ -94,7 +97,7 @@ def run_scenario(
         if on == "sim":
             with collected_rarely():
                 result = _run_simulated(
-                    scenario, facts, seed, journal_path, observe, has_journal, on_unwritten
+                    scenario, facts, seed, journal_path, observe, has_journal, on_unwritten, logs
                 )
         elif on == "model":
             result = _run_modelled(scenario, seed)
@@ -115,6 +118,7 @@ def _run_simulated(
     observe: Observe | None,
     has_journal: bool,
     on_unwritten: Callable[[str], None] | None,
+    logs: NodeLogs | None,
 ) -> Result:
     from swimnomad.scenario.backends.sim.backend import SimBackend
 
@@ -136,6 +140,7 @@ def _run_simulated(
             # Checking invariants takes a fifth of the run time, so do it only on request.
             has_invariants=expects_invariants(scenario),
             is_driven=any(step.background for step in scenario.steps),
+            logs=logs,
         )
         run = Runner(scenario, backend, facts, seed).run()
         return run_to_end(run) if backend.tasks is None else backend.tasks.run(run)

@@ -35,6 +35,7 @@ from swimnomad.scenario.spec.quantities import LARGE
 if TYPE_CHECKING:
     from swimnomad.cli.simulate.run_many import Case
     from swimnomad.cli.simulate.run_reports import RunReports
+    from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.runtime.kinds import Scenario
     from swimnomad.scenario.runtime.observer import OnProgress, RunObserver
     from swimnomad.scenario.runtime.result import Result
@@ -136,6 +137,13 @@ FILE = click.Path(path_type=Path)
     " journals of real agents) to DIR, replacing earlier runs. With multiple runs, each gets"
     " a subdirectory and index.html provides an overview.",
 )
+@option(
+    "--logs",
+    type=click.Path(path_type=Path, file_okay=False),
+    metavar="DIR",
+    help="Write each node's log to DIR/NODE.log in memberlist's and Serf's wording, replacing the"
+    " logs of an earlier run (single run on sim only).",
+)
 @option("--no-journal", is_flag=True, help="Omit journals from --report; they can be very large.")
 @option("--open", "open_browser", is_flag=True, help="Open the report in a browser.")
 @option(
@@ -162,6 +170,7 @@ def command(
     json_path: Path | None,
     journal: Path | None,
     report: Path | None,
+    logs: Path | None,
     no_journal: bool,
     open_browser: bool,
     narrate: bool,
@@ -188,6 +197,10 @@ def command(
     is_many = seeds is not None or len(files) > 1
     if journal is not None and (is_many or not capabilities(backend).has_journal):
         raise click.UsageError("--journal requires a single run on sim; use --report instead")
+    if logs is not None and (is_many or backend != "sim" or cluster is not None):
+        raise click.UsageError(
+            "--logs requires a single local run on sim; --report keeps the logs of real agents"
+        )
     if narrate and (is_many or json_path == STDOUT):
         raise click.UsageError(
             "--narrate requires a single run and cannot be combined with --json -"
@@ -212,6 +225,7 @@ def command(
         cluster=cluster,
         has_journals=not no_journal,
         verbose=verbose,
+        logs=logs,
     )
     status = runs.run_many(seeds or range(one, one + 1), jobs) if is_many else runs.run_one(one)
     if open_browser and report is not None:
@@ -234,6 +248,7 @@ class Runs:
     cluster: str | None = None
     base: str | None = None
     verbose: bool = False
+    logs: Path | None = None
     has_journals: bool = True
     """Whether to save journals in the report directory."""
     reports: RunReports | None = field(default=None, init=False)
@@ -403,7 +418,7 @@ class Runs:
 
             guard = endings_as_interrupts()
         try:
-            with guard, recording as recorder:
+            with guard, recording as recorder, self._node_logs() as logs:
                 if recorder is not None:
                     observers.append(recorder)
                 return run_scenario(
@@ -416,10 +431,18 @@ class Runs:
                     watched_by=fan_out(observers),
                     base=self.base,
                     on_unwritten=self._unwritten.add,
+                    logs=logs,
                 )
         except AssertionError:
             self._report_bug(file, seed)
             raise
+
+    def _node_logs(self) -> AbstractContextManager[NodeLogs | None]:
+        if self.logs is None:
+            return nullcontext()
+        from swimnomad.scenario.backends.sim.log_files import logs_in
+
+        return logs_in(self.logs, self._unwritten.add)
 
     def _report_bug(self, file: ScenarioFile, seed: int, why: str = "internal error") -> None:
         # The traceback follows, but it lacks the seed needed to reproduce the bug.

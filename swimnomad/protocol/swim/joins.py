@@ -12,6 +12,7 @@ from swimnomad.protocol.swim.context import SwimContext
 from swimnomad.protocol.swim.events import JoinFinished
 from swimnomad.protocol.swim.inputs import Join, JoinTarget
 from swimnomad.protocol.swim.pushpull import Exchanger
+from swimnomad.protocol.swim.remarks import JoinAttempted, JoinAttemptFailed
 
 SHUT_DOWN = "this node is shut down"
 
@@ -36,10 +37,12 @@ class Joins:
             self._context.emit(JoinFinished(join.operation, joined, tuple(failures)))
             return
         target = join.targets[place]
+        self._context.remark(JoinAttempted(join.operation, target))
 
         def on_done(problem: str) -> None:
             if problem:
                 failures.append((target, problem))
+                self._context.remark(JoinAttemptFailed(target, problem))
             self._try_next(join, place + 1, failures)
 
         self._exchanger.exchange(target.address, True, on_done)

@@ -29,7 +29,12 @@ from swimnomad.protocol.swim.datagrams import Sender
 from swimnomad.protocol.swim.events import PingCompleted
 from swimnomad.protocol.swim.members import PROTOCOL_NACK, PROTOCOL_STREAM_PING, NodeEntry
 from swimnomad.protocol.swim.membership import Membership
-from swimnomad.protocol.swim.remarks import StreamOnlyContact
+from swimnomad.protocol.swim.remarks import (
+    DirectPingTimedOut,
+    ProbeFailed,
+    StreamOnlyContact,
+    StreamPingFailed,
+)
 from swimnomad.protocol.swim.selection import select_random
 from swimnomad.protocol.swim.streams import Streams
 from swimnomad.protocol.swim.ticker import Ticker
@@ -193,6 +198,7 @@ class Prober:
             return
         context = self._context
         probe.is_indirect = True
+        context.remark(DirectPingTimedOut(probe.target.name))
         # Look the target up again, because copy-on-write may have replaced its entry.
         own, target = context.own, context.table.get(probe.target.name) or probe.target
         helpers = select_random(
@@ -227,8 +233,9 @@ class Prober:
             probe.has_contact = True
             return ""
 
-        def on_failure(_reason: str) -> None:
+        def on_failure(reason: str) -> None:
             probe.stream = None  # A refused connection is an expected probe result.
+            self._context.remark(StreamPingFailed(probe.address, reason))
 
         own = self._context.own
         ping = Ping(probe.sequence, probe.target.name, own.ip, own.port, own.name)
@@ -267,6 +274,7 @@ class Prober:
             # If all nacks have arrived, our own network works, and the target is the problem.
             missing = max(0, probe.expected_nacks - probe.nacks)
         context.count("probe.failed")
+        context.remark(ProbeFailed(probe.target.name, probe.stream))
         context.apply_health(missing)
         self._end(probe)
         claim = Suspect(probe.target.name, probe.incarnation, context.own.name)

@@ -9,7 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Literal
 
-from swimnomad.base.names import Address, Value
+from swimnomad.base.names import Address, Operation, Stream, Value
+from swimnomad.protocol.swim.inputs import JoinTarget
 
 
 class Remark(Value, frozen=True):
@@ -53,3 +54,43 @@ class BroadcastsDropped(Remark, frozen=True):
 
     count: int
     limit: int
+
+
+class DirectPingTimedOut(Remark, frozen=True):
+    """A member did not answer a UDP ping in time, so indirect and TCP pings follow."""
+
+    node: str
+
+
+class StreamPingFailed(Remark, frozen=True):
+    """The TCP ping of a probe round failed before the round's deadline."""
+
+    address: Address
+    reason: str
+
+
+class ProbeFailed(Remark, frozen=True):
+    """A probe round ended without any ack. `stream` is its TCP ping, if that is still pending."""
+
+    node: str
+    stream: Stream | None
+
+
+class StreamTimedOut(Remark, frozen=True):
+    """A TCP connection reached its deadline and is about to be closed."""
+
+    stream: Stream
+
+
+class JoinAttempted(Remark, frozen=True):
+    """A join is about to contact `target`. `operation` is negative if Serf itself started it."""
+
+    operation: Operation
+    target: JoinTarget
+
+
+class JoinAttemptFailed(Remark, frozen=True):
+    """The push/pull with one target of a join failed."""
+
+    target: JoinTarget
+    reason: str

@@ -20,6 +20,7 @@ from swimnomad.base.names import Address, Stream
 from swimnomad.errors import MalformedMessage
 from swimnomad.protocol.swim.context import SwimContext
 from swimnomad.protocol.swim.effects import CloseStream, OpenStream, WriteStream
+from swimnomad.protocol.swim.remarks import StreamTimedOut
 from swimnomad.protocol.swim.sent_kinds import type_on_stream
 from swimnomad.protocol.swim.timers import StreamDeadline
 from swimnomad.protocol.wire.frames import StreamCodec, StreamReader, UnwrapFailed
@@ -217,6 +218,7 @@ class Streams:
         """Close a stream that timed out."""
         connection = self._open.get(timer.stream)
         if connection is not None:
+            self._context.remark(StreamTimedOut(timer.stream))
             self._fail(timer.stream, connection, "timeout", "i/o timeout")
 
     # --- helpers ----------------------------------------------------------------------------------

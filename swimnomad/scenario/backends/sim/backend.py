@@ -76,6 +76,7 @@ from swimnomad.sim.servers.settings import RaftSettings
 from swimnomad.sim.world import World
 
 if TYPE_CHECKING:
+    from swimnomad.scenario.backends.sim.node_logs import NodeLogs
     from swimnomad.scenario.backends.sim.watch import SimWatch
 
 TWIN_MARK = "+twin"
@@ -108,11 +109,15 @@ class SimBackend(Backend):
         on_disk_full: Callable[[OSError], None] | None = None,
         has_invariants: bool = False,
         is_driven: bool = False,
+        logs: NodeLogs | None = None,
     ) -> None:
+        self._logs = logs
         self._facts = facts
         self._journal = Journal(seed, journal_path, on_disk_full) if has_journal else None
         self._observe = observe
         self.world = World(seed, self._journal)
+        if logs is not None:
+            logs.watch(self.world)
         self.tasks = VirtualTasks(self.world.schedule) if is_driven else None
         """Scheduler for concurrent tasks; None if each wait advances the world directly."""
         self.invariants: Invariants | None = None
@@ -277,6 +282,8 @@ class SimBackend(Backend):
 
     async def leave(self, names: Sequence[str]) -> None:
         """Make nodes leave gracefully, then stop them as a real agent would."""
+        if self._logs is not None:
+            self._logs.note_leave(names)
         if self.cluster.servers is None:
             await self._finish(names, Leave, "leave")
         else:
@@ -490,11 +497,15 @@ class SimBackend(Backend):
             swim.tell_remarks(partial(self._on_remark, spec.name))
             if self.watch is not None:
                 self.watch.follow(spec.name, swim)
+            if self._logs is not None:
+                self._logs.note_start(spec.name, core.serf)
             return core
 
         return make
 
     def _on_remark(self, node: str, remark: Remark) -> None:
+        if self._logs is not None:
+            self._logs.note(node, remark)
         if isinstance(remark, SuspicionEnded):
             subject = self._names.get(remark.node)
             if subject is not None:

@@ -1,0 +1,73 @@
+"""`swimnomad run --logs`: the logs of simulated nodes."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+from swimnomad.scenario.backends.sim import log_files
+from tests.cli.cli_support import CommandLine
+
+SCENARIO = """
+cluster: {nodes: 5, profile: lan, compat: upstream}
+steps:
+  - {after: converged, pause: {target: node-3, for: 10s}}
+  - {after: 20s, kill: node-4}
+  - {after: 15s, leave: node-5}
+duration: 70s
+"""
+
+
+@pytest.fixture
+def run(capsys, monkeypatch, tmp_path):
+    (tmp_path / "incident.yaml").write_text(SCENARIO)
+    monkeypatch.chdir(tmp_path)
+    command = CommandLine(capsys, monkeypatch)
+    return lambda *words: command("run", "incident.yaml", *words)
+
+
+def read(directory: str) -> dict[str, str]:
+    return {path.stem: path.read_text() for path in sorted(Path(directory).iterdir())}
+
+
+def test_each_node_logs_what_memberlist_would(run):
+    run("--logs", "logs")
+    logs = read("logs")
+    everything = "".join(logs.values())
+    assert list(logs) == [f"node-{number}" for number in range(1, 6)]
+    for name in ("node-3", "node-4"):
+        assert f"[INFO] memberlist: Suspect {name}.global has failed, no acks" in everything
+        assert f"[INFO] memberlist: Marking {name}.global as failed, suspect timeout" in everything
+        assert f"[INFO] serf: EventMemberFailed: {name}.global 10.0.0." in logs["node-1"]
+    assert "[WARN] memberlist: Refuting a suspect message (from: node-" in logs["node-3"]
+    assert "[INFO] serf: EventMemberLeave: node-5.global 10.0.0.5" in logs["node-1"]
+    # The kernel accepts connections for a paused process. A refused one is not logged.
+    fallbacks = [line for line in everything.splitlines() if "Failed fallback" in line]
+    assert fallbacks
+    assert all(line.endswith("->10.0.0.3:4648: i/o timeout") for line in fallbacks)
+
+
+def test_logs_do_not_change_the_journal(run):
+    plain, logged = run("--json", "-"), run("--json", "-", "--logs", "logs")
+    assert plain.json()["journal_sha256"] == logged.json()["journal_sha256"]
+
+
+def test_a_second_run_replaces_the_logs(run, monkeypatch):
+    run("--logs", "logs")
+    first = read("logs")
+    Path("logs/node-9.log").write_text(first["node-1"])
+    monkeypatch.setattr(log_files, "BUFFERED_LINES_MAX", 7)
+    run("--logs", "logs")
+    assert read("logs") == first
+
+
+def test_real_logs_are_never_replaced(run):
+    Path("node-1.log").write_text("precious")
+    run("--logs", ".").assert_refusal("node-1.log is not from a simulation")
+    assert Path("node-1.log").read_text() == "precious"
+
+
+@pytest.mark.parametrize("words", [("--seeds", "1..2"), ("--on", "model")])
+def test_logs_require_one_simulated_run(run, words):
+    run("--logs", "logs", *words).assert_usage_error("--logs requires a single local run on sim")

@@ -10,7 +10,10 @@ FROM ${BUILD_IMAGE} AS build
 # Which packages: `cluster` adds Dask, for the containers in deploy/dask.
 ARG LOCK=runtime
 WORKDIR /src
-# --only-binary: there is no compiler here, and none is needed.
+# For the C modules. The official Python images have the headers; Debian's Python does not.
+RUN apt-get update \
+ && apt-get install --yes --no-install-recommends gcc libc6-dev \
+      $(test "$(command -v python3)" != /usr/bin/python3 || echo python3-dev)
 COPY requirements/build.txt requirements/${LOCK}.txt requirements/
 RUN python3 -m venv --without-pip /opt/build && python3 -m venv --without-pip /opt/swimnomad \
  && pip --python /opt/build/bin/python install --no-cache-dir --only-binary :all: --require-hashes -r requirements/build.txt \
@@ -21,7 +24,7 @@ COPY scenarios scenarios
 COPY scripts/build_hook.py scripts/compile_core.py scripts/
 COPY docs/scenario.schema.json docs/
 RUN /opt/build/bin/hatchling build -t wheel -d /tmp/wheels \
- && pip --python /opt/swimnomad/bin/python install --no-cache-dir --no-deps --no-index /tmp/wheels/*.whl
+ && pip --python /opt/swimnomad/bin/python install --no-cache-dir --no-deps --no-index /tmp/wheels/*-abi3-*.whl
 
 FROM ${PYTHON_IMAGE}
 RUN apt-get update \

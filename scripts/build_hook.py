@@ -12,26 +12,28 @@ from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
 VARIABLE = "SWIMNOMAD_COMPILE"
 CHOICES = ("auto", "none", "all")
+STABLE_ABI = "cp311-abi3"
+"""The wheel tag that matches `Py_LIMITED_API` in the C files."""
 
 
 def _choice() -> str:
     found = os.environ.get(VARIABLE, "").lower() or "auto"
     if found not in CHOICES:
-        raise SystemExit(f"{VARIABLE} is {found!r}; allowed are {', '.join(CHOICES)}")
+        raise SystemExit(f"{VARIABLE} must be one of {', '.join(CHOICES)}, got {found!r}")
     return found
 
 
-class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # their number differs by version
-    """Compiles in a temporary folder, so that the source tree stays as it is."""
+class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # the parameters differ by version
+    """A build hook that compiles in a temporary directory, to leave the source tree unchanged."""
 
     def dependencies(self) -> list[str]:
-        """What mypyc needs: it reads the types of the packages that the core uses."""
+        """Return mypyc's requirements. It reads the types of the packages that the core imports."""
         if _choice() != "all":
             return []
         return ["mypy>=2.4,<2.5", "setuptools", *self.metadata.core.dependencies]
 
     def initialize(self, version: str, build_data: dict[str, Any]) -> None:
-        """Compile, and name the results."""
+        """Compile the modules, and add them to the wheel."""
         self._folder = tempfile.TemporaryDirectory()
         folder, choice = Path(self._folder.name), _choice()
         if choice == "none" or version == "editable":
@@ -42,11 +44,15 @@ class CompileHook(BuildHookInterface):  # type: ignore[type-arg]  # their number
         except script["CompileError"] as error:
             if choice == "all":
                 raise SystemExit(f"{VARIABLE}=all: {error}") from None
+            self.app.display_warning(f"C modules not built, so simulations are slower: {error}")
             return
         for path in folder.rglob("*.so"):
             build_data["force_include"][str(path)] = str(path.relative_to(folder))
         build_data.update(pure_python=False, infer_tag=True)
+        if choice == "auto":  # mypyc's modules need one Python version; ours use the stable ABI.
+            platform = self.build_config.builder.get_best_matching_tag().rpartition("-")[2]
+            build_data["tag"] = f"{STABLE_ABI}-{platform}"
 
     def finalize(self, version: str, build_data: dict[str, Any], artifact_path: str) -> None:
-        """Remove the temporary folder."""
+        """Remove the temporary directory."""
         self._folder.cleanup()

@@ -47,6 +47,11 @@ def test_every_published_port_shows_all_alive(service: str) -> None:
     wait_until_seen(service, ALL_ALIVE)
 
 
+def test_the_image_has_the_c_modules() -> None:
+    code = "import swimnomad.protocol.wire._lzw, swimnomad.sim._schedule as c; print(c.__file__)"
+    assert docker("exec", container_of("s1"), "python3", "-c", code).strip().endswith(".abi3.so")
+
+
 def test_clients_register_with_the_servers() -> None:
     wait_for(
         "both clients are ready",

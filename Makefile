@@ -32,7 +32,7 @@ define install  # $(1): the lock, of which $@ is a copy afterwards; $(2): megaby
 @touch $@
 endef
 
-.PHONY: setup demo test test-needed test-properties test-containers test-nomad-api check format docs bench reproduce lock clean
+.PHONY: setup demo test test-needed test-oldest test-properties test-containers test-nomad-api check format docs bench reproduce lock clean
 
 setup: $(DEV)
 
@@ -61,6 +61,12 @@ test: $(DEV)  ## what this machine lacks for a test is named at the end
 
 test-needed: $(DEV)  ## what `make test` skips where something is missing; here that is an error
 	$(BIN)/python -m pytest -n $(TEST_WORKERS) --dist worksteal -q --needed
+
+test-oldest:  ## `make test` with each dependency at its lower bound
+	$(MAKE) setup VENV=build/oldest
+	sed -n '/^dependencies/,/^]/s/^ *"\([^>]*\)>=\([^,"]*\).*/\1==\2/p' pyproject.toml \
+	  | xargs build/oldest/bin/python -m pip install --quiet --no-warn-conflicts
+	$(MAKE) test VENV=build/oldest
 
 test-properties: $(DEV)  ## convergence of 3 to 30 nodes under random settings and faults; three minutes
 	$(BIN)/python -m pytest tests/properties/test_convergence.py -q --hypothesis-profile deep --hypothesis-seed $(SEED)

@@ -50,7 +50,12 @@ def main() -> None:
     head = ["Metadata-Version: 2.1", f"Name: {name}", f"Version: {project['version']}"]
     needed = [f"Requires-Dist: {one}" for one in project["dependencies"]]
     metadata.write_text("\n".join([*head, *needed]) + "\n")
-    record.write_text("".join(f"{path},,\n" for path in [*written, metadata, record]))
+    entry_points = record.with_name("entry_points.txt")
+    with entry_points.open("w") as file:
+        for group, entries in project["entry-points"].items():
+            print(f"[{group}]", *(f"{k} = {v}" for k, v in entries.items()), sep="\n", file=file)
+    written += [metadata, entry_points, record]
+    record.write_text("".join(f"{path},,\n" for path in written))
 
 
 if __name__ == "__main__":

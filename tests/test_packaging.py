@@ -133,6 +133,39 @@ def test_the_modules_in_c_are_built_where_that_is_possible(swimnomad: Installed)
     )
 
 
+@pytest.mark.needs("compiler")
+def test_a_wheel_with_c_modules_is_tagged_for_all_later_pythons(swimnomad: Installed) -> None:
+    (wheel,) = (swimnomad.home / "venv" / "lib").rglob("WHEEL")
+    assert "Tag: cp311-abi3-" in wheel.read_text()
+    for source in ROOT.glob("swimnomad/**/*.c"):
+        assert "#define Py_LIMITED_API 0x030B0000" in source.read_text()
+
+
+PLUGIN_TEST = """
+import sys
+
+def test_plugin(request):
+    assert any(line.startswith("nomad_cluster") for line in request.config.getini("markers"))
+    assert "swimnomad.testing.cluster" not in sys.modules
+"""
+
+
+@pytest.mark.parametrize("conftest", ["", 'pytest_plugins = ["swimnomad.testing.plugin"]'])
+def test_pytest_loads_the_plugin_once_and_without_the_agent(swimnomad, tmp_path, conftest) -> None:
+    (tmp_path / "conftest.py").write_text(conftest)
+    (tmp_path / "test_plugin.py").write_text(PLUGIN_TEST)
+    python = swimnomad.program.with_name("python")
+    command = [python, "-m", "pytest", "-Werror", "-pno:schemathesis", "-pno:hypothesispytest"]
+    done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
+    assert "1 passed" in done.stdout, done.stdout + done.stderr
+
+
+def test_re2_is_imported_only_for_a_tag_filter() -> None:
+    without = "import sys; sys.modules['re2'] = None; from swimnomad.cli import main"
+    code = f"{without}; sys.exit(main(['run', 'kill-one']) or main(['agent', '--help']))"
+    subprocess.run([sys.executable, "-c", code], stdout=subprocess.DEVNULL, check=True)
+
+
 @pytest.mark.parametrize("setting", [("CC", "no-such-compiler"), ("SWIMNOMAD_COMPILE", "none")])
 @pytest.mark.needs("time")
 def test_a_wheel_in_pure_python_gives_the_same_journals(tmp_path, monkeypatch, setting) -> None:

@@ -14,7 +14,19 @@ ephemeral ports, so tests can run in parallel.
 To read the code, start with `cluster.py`; `threaded.py` is its blocking wrapper.
 """
 
-from swimnomad.testing.cluster import InProcessCluster, local_cluster
-from swimnomad.testing.threaded import RunningCluster, running_cluster
+from importlib import import_module
+from typing import TYPE_CHECKING
 
 __all__ = ["InProcessCluster", "RunningCluster", "local_cluster", "running_cluster"]
+
+if TYPE_CHECKING:
+    from swimnomad.testing.cluster import InProcessCluster, local_cluster
+    from swimnomad.testing.threaded import RunningCluster, running_cluster
+else:
+
+    def __getattr__(name: str) -> object:
+        # Imported on first use, because every pytest run loads this package for its plugin.
+        if name not in __all__:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        module = "threaded" if name.lower().startswith("running") else "cluster"
+        return getattr(import_module(f"{__name__}.{module}"), name)

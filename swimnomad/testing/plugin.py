@@ -1,6 +1,4 @@
-"""A pytest plugin that provides the `nomad_cluster` fixture.
-
-pytest_plugins = ["swimnomad.testing.plugin"]  # in the topmost conftest.py
+"""A pytest plugin that provides the `nomad_cluster` fixture. Pytest loads it automatically.
 
 def test_my_tool_names_the_leader(nomad_cluster):
     assert my_tool(nomad_cluster.http_url()) == nomad_cluster.leader
@@ -9,12 +7,20 @@ def test_my_tool_names_the_leader(nomad_cluster):
 from __future__ import annotations
 
 from collections.abc import Iterator
+from typing import TYPE_CHECKING
 
 import pytest
 
-from swimnomad.testing.threaded import RunningCluster, running_cluster
+from swimnomad import testing
+
+__all__ = ["RunningCluster", "nomad_cluster", "pytest_configure", "running_cluster"]
 
 _MARKER = "nomad_cluster"
+
+if TYPE_CHECKING:
+    from swimnomad.testing import RunningCluster, running_cluster
+else:
+    __getattr__ = testing.__getattr__  # The agent is imported only when a test asks for it.
 
 
 def pytest_configure(config: pytest.Config) -> None:
@@ -31,5 +37,5 @@ def nomad_cluster(request: pytest.FixtureRequest) -> Iterator[RunningCluster]:
     """
     marker = request.node.get_closest_marker(_MARKER)
     arguments, options = (marker.args, marker.kwargs) if marker else ((), {})
-    with running_cluster(*arguments, **options) as cluster:
+    with testing.running_cluster(*arguments, **options) as cluster:
         yield cluster

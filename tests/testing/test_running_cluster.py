@@ -79,7 +79,6 @@ def test_what_goes_wrong_is_said() -> None:
 
 
 def test_pytest_gives_each_test_the_cluster_that_its_marker_wants(tmp_path: Path) -> None:
-    (tmp_path / "conftest.py").write_text('pytest_plugins = ["swimnomad.testing.plugin"]\n')
     (tmp_path / "test_of_a_user.py").write_text(USERS_TEST)
     command = [sys.executable, "-m", "pytest", "--strict-markers", "-q", "--rootdir=.", "."]
     done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)

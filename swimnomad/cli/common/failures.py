@@ -15,6 +15,8 @@ from swimnomad.errors import OperationError, SwimnomadError, UsageError, error_t
 OPERATION_FAILED = 1
 BAD_USAGE = 2
 STDOUT = Path("-")
+_HELP_AS_ERROR = getattr(click.exceptions, "NoArgsIsHelpError", None)
+"""What a group raises when called without arguments. Click 8.1 prints the help by itself."""
 
 
 class ReadFailed(SwimnomadError):
@@ -100,7 +102,7 @@ def describe(error: Exception, words: Sequence[str] = ()) -> str:
         words: The command-line arguments, used to recover options that Click split up.
     """
     match error:
-        case click.exceptions.NoArgsIsHelpError():
+        case click.UsageError() if type(error) is _HELP_AS_ERROR:
             return error.format_message()
         case click.UsageError():
             command = error.ctx.command_path if error.ctx else "swimnomad"
@@ -129,13 +131,14 @@ def _usage_text(error: click.UsageError, words: Sequence[str]) -> str:
             close = did_you_mean(named.partition("=")[0], known)
             allowed = ", ".join(_options_of(ctx, hidden=False))
             text = f"unknown option {named}: expected one of {allowed}{close}"
-        case click.NoSuchCommand(ctx=click.Context(command=click.Group() as group) as ctx):
+        case click.UsageError(ctx=click.Context(command=click.Group() as group) as ctx) if (
+            name := _unknown_command(error, words)
+        ) is not None:
             known = group.list_commands(ctx)
-            close = did_you_mean(error.command_name, known)
-            allowed = ", ".join(known)
-            text = f"unknown command {error.command_name!r}: expected one of {allowed}{close}"
+            close = did_you_mean(name, known)
+            text = f"unknown command {name!r}: expected one of {', '.join(known)}{close}"
         case click.MissingParameter(param=click.Argument() as argument):
-            text = f"{argument.make_metavar(error.ctx or _BARE)} is missing"
+            text = f"{argument.get_usage_pieces(error.ctx or _BARE)[0]} is missing"
         case click.MissingParameter(param=click.Option() as option):
             text = f"{max(option.opts, key=len)} is missing"
         case click.BadParameter(param=click.Parameter() as parameter):
@@ -153,6 +156,11 @@ def _usage_text(error: click.UsageError, words: Sequence[str]) -> str:
                 r"^Got unexpected extra (arguments?) \((.*)\)$", r"unexpected \1: \2", text
             )
     return " ".join(text.split()).removesuffix(".")
+
+
+def _unknown_command(error: click.UsageError, words: Sequence[str]) -> str | None:
+    """Return the word that is not a command. Only recent Click versions have a class for this."""
+    return next((one for one in words if error.message == f"No such command {one!r}."), None)
 
 
 def _options_of(ctx: click.Context, *, hidden: bool) -> list[str]:

@@ -220,7 +220,7 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
     ) -> Problems:
         """Require a limit that a node can actually exceed."""
         cluster = survey.cluster
-        swim = gossip_settings(cluster.profile, cluster.scale, cluster.overrides)
+        swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
         worst = swim.awareness_max_multiplier - 1
         if self.max >= worst:
             text = f"expected 0 to {worst - 1}, since no score exceeds {worst}; got {self.max}"

@@ -19,6 +19,7 @@ import yaml
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
+from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.errors import Errors, read_each
 from swimnomad.scenario.files.network_file import read_named
 from swimnomad.scenario.files.reading import Reader, is_empty, parse_or
@@ -245,13 +246,15 @@ class _Parser:
             self._reader.fail(
                 node, key, f"unknown key; expected one of {why_not_on_top(key, node)}"
             )
+        if key == "cluster":
+            return read_cluster(self._reader, node)
         if key == "network":
             return self._network(found)
         if key == "steps":
             return self._readable(node, key, self.step)
         if key == "expect":
             return self._readable(node, key, self._expectation)
-        kinds = {"name": str, "description": str, "cluster": ScenarioCluster, "duration": Duration}
+        kinds = {"name": str, "description": str, "duration": Duration}
         return self._reader.read(node, kinds[key], key)
 
     def _readable(

@@ -10,7 +10,7 @@ from swimnomad.base.faults import Latency
 from swimnomad.errors import UsageError
 from swimnomad.nomad.config.gossip_settings import gossip_settings
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
-from swimnomad.scenario.spec.cluster import NetworkSpec
+from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems, fields_of
 from swimnomad.scenario.steps.links import LatencyStep, LossStep
 from swimnomad.scenario.steps.loops import LoopStep, RollingStep
@@ -33,7 +33,9 @@ SETTINGS = (
     *("gossip_interval", "gossip_nodes", "gossip_to_the_dead_time", "retransmit_mult"),
     *("packet_bytes_max", "compression", "push_pull_interval", "tcp_timeout", "reconnect_interval"),
 )
-CLUSTER_KEYS = ("nodes", "regions", "zones", "profile", "scale", "overrides", "start")
+WITHOUT_EFFECT = ("dead_node_reclaim_time", "reconnect_timeout")
+"""Settings of products that the model ignores, as it neither restarts nor reaps members."""
+CLUSTER_KEYS = ("nodes", "regions", "zones", "product", "profile", "scale", "overrides", "start")
 NETWORK_KEYS = ("latency", "loss", "links", "sites", "stalls", "observed")
 LINK_KEYS = ("between", "from", "to", "transport", "latency", "loss")
 NOT_POSSIBLE = "not supported on model"
@@ -42,12 +44,15 @@ NOT_POSSIBLE = "not supported on model"
 def model_problems(scenario: Scenario) -> Problems:
     """Yield an error for everything in a scenario that the model does not support."""
     cluster = scenario.cluster
-    yield from _other_keys(cluster, "cluster", CLUSTER_KEYS)
+    yield from _other_keys(
+        cluster, ScenarioCluster(product=cluster.product), "cluster", CLUSTER_KEYS
+    )
     for name in cluster.overrides:
-        yield from _word(name, "cluster.overrides", SETTINGS)
+        if not (cluster.product and name in WITHOUT_EFFECT):
+            yield from _word(name, "cluster.overrides", SETTINGS)
     try:
         if cluster.scale > 0:  # Other values are rejected for every backend.
-            config = gossip_settings(cluster.profile, cluster.scale, cluster.overrides)
+            config = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
             check_settings(config, sum(cluster.sizes.values()))
     except UsageError as error:
         yield Problem("cluster.overrides", str(error))
@@ -65,11 +70,11 @@ def model_problems(scenario: Scenario) -> Problems:
 
 def model_network_problems(network: NetworkSpec, regions: Container[str]) -> Problems:
     """Yield the model's errors for a network whose cluster has these regions or zones."""
-    yield from _other_keys(network, "network", NETWORK_KEYS)
+    yield from _other_keys(network, NetworkSpec(), "network", NETWORK_KEYS)
     yield from _latency(network.latency, "network.latency")
     for place, link in enumerate(network.links):
         key = f"network.links[{place}]"
-        yield from _other_keys(link, key, LINK_KEYS)
+        yield from _other_keys(link, LinkSpec(), key, LINK_KEYS)
         yield from _latency(link.latency, f"{key}.latency")
         for end in (*link.between, *link.source, *link.target):
             if end not in (network.sites or regions):
@@ -103,8 +108,9 @@ def _word(word: str, above: str, known: Sequence[str]) -> Problems:
         yield Problem(f"{above}.{word}", f"{NOT_POSSIBLE}, which supports {', '.join(known)}")
 
 
-def _other_keys(section: msgspec.Struct, above: str, known: Sequence[str]) -> Problems:
-    usual = type(section)()
+def _other_keys(
+    section: msgspec.Struct, usual: msgspec.Struct, above: str, known: Sequence[str]
+) -> Problems:
     for key, field in fields_of(type(section)).items():
         if getattr(section, field.name) != getattr(usual, field.name):
             yield from _word(key, above, known)

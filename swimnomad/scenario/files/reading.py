@@ -33,6 +33,8 @@ from swimnomad.errors import UsageError
 from swimnomad.nomad.config.gossip_settings import SET_ELSEWHERE
 from swimnomad.scenario.files.errors import Errors, InvalidFile, read_each
 from swimnomad.scenario.files.traces import Traces
+from swimnomad.scenario.products.catalog import product_named
+from swimnomad.scenario.products.product import Product
 from swimnomad.scenario.spec.problem import Problem, fields_of, standard_key
 from swimnomad.scenario.spec.quantities import NODES_MAX
 from swimnomad.scenario.spec.settings import SETTING_KINDS
@@ -74,6 +76,7 @@ class Reader:
     Attributes:
         lines: The line of each value by its dotted name, for errors that are found later.
         traces: The delay traces read so far.
+        product: The cluster's product, whose own names of settings are accepted.
     """
 
     def __init__(self, source: str, folder: Path | None = None) -> None:
@@ -82,6 +85,7 @@ class Reader:
         """Maps each field's dotted name, including aliases, to the name used in the file."""
         self._source = source
         self.traces = Traces(folder)
+        self.product: Product | None = None
 
     def fail(self, node: _Node, key: str, text: str) -> NoReturn:
         """Raise an error at the line of a node."""
@@ -180,7 +184,9 @@ class Reader:
                 return self.quantity(node, key, _parse_count)
             return self.read(node, tuple[str, ...], key)
         if marker == "settings":
-            return self._mapping(node, key, self._setting)
+            return self._settings(node, key)
+        if marker == "product":
+            return "" if is_empty(node) else self.quantity(node, key, _parse_product)
         return self.quantity(node, key, _QUANTITIES[marker])
 
     def _mapping(
@@ -191,13 +197,31 @@ class Reader:
         values = read_each(found, lambda name: read(found[name], name, f"{key}.{name}"))
         return dict(zip(found, values, strict=True))
 
-    def _setting(self, node: _Node, name: str, key: str) -> object:
+    def _settings(self, node: _Node, key: str) -> dict[str, object]:
+        """Read gossip settings, and return them under swimnomad's names."""
+        settings: dict[str, object] = {}
+
+        def read(value: _Node, written: str, full: str) -> None:
+            name = self._setting_name(value, written, full)
+            if name in settings:
+                self.fail(value, full, f"{name} is already set under its other name")
+            settings[name] = self.read(value, SETTING_KINDS[name], full)
+            self._aliases[f"{key}.{name}"] = full
+
+        self._mapping(node, key, read)
+        return settings
+
+    def _setting_name(self, node: _Node, name: str, key: str) -> str:
         if name in SET_ELSEWHERE:
             self.fail(node, key, f"cannot be set here; use {SET_ELSEWHERE[name]}")
+        if self.product is not None:
+            try:
+                return self.product.setting(name)
+            except UsageError as error:
+                self.fail(node, key, str(error))
         if name not in SETTING_KINDS:
             self.fail(node, key, f"unknown setting; expected one of {choices(name, SETTING_KINDS)}")
-        value: object = self.read(node, SETTING_KINDS[name], key)
-        return value
+        return name
 
     def struct(
         self,
@@ -429,6 +453,11 @@ def parse_or(parse: Callable[[str], float], others: str) -> Callable[[str], floa
             raise UsageError(f"{error}; {others}") from None
 
     return read
+
+
+def _parse_product(text: str) -> str:
+    product_named(text)
+    return text
 
 
 def _parse_bool(text: str) -> bool:

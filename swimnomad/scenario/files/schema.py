@@ -19,6 +19,7 @@ from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
 from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.reading import LATENCIES, QUANTILES, TRACES
+from swimnomad.scenario.products.catalog import BY_NAME, PRODUCTS
 from swimnomad.scenario.runtime.kinds import CheckKind, Condition, StepKind, TimedStep
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of
@@ -67,7 +68,8 @@ def scenario_schema() -> Json:
     definitions = {name: dict(value) for name, value in DEFINITIONS.items()}
     definitions["latency"] = _latency()
     definitions["bandwidth"] = _bandwidth()
-    definitions["settings"] = _mapping({name: _kind(kind) for name, kind in SETTING_KINDS.items()})
+    definitions["product"] = {"enum": list(BY_NAME)}
+    definitions["settings"] = _settings()
     definitions["after"] = _after()
     definitions["step"] = _words(STEPS, _step_keys())
     definitions["expectation"] = _words(CHECKS, _expectation_keys())
@@ -96,6 +98,15 @@ def scenario_schema() -> Json:
         ),
         "$defs": definitions,
     }
+
+
+def _settings() -> Json:
+    """Return the schema of `cluster.overrides`, with the products' own names of the settings."""
+    properties = {name: _kind(kind) for name, kind in SETTING_KINDS.items()}
+    for product in PRODUCTS:
+        for own, name in product.synonyms.items():
+            properties.setdefault(own, {**properties[name], "description": f"alias of {name}"})
+    return _mapping(properties)
 
 
 def _after() -> Json:

@@ -27,7 +27,7 @@ from swimnomad.scenario.runtime.kinds import (
     StepKind,
     TimedStep,
 )
-from swimnomad.scenario.spec.cluster import NetworkSpec
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.problem import fields_of, standard_key
 from swimnomad.scenario.spec.settings import SETTING_KINDS
 from swimnomad.scenario.spec.units import write_bytes, write_duration, write_share, write_signed
@@ -46,10 +46,7 @@ def to_yaml(scenario: Scenario, comment: str = "") -> str:
     document: dict[str, object] = {"name": scenario.name}
     if scenario.description:
         document["description"] = scenario.description
-    cluster = scenario.cluster
-    size = {} if cluster.regions or cluster.zones else {"nodes": _annotated(cluster.nodes, "nodes")}
-    # Always write the size and profile, so that readers need not know their defaults.
-    document["cluster"] = {**size, "profile": cluster.profile, **_fields(cluster)}
+    document["cluster"] = _cluster(scenario.cluster)
     if network := _fields(scenario.network):
         document["network"] = network
     if scenario.duration:
@@ -69,6 +66,19 @@ def network_to_yaml(network: NetworkSpec, comment: str = "") -> str:
         comment: Header comment lines, without `#`.
     """
     return _text(_fields(network), comment)
+
+
+def _cluster(cluster: ScenarioCluster) -> dict[str, object]:
+    """Return the `cluster` section. It always has the size, and the product or the profile."""
+    size = {} if cluster.regions or cluster.zones else {"nodes": _annotated(cluster.nodes, "nodes")}
+    timings = {"product": cluster.product} if cluster.product else {"profile": cluster.profile}
+    written = {**size, **timings, **_fields(cluster)}
+    implied = ScenarioCluster(product=cluster.product)
+    if cluster.product and cluster.profile == implied.profile:
+        del written["profile"]
+    if cluster.compat == implied.compat:
+        del written["compat"]
+    return written
 
 
 def _text(document: dict[str, object], comment: str) -> str:
@@ -208,6 +218,8 @@ def _annotated(value: Any, marker: str) -> object:  # noqa: ANN401 - any value o
     match marker:
         case "nodes":
             return value if isinstance(value, int) else list(value)
+        case "product":
+            return value
         case "settings":
             return {name: _written(item, SETTING_KINDS[name]) for name, item in value.items()}
         case _:

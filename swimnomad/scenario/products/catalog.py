@@ -9,7 +9,7 @@ from swimnomad.base.suggestions import choices
 from swimnomad.errors import UsageError
 from swimnomad.scenario.products.alertmanager import ALERTMANAGER
 from swimnomad.scenario.products.consul import CONSUL, CONSUL_WAN
-from swimnomad.scenario.products.dskit import DSKIT
+from swimnomad.scenario.products.dskit import DSKIT, TEMPO
 from swimnomad.scenario.products.go_libraries import MEMBERLIST, SERF_LIBRARY
 from swimnomad.scenario.products.metallb import METALLB
 from swimnomad.scenario.products.nomad import NOMAD
@@ -25,6 +25,7 @@ PRODUCTS: tuple[Product, ...] = (
     NOMAD,
     SERF_AGENT,
     DSKIT,
+    TEMPO,
     ALERTMANAGER,
     WEAVIATE,
     SWARM,

@@ -1,12 +1,14 @@
 """Loki, Mimir and Tempo, which use memberlist through Grafana's dskit.
 
 Source: grafana/dskit, kv/memberlist/memberlist_client.go, RegisterFlagsWithPrefix and
-buildMemberlistConfig.
+buildMemberlistConfig; grafana/tempo, cmd/tempo/app/config.go, RegisterFlagsAndApplyDefaults.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
+
+import msgspec
 
 from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
 from swimnomad.scenario.products.syntax import bare
@@ -19,8 +21,8 @@ def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) 
 
 DSKIT = Product(
     name="dskit",
-    title="dskit (Loki, Mimir, Tempo)",
-    aliases=("loki", "mimir", "tempo"),
+    title="dskit (Loki, Mimir)",
+    aliases=("loki", "mimir"),
     defaults={
         **WITHOUT_RECONNECT,
         "probe_interval": 5.0,
@@ -41,4 +43,18 @@ DSKIT = Product(
     },
     packets="tcp",
     syntax=_syntax,
+)
+
+TEMPO = msgspec.structs.replace(
+    DSKIT,
+    name="tempo",
+    title="Tempo",
+    aliases=(),
+    defaults={
+        **DSKIT.defaults,
+        "gossip_interval": 1.0,
+        "gossip_nodes": 2,
+        "retransmit_mult": 2,
+        "compression": False,
+    },
 )

@@ -17,6 +17,7 @@ from swimnomad.nomad.config.gossip_settings import (
     serf_settings,
 )
 from swimnomad.protocol.serf.config import SerfConfig
+from swimnomad.protocol.swim.config import PROFILES
 
 Profile = Literal["lan", "wan", "local", "nomad", "paper"]
 
@@ -56,6 +57,14 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         """Whether the product retries failed members by default, which heals long partitions."""
         return self.values()["reconnect_interval"] != 0
 
+    @property
+    def synonyms(self) -> dict[str, str]:
+        """The product's configuration keys, each with swimnomad's name for it.
+
+        The exported fields of Go structs are not keys, and one of them negates its setting.
+        """
+        return {own: ours for ours, own in self.settings.items() if own.islower()}
+
     def values(
         self, changed: Mapping[str, object] | None = None, profile: Profile | None = None
     ) -> dict[str, object]:
@@ -76,12 +85,11 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
         """
         if name in self.settings:
             return name
-        for ours, own in self.settings.items():
-            if name == own:
-                return ours
+        if name in self.synonyms:
+            return self.synonyms[name]
         if not self.settings:
             raise UsageError(f"{self.title} has no setting {name!r}, nor any other gossip setting")
-        known = self.settings.values()
+        known = [own if own in self.synonyms else ours for ours, own in self.settings.items()]
         hint = did_you_mean(name, known) if name not in {*SWIM_TYPES, *SERF_TYPES} else ""
         raise UsageError(f"{self.title} has no setting {name!r}; it has {', '.join(known)}{hint}")
 
@@ -97,7 +105,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
 
     def check_profile(self, profile: str) -> None:
         """Raise UsageError unless users of the product can select this profile."""
-        if profile not in self.profiles:
+        # Compare the timings, because `nomad` is another name for `wan`.
+        if PROFILES.get(profile) not in [PROFILES[own] for own in self.profiles]:
             expected = " or ".join(self.profiles)
             raise UsageError(f"{self.title} has no profile {profile!r}; expected {expected}")
 

@@ -3,14 +3,16 @@
 from __future__ import annotations
 
 from functools import lru_cache
-from typing import Literal
+from typing import Any, Literal
 
 import msgspec
 
 from swimnomad.base.faults import Bandwidth, Latency
 from swimnomad.base.names import Value
+from swimnomad.scenario.products.catalog import product_named
+from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
-from swimnomad.scenario.spec.quantities import Duration, Nodes, Period, Settings, Share
+from swimnomad.scenario.spec.quantities import Duration, Nodes, Period, ProductName, Settings, Share
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.sim.cluster import node_names
 
@@ -18,6 +20,8 @@ Targets = tuple[str, ...]
 """A selection of nodes; `targets.py` lists the forms."""
 DiskCrash = Literal["keep", "lose", "tear"]
 """What a crash does to the latest disk write: it may complete, is lost, or is half written."""
+_IMPLIED: Any = ""
+"""Placeholder for a default that depends on the product; `__post_init__` replaces it."""
 
 
 class Kinds(Value, frozen=True):
@@ -36,11 +40,14 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     """The nodes of each region; if given, it replaces `nodes`."""
     zones: dict[str, Nodes] = msgspec.field(default_factory=dict)
     """The nodes of each zone; if given, it replaces `nodes`. All zones are in one region."""
-    profile: Literal["lan", "wan", "local", "nomad", "paper"] = "local"
+    product: ProductName = ""
+    """The product whose gossip settings the nodes have. Use `with_product` to change it."""
+    profile: Profile = _IMPLIED
+    """The timing profile. The default is the product's, or `local`."""
     scale: float = 1.0
     """Multiplier for every duration of the profile."""
-    compat: Literal["safe", "upstream"] = "safe"
-    """Whether nodes follow the safe rules or those of real memberlist and Serf."""
+    compat: Literal["safe", "upstream"] = _IMPLIED
+    """Whether nodes follow the safe rules or, as products do, those of memberlist and Serf."""
     overrides: Settings = msgspec.field(default_factory=dict)
     """Settings that override the profile; `scale` does not apply to them."""
     labels: dict[str, Targets] = msgspec.field(default_factory=dict)
@@ -58,6 +65,38 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     """Whether gossip is encrypted. All nodes start with the same key."""
     start: Literal["empty", "converged"] = "empty"
     """`empty`: nodes boot alone and join. `converged`: all nodes already know each other."""
+
+    def __post_init__(self) -> None:
+        if not self.profile:
+            profile = self.definition.profile if self.product else "local"
+            msgspec.structs.force_setattr(self, "profile", profile)
+        if not self.compat:
+            msgspec.structs.force_setattr(self, "compat", self.definition.compat)
+        if self.product:
+            ours = self.definition.synonyms
+            overrides = {ours.get(name, name): value for name, value in self.overrides.items()}
+            msgspec.structs.force_setattr(self, "overrides", overrides)
+
+    @property
+    def definition(self) -> Product:
+        """The product that the nodes run; swimnomad's own agent if none is named."""
+        return product_named(self.product or "swimnomad")
+
+    @property
+    def settings(self) -> dict[str, object]:
+        """All settings that replace the profile's: the product's defaults, then `overrides`."""
+        return {**self.definition.defaults, **self.overrides}
+
+    def with_product(self, name: str) -> ScenarioCluster:
+        """Return the cluster with another product, and that product's profile and rules.
+
+        Raises:
+            UsageError: If the product is unknown.
+        """
+        implied = ScenarioCluster(product=name)
+        return msgspec.structs.replace(
+            self, product=name, profile=implied.profile, scale=1.0, compat=implied.compat
+        )
 
     @property
     def groups(self) -> dict[str, int | tuple[str, ...]]:
@@ -98,7 +137,7 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
 
     def bound(self, nodes: int) -> ConvergenceBound:
         """Return the convergence bound of this cluster at a size of `nodes`."""
-        return convergence_bound(nodes, self.profile, self.scale, self.overrides)
+        return convergence_bound(nodes, self.profile, self.scale, self.settings)
 
     def label_of(self, name: str) -> str:
         """Return a node's initial label, or an empty string."""

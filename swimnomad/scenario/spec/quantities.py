@@ -20,5 +20,7 @@ LOCAL_NODES_MAX = 250
 """Maximum number of nodes on `live` and `hosts`, where all addresses share one subnet."""
 Nodes = Annotated[int | tuple[str, ...], "nodes"]
 """A number of nodes, or their names."""
+ProductName = Annotated[str, "product"]
+"""The name or alias of a product; see `products/catalog.py`."""
 Settings = Annotated[dict[str, object], "settings"]
 """Gossip settings by name; see `settings.py`."""

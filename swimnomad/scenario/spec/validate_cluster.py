@@ -16,6 +16,7 @@ from swimnomad.nomad.config.gossip_settings import gossip_settings, serf_setting
 from swimnomad.protocol.raft.config import RaftConfig
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.wire.labels import LABEL_BYTES_MAX
+from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 from swimnomad.scenario.spec.problem import Problem, Problems
@@ -59,6 +60,7 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
             if not is_name(place):
                 yield Problem(f"cluster.{kind}s.{place}", f"not a name for a {kind}")
     yield from _node_names(cluster)
+    yield from _product(cluster, on)
     yield from _settings(cluster, on)
     if cluster.labels:
         yield from _labels(cluster, dict.fromkeys([*cluster.node_regions, *later]))
@@ -98,11 +100,32 @@ def _node_names(cluster: ScenarioCluster) -> Problems:
         yield Problem(section, "a listed name conflicts with a generated node name")
 
 
+def _product(cluster: ScenarioCluster, on: str) -> Problems:
+    """Yield errors for settings that users of the cluster's product cannot change."""
+    product = cluster.definition
+    if product is SWIMNOMAD:
+        return
+    try:
+        product.check_profile(cluster.profile)
+    except UsageError as error:
+        yield Problem("cluster.profile", str(error))
+    if cluster.scale != 1:
+        yield Problem("cluster.scale", f"{product.title} cannot scale its timings; remove this key")
+    for name in cluster.overrides:
+        try:
+            product.setting(name)
+        except UsageError as error:
+            yield Problem(f"cluster.overrides.{name}", str(error))
+    if product.packets == "tcp" and not capabilities(on).is_simulated:
+        text = f"{product.title} sends packets over TCP, which is not supported on {on}"
+        yield Problem("cluster.product", f"{text}; use --on sim")
+
+
 def _settings(cluster: ScenarioCluster, on: str) -> Problems:
     """Yield errors for gossip settings that nodes would reject at startup."""
     try:
-        swim = gossip_settings(cluster.profile, cluster.scale, cluster.overrides)
-        serf_settings(cluster.overrides, SerfConfig(swim=swim)).validate()
+        swim = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
+        serf_settings(cluster.settings, SerfConfig(swim=swim)).validate()
     except UsageError as error:
         yield Problem("cluster.overrides", str(error))
     if not capabilities(on).is_simulated:

@@ -264,7 +264,7 @@ def _plainer_cluster(scenario: Scenario) -> Iterator[Scenario]:
     """Yield variants of the scenario with one cluster setting reset to its default."""
     if scenario.network != NetworkSpec():
         yield replace(scenario, network=NetworkSpec())
-    usual = ScenarioCluster()
+    usual = ScenarioCluster(product=scenario.cluster.product)
     for field in ScenarioCluster.__struct_fields__:
         is_size = field in ("nodes", "regions")
         if not is_size and getattr(scenario.cluster, field) != getattr(usual, field):

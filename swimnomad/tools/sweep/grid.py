@@ -76,6 +76,8 @@ class Grid:
         # Load the plain file first, so that its errors are not blamed on the settings. The settings
         # may, however, replace values that the model does not support.
         load_tree(self._root, path, on if on == "sim" else None)
+        if {"cluster.product", "cluster.config"} & set(keys):
+            self._root = _without_timings(self._root)
 
     def __len__(self) -> int:
         return prod(len(setting.values) for setting in self.settings)
@@ -259,6 +261,16 @@ def _replaced(
     else:
         pairs.append((_key_node(part), _replaced(None, rest, value, below)))
     return yaml.MappingNode("tag:yaml.org,2002:map", pairs, _mark_of(node), None)
+
+
+def _without_timings(root: yaml.MappingNode) -> yaml.MappingNode:
+    """Remove the file's profile and scale, so that those of a product apply."""
+    cluster = next((value for name, value in root.value if name.value == "cluster"), None)
+    kept = [pair for pair in _pairs(cluster, "", "") if pair[0].value not in ("profile", "scale")]
+    section = yaml.MappingNode("tag:yaml.org,2002:map", kept, _mark_of(cluster), None)
+    changed = _replaced(root, ["cluster"], section, "")
+    assert isinstance(changed, yaml.MappingNode)
+    return changed
 
 
 def _standard(key: str) -> str:

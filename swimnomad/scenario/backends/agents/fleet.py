@@ -103,7 +103,7 @@ def can_replay(cluster: ScenarioCluster) -> bool:
 
 def agent_settings(cluster: ScenarioCluster) -> Mapping[str, object]:
     """Return the JSON configuration that all agents share, in addition to their flags."""
-    gossip = {"scale": cluster.scale, "compat": cluster.compat, **agent_keys(cluster.overrides)}
+    gossip = {"scale": cluster.scale, "compat": cluster.compat, **agent_keys(cluster.settings)}
     settings: dict[str, object] = {"gossip": gossip}
     server: dict[str, object] = {}
     if cluster.encrypt:

@@ -25,8 +25,8 @@ class ModelBackend:
     def __init__(self, scenario: Scenario, facts: Facts, seed: int, excuse_grace: float) -> None:
         spec, network = scenario.cluster, scenario.network
         places = spec.node_places
-        swim = gossip_settings(spec.profile, spec.scale, spec.overrides)
-        serf = serf_settings(spec.overrides, SerfConfig(swim=swim))
+        swim = gossip_settings(spec.profile, spec.scale, spec.settings)
+        serf = serf_settings(spec.settings, SerfConfig(swim=swim))
         self.cluster = ModelCluster(
             len(places),
             swim,

@@ -477,7 +477,7 @@ class SimBackend(Backend):
                 compat=cluster.compat,
                 label=self._new_labels.get(name, cluster.label_of(name)),
             ),
-            overrides=cluster.overrides,
+            overrides=cluster.settings,
         )
         keys = self._keys.get(name, (FIRST_KEY,))
         return NomadCore(

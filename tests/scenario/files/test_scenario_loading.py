@@ -160,7 +160,7 @@ expect:
         (
             "cluster:\n  size: 5\n" + EXPECT,
             2,
-            "cluster.size: unknown key; expected one of nodes, regions, zones, profile, scale",
+            "cluster.size: unknown key; expected one of nodes, regions, zones, product",
         ),
         (
             "cluster: {profile: fast}\n" + EXPECT,
@@ -366,7 +366,7 @@ expect:
         (
             "cluster: [1, 2]\n" + EXPECT,
             1,
-            "expected a mapping with the keys nodes, regions, zones, profile, scale, compat",
+            "expected a mapping with the keys nodes, regions, zones, product, profile",
         ),
         ("name: [\n", 2, "not YAML"),
         ("- a\n", 1, "a scenario must be a mapping of keys to values"),

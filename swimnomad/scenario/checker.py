@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 from collections.abc import Callable, Sequence
+from copy import copy
 
 import msgspec
 
@@ -63,6 +64,10 @@ class Checker:
     def undecided(self) -> list[str]:
         """Return the names of the running checks that must finish before the run ends."""
         return [one.expectation.word for one in self._pending if one.is_open and one.check]
+
+    def has_open(self) -> bool:
+        """Return whether a timed check has no result yet, even if it has not started."""
+        return any(one.is_open for one in self._pending)
 
     def next_deadline(self) -> float:
         """Return the next time at which a check is due; infinity if there is none."""
@@ -243,19 +248,23 @@ class Checker:
     async def finish(self, calm_since: float) -> None:
         """Finalize the remaining checks. `calm_since` is the time of the run's last step."""
         for pending in self._pending:
-            if pending.result is not None:
-                continue
-            if pending.check is None:
-                word, found = pending.expectation.word, "the run ended before its step ran"
-                pending.result = CheckResult(word, False, "the check runs", found)
+            if pending.result is None:
+                pending.result = await self._final(pending, calm_since)
                 self._observer(CheckDecided(self._backend.now, pending.result))
-                continue
-            judgement = await pending.judge()
-            if pending.expectation.always:
-                self._decide(pending, judgement.holds and judgement.broken is None, "always")
-            else:
-                hint = self._why_too_soon(pending.expectation, calm_since)
-                self._decide(pending, judgement.holds, "at the end", hint=hint)
+
+    async def preview(self, calm_since: float) -> list[CheckResult]:
+        """Return every check's result as if the run ended now, without finalizing any."""
+        return [one.result or await self._final(copy(one), calm_since) for one in self._pending]
+
+    async def _final(self, pending: Pending, calm_since: float) -> CheckResult:
+        if pending.check is None:
+            word, found = pending.expectation.word, "the run ended before its step ran"
+            return CheckResult(word, False, "the check runs", found)
+        judgement = await pending.judge()
+        if pending.expectation.always:
+            return pending.decide(judgement.holds and judgement.broken is None, "always")
+        hint = self._why_too_soon(pending.expectation, calm_since)
+        return pending.decide(judgement.holds, "at the end", hint=hint)
 
     def _why_too_soon(self, expectation: Expectation, calm_since: float) -> str:
         """Return advice for a check that failed only because the run ended too soon."""

@@ -203,6 +203,22 @@ class Runner:
         """Return the sentences that summarize the run so far."""
         return self._summarize(self._figures(), is_over=False)
 
+    async def preview(self) -> Result:
+        """Return the result as if the run ended now. The run can continue afterwards."""
+        checks = (*self._failures, *await self._checker.preview(self._calm_since))
+        passed = all(check.passed for check in checks)
+        result = msgspec.structs.replace(await self._result(), checks=checks, passed=passed)
+        return msgspec.structs.replace(result, summary=self._summarize(result, is_over=False))
+
+    def awaits_checks(self, *, has_tasks: bool) -> bool:
+        """Return whether a timed check is running, or may still be started.
+
+        Args:
+            has_tasks: Whether a background step is still running.
+        """
+        may_start = has_tasks or self._agenda.next_time < math.inf
+        return bool(self._checker.undecided()) or (may_start and self._checker.has_open())
+
     def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
         """Return the two sides of each active partition."""
         return self._context.lasting.partitions()

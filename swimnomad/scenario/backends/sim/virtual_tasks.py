@@ -52,6 +52,15 @@ class VirtualTasks:
         self._is_new = False
         """Whether a task has started since the waiting tasks were last woken."""
         self._waiting: dict[int, tuple[TimePasses, Coroutine[Any, Any, None]]] = {}
+        self._ready: list[int] = []
+        """The tasks that are about to resume, last first."""
+        self._is_held = False
+        """Whether `run` has just returned, so that no other task may resume yet."""
+
+    @property
+    def is_busy(self) -> bool:
+        """Whether any task is waiting."""
+        return bool(self._waiting)
 
     def start(self, coroutine: Coroutine[Any, Any, None]) -> None:
         """Run a coroutine until it waits for the first time."""
@@ -60,13 +69,20 @@ class VirtualTasks:
         self._step(self._started, coroutine)
 
     def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
-        """Run a coroutine to completion, advancing the world as far as necessary."""
+        """Run a coroutine to completion, advancing the world as far as necessary.
+
+        Consecutive calls interleave with other tasks as if they were parts of one coroutine.
+        """
         results: list[T] = []
 
         async def main() -> None:
             results.append(await coroutine)
+            self._is_held = True
 
-        self.start(main())
+        if self._is_held:
+            self._step(0, main())
+        else:
+            self.start(main())
         while not results:
             self.advance(self._schedule.now + 1.0, lambda: bool(results))
         return results[0]
@@ -84,8 +100,10 @@ class VirtualTasks:
             Whether `until` was reached and everything due by then has run.
         """
         schedule = self._schedule
+        self._is_held = False
+        self._resume_ready()
         while True:
-            while self._is_new:
+            while self._is_new and not self._is_held:
                 self._is_new = False
                 self._resume(lambda wait: wait.is_cut_short)
             if is_enough():
@@ -107,11 +125,16 @@ class VirtualTasks:
     def _resume(self, is_ready: Callable[[TimePasses], bool]) -> bool:
         """Resume the tasks that are ready, and return whether there were any."""
         ready = [number for number, (wait, _) in self._waiting.items() if is_ready(wait)]
-        for number in sorted(ready):
+        self._ready = sorted(ready, reverse=True)
+        self._resume_ready()
+        return bool(ready)
+
+    def _resume_ready(self) -> None:
+        while self._ready and not self._is_held:
+            number = self._ready.pop()
             if number in self._waiting:  # An earlier task may have closed all tasks.
                 _, coroutine = self._waiting.pop(number)
                 self._step(number, coroutine)
-        return bool(ready)
 
     def _step(self, number: int, coroutine: Coroutine[Any, Any, None]) -> None:
         try:

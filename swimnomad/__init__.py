@@ -11,7 +11,7 @@ from importlib import import_module
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 
-__version__ = "0.1.0"
+from swimnomad.base.version import __version__ as __version__
 
 _MOVED = {
     "swimnomad.report": "swimnomad.tools.report",

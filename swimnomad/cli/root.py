@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from swimnomad import __version__
+from swimnomad.base.version import __version__
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem

@@ -18,7 +18,7 @@ from contextlib import suppress
 from io import FileIO
 from pathlib import Path
 
-from swimnomad import __version__
+from swimnomad.base.version import __version__
 from swimnomad.errors import DISK_FULL
 from swimnomad.journal.rendering import render, rest_of_line
 from swimnomad.protocol.swim.inputs import Converge, Roster

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import click
 
-from swimnomad import __version__
+from swimnomad.base.version import __version__
 from swimnomad.cli.common.failures import OPERATION_FAILED
 from swimnomad.cli.common.options import json_option, option
 

@@ -6,8 +6,8 @@ import time
 from contextlib import suppress
 from typing import TextIO
 
-from swimnomad import __version__
 from swimnomad.base.names import Address
+from swimnomad.base.version import __version__
 from swimnomad.live.logs.log import Level, LogLine, json_form, text_form
 from swimnomad.live.runtime.stdout_writer import StdoutWriter
 from swimnomad.nomad.config.agent import AgentConfig

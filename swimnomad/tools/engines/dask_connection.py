@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
-from swimnomad import __version__
+from swimnomad.base.version import __version__
 from swimnomad.errors import OperationError, UsageError, error_text
 from swimnomad.tools.engines.dask_worker import program_code
 

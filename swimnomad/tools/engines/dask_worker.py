@@ -14,8 +14,8 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from swimnomad import __version__
 from swimnomad.base.names import Value
+from swimnomad.base.version import __version__
 from swimnomad.tools.engines.engine import JobFailure
 from swimnomad.tools.engines.simulation_code import simulation_version
 

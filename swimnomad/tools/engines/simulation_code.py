@@ -6,8 +6,6 @@ import hashlib
 from functools import cache
 from pathlib import Path
 
-import swimnomad
-
 SIMULATION_PARTS = (
     *("errors", "base", "protocol", "nomad", "journal", "sim", "scenario"),
     "live/hosts/cpu_groups",
@@ -18,7 +16,7 @@ SIMULATION_PARTS = (
 @cache
 def simulation_version() -> bytes:
     """Return the SHA-256 digest of the source files that affect a simulated run."""
-    package = Path(swimnomad.__file__).parent
+    package = Path(__file__).parents[2]
     total = hashlib.sha256()
     for part in SIMULATION_PARTS:
         folder = package / part

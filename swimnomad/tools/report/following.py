@@ -19,9 +19,9 @@ from typing import Protocol
 import msgspec
 import trio  # noqa: TID251 - as above
 
-from swimnomad import __version__
 from swimnomad.base.names import Value
 from swimnomad.base.texts import printable
+from swimnomad.base.version import __version__
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.backends.agents.events import SEEN_BY_EVENT, AgentEvent, EventTranslator

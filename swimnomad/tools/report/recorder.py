@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING, cast
 
 import msgspec
 
-from swimnomad import __version__
 from swimnomad.base.texts import printable
+from swimnomad.base.version import __version__
 from swimnomad.errors import OperationError
 from swimnomad.scenario.runtime.linearizability import AccessOutcome, KeyAccess
 from swimnomad.scenario.runtime.observer import (

@@ -18,6 +18,7 @@ import pytest
 from swimnomad.errors import SwimnomadError
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.isolation import check_possible
+from swimnomad.live.hosts.packet_forwarder import why_no_device
 from swimnomad.scenario.backends.compose.engine import ContainerEngine
 
 PROGRAMS = {
@@ -33,7 +34,6 @@ PROGRAMS = {
     "serf": "the Debian package serf",
 }
 """Program -> what it comes with."""
-TUN = "/dev/net/tun"
 
 
 def _without_namespaces() -> str:
@@ -42,14 +42,6 @@ def _without_namespaces() -> str:
         check_possible()
     except SwimnomadError as error:
         return str(error)
-    return ""
-
-
-def _without_tun() -> str:
-    try:
-        os.close(os.open(TUN, os.O_RDWR))
-    except OSError as error:
-        return f"{TUN} cannot be opened: {error.strerror}"
     return ""
 
 
@@ -79,7 +71,7 @@ FEATURES = {
     "compiler": _without_compiler,
     "cpu groups": _without_cpu_groups,
     "namespaces": _without_namespaces,
-    "tun": _without_tun,
+    "tun": why_no_device,
     "engine": _without_engine,
 }
 """What is no program -> why it is missing here; empty if it is there."""

@@ -4,7 +4,7 @@
 # majority. Each side has both kinds of agent, which must agree on membership and reconnect. Serf
 # agents follow only the rules of memberlist and Serf; swimnomad's stricter rules must interoperate.
 #
-# Requires the hosts backend, root, and Debian's serf package:
+# Requires the hosts backend and Debian's serf package:
 #
 #     swimnomad run hosts/partition-heal-with-serf --on hosts
 #

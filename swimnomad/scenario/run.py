@@ -177,8 +177,8 @@ def _runner_on(on: str, base: str | None) -> RealRun:
     return partial(run_live, base=base)
 
 
-def check_machine(on: str) -> None:
-    """Check that this machine can run scenarios on a backend, without starting anything.
+def check_machine(on: str, scenario: Scenario | None = None) -> None:
+    """Check that this machine can run a backend, and a given scenario on it, without starting it.
 
     Raises:
         UsageError: If a program or permission is missing.
@@ -186,8 +186,11 @@ def check_machine(on: str) -> None:
     if on == "hosts":
         from swimnomad.live.hosts import isolation
         from swimnomad.live.hosts.network import TOOLS
+        from swimnomad.scenario.backends.hosts.requirements import check_requirements
 
         isolation.check_possible(TOOLS)
+        if scenario is not None:
+            check_requirements(scenario)
     elif on == "compose":
         from swimnomad.scenario.backends.compose.engine import ContainerEngine
 

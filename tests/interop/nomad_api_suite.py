@@ -10,6 +10,8 @@ import subprocess
 import sys
 from pathlib import Path
 
+from swimnomad.live.hosts.isolation import sandboxed
+
 MODULE = "github.com/hashicorp/nomad/api@v0.0.0-20210223222946-149b150fb2d8"
 """The package as of Nomad 1.0.4 (MPL 2.0). It stays in Go's module cache."""
 CHECKSUM = "h1:Yo0JMLg2d6BQhu4Y5mBKq6nQwkSD52jb6r58mY5TQ8I="
@@ -27,10 +29,7 @@ exec {python} -m swimnomad "$@"
 
 # The tests use ports 8000 to 8999 and look up a host name, so each gets a network that has only
 # loopback. The PID namespace ends the agents that a failed test leaves behind.
-ISOLATED = (
-    *("unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"),
-    *("sh", "-c", 'ip link set lo up && exec "$@"', "sh"),
-)
+ISOLATED = sandboxed("sh", "-c", 'ip link set lo up && exec "$@"', "sh")
 
 
 class ApiSuite:

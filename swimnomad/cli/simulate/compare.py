@@ -172,8 +172,7 @@ def load(path: Path, backends: Sequence[str]) -> tuple[Scenario, dict[str, str]]
         if backend == YARDSTICK:
             continue
         try:
-            load_scenario(path, backend)
-            check_machine(backend)
+            check_machine(backend, load_scenario(path, backend))
         except (ConfigError, UsageError) as error:
             left_out[backend] = str(error)
     return scenario, left_out

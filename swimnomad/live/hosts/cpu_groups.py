@@ -36,7 +36,8 @@ _REMOVAL_TIME = 30.0
 _POLL = 0.05
 _REMEDIES = {
     errno.EROFS: "in a container, use --privileged to mount the cgroups writable",
-    errno.EACCES: "run as root",
+    errno.EACCES: "run as root, or with cgroup v2 prefix the command with "
+    "`systemd-run --user --scope -p Delegate=cpu`",
     errno.EBUSY: "move the processes of the container's root cgroup into a child cgroup",
 }
 
@@ -173,23 +174,37 @@ def _parent(mounts: Path) -> Path:
         place = Path(mount_point)
         if kind == "cgroup" and "cpu" in rest.split(" ")[-1].split(","):
             # Nest under our own cgroup, so that a limit on this command also covers its hosts.
-            own = place / _own_group(root)
+            own = place / _own_group(root, "cpu")
             return own if own.exists() else place
         if kind == "cgroup2" and "cpu" in (place / "cgroup.controllers").read_text().split():
-            places.append(place)
+            places.append(_delegated(place, PurePosixPath(_own_group(root, ""))))
     if not places:
         raise UsageError("this machine has no CPU cgroup controller: see cgroups(7)")
     return places[0]
 
 
-def _own_group(root: str) -> str:
-    """Return this process's version 1 group, relative to the mounted group `root`.
+def _delegated(mount: Path, own: PurePosixPath) -> Path:
+    """Return the outermost version 2 group around this process that the user may manage.
 
+    That is the mounted group for root. systemd delegates a subtree to each user, and a process can
+    only be moved within it (cgroup-v2.rst, "Delegation Containment").
+    """
+    for group in (mount / part for part in (*reversed(own.parents), own)):
+        is_writable = os.access(group / "cgroup.procs", os.W_OK)
+        if is_writable and "cpu" in (group / "cgroup.controllers").read_text().split():
+            return group
+    return mount
+
+
+def _own_group(root: str, controller: str) -> str:
+    """Return this process's group, relative to the mounted group `root`.
+
+    `controller` selects a version 1 hierarchy; an empty string selects version 2.
     A container without a cgroup namespace mounts only its own subtree, but sees full paths.
     """
     for line in _OWN_GROUPS.read_text().splitlines():
         _, controllers, path = line.split(":", 2)
-        if "cpu" in controllers.split(",") and PurePosixPath(path).is_relative_to(root):
+        if controller in controllers.split(",") and PurePosixPath(path).is_relative_to(root):
             return str(PurePosixPath(path).relative_to(root))
     return ""
 

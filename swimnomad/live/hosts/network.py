@@ -7,6 +7,8 @@ all namespaces share, therefore needs two entries per host instead of one per pa
 
 from __future__ import annotations
 
+import os
+import signal
 import subprocess
 import sys
 from collections.abc import Sequence
@@ -45,6 +47,31 @@ def namespace_of(number: int) -> str:
 def inside(number: int) -> tuple[str, ...]:
     """Return the command prefix that runs a program on a host."""
     return ("ip", "netns", "exec", namespace_of(number))
+
+
+def processes_on(number: int) -> list[int]:
+    """Return the PIDs of all processes on a host. Call this only inside the sandbox."""
+    host = Path("/run/netns", namespace_of(number)).stat()
+    found = []
+    for entry in Path("/proc").glob("[0-9]*"):
+        with suppress(OSError):  # The process has exited.
+            if os.path.samestat((entry / "ns" / "net").stat(), host):
+                found.append(int(entry.name))
+    return found
+
+
+def signal_host(number: int, sent: signal.Signals) -> None:
+    """Send a signal to every process on a host, including those that forked or daemonized."""
+    signalled: set[int] = set()
+    # A process can fork between the scan and the signal. After SIGKILL or SIGSTOP it cannot fork
+    # again, so repeated scans end.
+    while pids := [pid for pid in processes_on(number) if pid not in signalled]:
+        for pid in pids:
+            with suppress(ProcessLookupError):
+                os.kill(pid, sent)
+        if sent not in (signal.SIGKILL, signal.SIGSTOP):
+            return
+        signalled.update(pids)
 
 
 class HostNetwork:

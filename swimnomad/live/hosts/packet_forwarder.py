@@ -11,6 +11,7 @@ changes as JSON lines from standard input until EOF.
 
 from __future__ import annotations
 
+import errno
 import fcntl
 import heapq
 import os
@@ -25,10 +26,12 @@ import msgspec
 
 from swimnomad.base.faults import FaultTable, LinkFault, Transport
 from swimnomad.base.names import Value
+from swimnomad.errors import error_text
 from swimnomad.live.hosts.packets import IpPacket, parse_packet
 
 UNDER_WAY_MAX = 100_000
 """Maximum number of packets delayed at once; any more are dropped."""
+TUN = "/dev/net/tun"
 _READ_AT_ONCE = 64
 _PACKET_BYTES_MAX = 65_536
 _TUNSETIFF = 0x400454CA
@@ -136,13 +139,25 @@ class PacketForwarder:
             heapq.heappush(self._under_way, (due, self._taken, data))
 
 
+def why_no_device() -> str:
+    """Return why this user cannot create a TUN device, with the remedy; empty if they can."""
+    try:
+        os.close(os.open(TUN, os.O_RDWR))
+    except OSError as error:
+        remedy = "run `sudo modprobe tun`, or start the container with --device /dev/net/tun"
+        if error.errno == errno.EACCES:
+            remedy = f"run `sudo chmod 666 {TUN}`, which is the default on most distributions"
+        return f"cannot open {TUN} ({error_text(error)}): {remedy}"
+    return ""
+
+
 def open_device(name: str) -> int:
     """Create a TUN device and return its file descriptor.
 
     Raises:
         OSError: If TUN is unavailable or permission is denied.
     """
-    device = os.open("/dev/net/tun", os.O_RDWR | os.O_NONBLOCK)
+    device = os.open(TUN, os.O_RDWR | os.O_NONBLOCK)
     fcntl.ioctl(device, _TUNSETIFF, struct.pack("16sH22x", name.encode(), _IFF_TUN | _IFF_NO_PI))
     return device
 
@@ -183,7 +198,7 @@ def main() -> None:
     # Use real-time priority: a real network does not compete with its hosts for CPU. At normal
     # priority, half of all packets were lost on a busy machine, and the resulting suspicions kept
     # the machine busy indefinitely. A nice value would only count within our own session.
-    with suppress(PermissionError):  # denied even to root in some containers
+    with suppress(PermissionError):  # denied to ordinary users, and in some containers
         os.sched_setscheduler(0, os.SCHED_RR, os.sched_param(1))
     device = open_device(sys.argv[1])
     print("ready", flush=True)

@@ -116,6 +116,20 @@ def test_a_version_1_group_is_found_below_the_mounted_subtree(tmp_path, monkeypa
     assert cpu_groups._parent(tmp_path / "mounts") == tmp_path / "job"
 
 
+def test_an_ordinary_user_gets_the_subtree_that_systemd_delegates(tmp_path, monkeypatch):
+    service = tmp_path / "user.slice" / "user@1000.service"
+    scope = service / "app.slice" / "run.scope"
+    scope.mkdir(parents=True)
+    for group in (tmp_path, service.parent, service, scope.parent, scope):
+        (group / "cgroup.controllers").write_text("cpu memory pids\n")
+    (tmp_path / "own").write_text(f"0::/{scope.relative_to(tmp_path)}\n")
+    (tmp_path / "mounts").write_text(f"30 23 0:26 / {tmp_path} rw - cgroup2 cgroup2 rw")
+    monkeypatch.setattr(cpu_groups, "_OWN_GROUPS", tmp_path / "own")
+    for writable in (service, tmp_path):
+        monkeypatch.setattr(os, "access", lambda path, _, top=writable: path.is_relative_to(top))
+        assert cpu_groups._parent(tmp_path / "mounts") == writable
+
+
 @pytest.mark.live
 @pytest.mark.needs("cpu groups")
 def test_a_busy_process_gets_its_share_and_no_more() -> None:

@@ -38,7 +38,8 @@ def test_faults_of_links_are_made_for_each_direction_and_transport() -> None:
     assert 0.35 < found["half lost"]["back"] < 0.65  # of 400: six standard deviations
     assert 0.05 <= found["slow"]["trip"] < 0.2
     # Else it would carry late, or lose, what a busy machine sends.
-    assert found["forwarder"]["policy"] == os.SCHED_RR
+    if os.geteuid() == 0:
+        assert found["forwarder"]["policy"] == os.SCHED_RR
 
 
 @pytest.mark.needs("namespaces")
@@ -77,8 +78,7 @@ def test_what_a_killed_command_left_is_found_and_ended_and_nothing_else() -> Non
 
 @pytest.mark.needs("namespaces")
 def test_what_a_command_in_a_container_made_is_not_left() -> None:
-    container = ["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]
-    command = [*container, sys.executable, "-c", MAKER]
+    command = isolation.sandboxed(sys.executable, "-c", MAKER)
     with subprocess.Popen(command, stdout=subprocess.PIPE, cwd=ROOT) as maker:
         try:
             assert maker.stdout is not None
@@ -107,10 +107,25 @@ place.wait()
 """
 
 
-def test_who_is_not_root_is_told_so(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(os, "geteuid", lambda: 1000)
-    with pytest.raises(UsageError, match="require root"):
+@pytest.mark.parametrize(
+    ("setting", "value", "remedy"),
+    [
+        ("kernel/apparmor_restrict_unprivileged_userns", "1", "unprivileged_userns=0`"),
+        ("kernel/unprivileged_userns_clone", "0", "kernel.unprivileged_userns_clone=1`"),
+        ("kernel/unprivileged_userns_clone", "1", "--privileged; elsewhere, run as root"),
+    ],
+)
+def test_forbidden_namespaces_are_explained(setting, value, remedy, tmp_path, monkeypatch):
+    (tmp_path / "kernel").mkdir()
+    (tmp_path / setting).write_text(f"{value}\n")
+    (tmp_path / "unshare").write_text("#!/bin/sh\necho 'unshare: not permitted' >&2; exit 1")
+    (tmp_path / "unshare").chmod(0o755)
+    (tmp_path / "mount").touch(mode=0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(isolation, "_SYSCTL", tmp_path)
+    with pytest.raises(UsageError, match=r"for the hosts \(not permitted\)") as caught:
         isolation.check_possible()
+    assert str(caught.value).endswith(remedy)
 
 
 @pytest.mark.parametrize("tool", ["unshare", "ip", "nft"])
@@ -119,9 +134,9 @@ def test_a_missing_program_is_named(
 ) -> None:
     for other in {"unshare", "mount", "ip", "nft"} - {tool}:
         (tmp_path / other).touch(mode=0o755)
-    monkeypatch.setattr(os, "geteuid", lambda: 0)
+    monkeypatch.setattr(isolation, "_ADMIN_DIRECTORIES", ())
     monkeypatch.setenv("PATH", str(tmp_path))
-    with pytest.raises(UsageError, match=f"the program {tool} is missing"):
+    with pytest.raises(UsageError, match=f"the program {tool} is missing.*install the package"):
         isolation.check_possible(("ip", "nft"))
 
 

@@ -151,19 +151,6 @@ def test_what_real_serf_agents_cannot_do_is_said_at_load(text: str, complaint: s
     assert complaint in str(caught.value)
 
 
-def test_without_root_the_command_says_so_at_once(tmp_path: Path) -> None:
-    scenario = tmp_path / "any.yaml"
-    scenario.write_text("expect: [converged: ]")
-    program = (
-        "import os, sys; os.geteuid = lambda: 1000; from swimnomad.cli import main;"
-        "sys.argv = ['swimnomad', 'run', sys.argv[1], '--on', 'hosts']; sys.exit(main())"
-    )
-    done = subprocess.run([sys.executable, "-c", program, scenario], capture_output=True, text=True)
-    assert done.returncode == 2
-    assert done.stderr.count("\n") == 1
-    assert "require root" in done.stderr
-
-
 @pytest.mark.live
 @pytest.mark.needs("namespaces", "ip", "nft")
 def test_a_killed_command_leaves_no_agent(tmp_path: Path) -> None:

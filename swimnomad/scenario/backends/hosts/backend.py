@@ -1,4 +1,4 @@
-"""Runs scenarios with a network namespace, link and process for each node. Requires root.
+"""Runs scenarios with a network namespace, link and process for each node.
 
 The run executes in a child process that is the init process of a sandbox, so everything disappears
 when it exits (see `live.hosts.isolation`). The parent sends the scenario and waits for the result.
@@ -32,6 +32,7 @@ from swimnomad.scenario.backends.agents.fleet import Fleet
 from swimnomad.scenario.backends.agents.kept_files import run_folder
 from swimnomad.scenario.backends.agents.log_events import read_line
 from swimnomad.scenario.backends.hosts.fleet import HostsFleet
+from swimnomad.scenario.backends.hosts.requirements import check_requirements
 from swimnomad.scenario.runtime.facts import Facts, Seen
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.runtime.observer import (
@@ -59,10 +60,11 @@ def run_hosts(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | None)
         keep_in: Directory for swimnomad agents' logs and journals, or None to discard them.
 
     Raises:
-        UsageError: If this is not Linux, the user is not root, or a program is missing.
+        UsageError: If this is not Linux, or a program or permission is missing.
         OperationError: If the cluster could not be started.
     """
     isolation.check_possible((*TOOLS, "serf") if scenario.cluster.real_serf else TOOLS)
+    check_requirements(scenario)
     for pid in isolation.remove_leftovers():
         log.warning("killed process %d and its hosts, left over from an earlier run", pid)
     cluster = scenario.cluster

@@ -40,6 +40,10 @@ LINES_MAX = 65_536
 """Maximum number of per-host link states in a fault. Additional hosts share one state."""
 RETRANSMISSION_TIMEOUT = 0.2
 """TCP's initial retransmission timeout in seconds (Linux's minimum). Doubles on each loss."""
+SYN_TIMEOUT = 1.0
+"""Seconds before an unanswered SYN is retransmitted; doubles each time, as on Linux."""
+PACKET_DIAL_TIMEOUT = 2.0
+"""Seconds after which a packet sent over TCP is dropped for lack of a connection, as in dskit."""
 LOSSES_IN_A_ROW_MAX = 5
 MTU_MIN = 68
 """The smallest MTU that every link must support, in bytes (RFC 791)."""
@@ -232,14 +236,14 @@ class Line:
         return latency.sample(rng, self._turn - 1)
 
     def retransmissions(
-        self, loss: float, burst: Burst | None, rng: random.Random
+        self, loss: float, burst: Burst | None, rng: random.Random, timeout: float
     ) -> Iterator[float]:
-        """Yield a retransmission timeout in seconds each time the next TCP segment is lost."""
+        """Yield `timeout`, doubled each time, as often as the next TCP segment is lost."""
         for attempt in range(LOSSES_IN_A_ROW_MAX):
             is_lost = bool(loss) and rng.random() < loss
             if not is_lost and (burst is None or not self.loses(burst, rng)):
                 return
-            yield RETRANSMISSION_TIMEOUT * 2**attempt
+            yield timeout * 2**attempt
 
     def wait(self, bandwidth: Bandwidth, size: int, now: float, *, lossless: bool) -> float | None:
         """Return the seconds needed to queue and send `size` bytes, or None if dropped."""
@@ -420,6 +424,7 @@ class FaultTable:
         data: bytes,
         rng: random.Random,
         now: float | None = None,
+        timeout: float = RETRANSMISSION_TIMEOUT,
     ) -> tuple[Delivery, ...]:
         """Apply the faults to a packet or TCP write and return zero or more deliveries.
 
@@ -432,6 +437,7 @@ class FaultTable:
             data: The bytes.
             rng: The random generator.
             now: Monotonic time in seconds. Without it, bandwidth limits are ignored.
+            timeout: Seconds before a lost TCP segment is first retransmitted.
         """
         deliveries = [Delivery(0.0, data)]
         for rule in self._rules.get((transport, inbound), ()):
@@ -446,7 +452,9 @@ class FaultTable:
                     for one in deliveries
                 ]
                 if rule.fault.transport == "tcp":
-                    wait = sum(line.retransmissions(rule.fault.loss, rule.fault.burst, rng))
+                    wait = sum(
+                        line.retransmissions(rule.fault.loss, rule.fault.burst, rng, timeout)
+                    )
                     deliveries = [
                         Delivery(min(one.delay + wait, DELAY_MAX), one.data) for one in deliveries
                     ]

@@ -11,6 +11,7 @@ from collections.abc import Callable
 from typing import Protocol
 
 from swimnomad.base.faults import (
+    RETRANSMISSION_TIMEOUT,
     Bandwidth,
     Burst,
     FaultTable,
@@ -104,6 +105,7 @@ class Network:
         "places",
         "rng",
         "schedule",
+        "send_over_tcp",
     )
 
     def __init__(self, schedule: Schedule, rng: random.Random, journal: Journal | None) -> None:
@@ -114,6 +116,8 @@ class Network:
         """Datagrams dropped by a link or a fault, or sent to an unused address."""
         self.log: PacketLog | None = None
         """Log of all gossip packets, or None if they are not recorded."""
+        self.send_over_tcp: Callable[[Endpoint, Address, bytes], None] | None = None
+        """Replaces UDP for all packets; see `tcp_packets.py`."""
         self._journal = journal
         self._endpoints: dict[Address, Endpoint] = {}
         self._ways: dict[tuple[str, str, Transport], _Way] = {}
@@ -184,6 +188,9 @@ class Network:
 
     def send_datagram(self, sender: Endpoint, to: Address, data: bytes) -> None:
         """Send a datagram; the sender is not notified if it is lost."""
+        if self.send_over_tcp is not None:
+            self.send_over_tcp(sender, to, data)
+            return
         if sender.faults.has_effect and sender.faults.applies("udp", False):
             self._send_through_faults(sender, to, data)
             return
@@ -259,7 +266,7 @@ class Network:
         now = self.schedule.now
         deliveries = target.faults.deliveries("udp", True, source.host, data, self.rng, now)
         if not deliveries:
-            self._lose(target.name, "in", source)
+            self.lose(target.name, "in", source)
         if self.log is not None:
             self.log.correct(number, now + deliveries[0].delay if deliveries else None)
         for one in deliveries:
@@ -274,7 +281,7 @@ class Network:
         if len(held) < HELD_MAX:
             held.append((action, arguments))
         else:
-            self._lose(holder.name, "held", holder.address)
+            self.lose(holder.name, "held", holder.address)
 
     def release(self, name: str) -> None:
         """Retry the datagrams held by a node, after its faults have changed."""
@@ -288,35 +295,43 @@ class Network:
             target.receive_datagram(data, source)
 
     def stream_delay(
-        self, sender: Endpoint, receiver: Endpoint | None, to: Address, data: bytes = b""
+        self,
+        sender: Endpoint,
+        receiver: Endpoint | None,
+        to: Address,
+        data: bytes = b"",
+        timeout: float = RETRANSMISSION_TIMEOUT,
     ) -> float:
-        """Return the delay of one TCP segment in seconds, including retransmissions."""
+        """Return the delay of one TCP segment in seconds, with retransmissions after `timeout`."""
         way = self._way(sender, receiver, "tcp")
         delay = way.line.delay(way.link.latency, self.rng)
         if way.link.loss or not way.is_plain:
-            delay = self._add_congestion(delay, way, data)
+            delay = self._add_congestion(delay, way, data, timeout)
         if sender.faults.has_effect:
-            delay += self._fault_delay(sender, False, to.host, data)
+            delay += self._fault_delay(sender, False, to.host, data, timeout)
         if receiver is not None and receiver.faults.has_effect:
-            delay += self._fault_delay(receiver, True, sender.address.host, data)
+            delay += self._fault_delay(receiver, True, sender.address.host, data, timeout)
         return delay
 
-    def _add_congestion(self, delay: float, way: _Way, data: bytes) -> float:
+    def _add_congestion(self, delay: float, way: _Way, data: bytes, timeout: float) -> float:
         """Add retransmission and queueing time to a segment's delay."""
         link = way.link
-        for timeout in way.line.retransmissions(link.loss, link.burst, self.rng):
-            delay += timeout
+        for wait in way.line.retransmissions(link.loss, link.burst, self.rng, timeout):
+            delay += wait
         if link.bandwidth is not None:
             now = self.schedule.now
             delay += way.line.wait(link.bandwidth, len(data), now, lossless=True) or 0.0
         return delay
 
-    def _fault_delay(self, endpoint: Endpoint, inbound: bool, remote: str, data: bytes) -> float:
+    def _fault_delay(
+        self, endpoint: Endpoint, inbound: bool, remote: str, data: bytes, timeout: float
+    ) -> float:
         """Return the delay in seconds that an endpoint's faults add to a segment."""
         faults = endpoint.faults
         if not faults.applies("tcp", inbound):
             return 0.0
-        deliveries = faults.deliveries("tcp", inbound, remote, data, self.rng, self.schedule.now)
+        now = self.schedule.now
+        deliveries = faults.deliveries("tcp", inbound, remote, data, self.rng, now, timeout)
         return sum(one.delay for one in deliveries)
 
     def blocks_stream(self, sender: Endpoint, receiver: Endpoint | None, to: Address) -> bool:
@@ -328,9 +343,10 @@ class Network:
     def _lose_on_the_way(self, sender: Endpoint, to: Address, data: bytes, where: str) -> None:
         if self.log is not None:
             self.log.note(self.schedule.now, sender.address, to, data, None, "datagram")
-        self._lose(sender.name, where, to)
+        self.lose(sender.name, where, to)
 
-    def _lose(self, node: str, where: str, remote: Address) -> None:
+    def lose(self, node: str, where: str, remote: Address) -> None:
+        """Count a lost packet, and record in the journal where it was lost."""
         self.datagrams_lost += 1
         if self._journal is not None:
             self._journal.fault(

@@ -15,14 +15,12 @@ from collections import deque
 from enum import Enum
 from typing import ClassVar, Protocol
 
-from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
+from swimnomad.base.faults import RETRANSMISSION_TIMEOUT, SYN_TIMEOUT
 from swimnomad.base.names import Address, Stream
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 from swimnomad.sim.network import Endpoint, Network
 from swimnomad.sim.packet_log import Way
 
-DIAL_TIMEOUT = 1.0
-"""Seconds before an unanswered SYN is retransmitted; doubles each time, as on Linux."""
 DIAL_ATTEMPTS_MAX = 7
 SEGMENT_ATTEMPTS_MAX = 15
 SEGMENT_WAIT_MAX = 120.0
@@ -159,7 +157,7 @@ class StreamNetwork:
         self._schedule.at(self._schedule.now + delay, self._syn_arrived, end, attempt)
 
     def _send_syn_again(self, end: StreamEnd, attempt: int) -> None:
-        wait = DIAL_TIMEOUT * 2.0 ** (attempt - 1)
+        wait = SYN_TIMEOUT * 2.0 ** (attempt - 1)
         at = self._schedule.now + wait
         if attempt >= DIAL_ATTEMPTS_MAX:
             self._schedule.at(at, self._fail, end, "connection timed out")

@@ -50,6 +50,7 @@ from swimnomad.scenario.spec.problem import Problem, Problems
 from swimnomad.scenario.spec.quantities import Duration, Settings
 from swimnomad.scenario.spec.units import parse_duration
 from swimnomad.scenario.steps import STEPS
+from swimnomad.scenario.steps.links import LossStep
 from swimnomad.scenario.steps.loops import LoopStep
 
 BACKENDS = tuple(name for name, backend in CAPABILITIES.items() if backend.runs_protocol)
@@ -120,7 +121,9 @@ def read_step(text: str, before: Scenario, on: str) -> TimedStep:
     """
     with _in_one_line():
         node = compose(text.encode(errors="surrogatepass"), _HERE)
-        step = _Parser(Reader(_HERE)).step(node, "")
+        reader = Reader(_HERE)
+        reader.product = before.cluster.definition
+        step = _Parser(reader).step(node, "")
     if step.at is not None or step.after is not None:
         raise ConfigError("this step runs immediately, so it cannot have `at` or `after`")
     story = msgspec.structs.replace(before, steps=(*before.steps, step))
@@ -221,7 +224,8 @@ class _Parser:
         found = self._reader.pairs(root, "")
         parts: dict[str, Any] = {"name": name}
         self._has_duration = "duration" in found
-        for key, node in found.items():
+        # The cluster comes first, because its product affects how steps are read.
+        for key, node in sorted(found.items(), key=lambda pair: pair[0] != "cluster"):
             with self.errors.collect():
                 parts[key] = self._section(found, key, node)
             if key not in parts:
@@ -354,6 +358,9 @@ class _Parser:
         special = {"steps": self._steps, "wait": self._after}
         is_loop = issubclass(known[word], LoopStep)
         args: Word = reader.struct(where, known[word], key, special if is_loop else None)
+        is_over_tcp = reader.product is not None and reader.product.packets == "tcp"
+        if isinstance(args, LossStep) and is_over_tcp and f"{key}.transport" not in reader.lines:
+            args = msgspec.structs.replace(args, transport="both")
         is_endless = (
             isinstance(args, StepKind) and args.period and getattr(args, "times", 0) is None
         )

@@ -10,6 +10,7 @@ from collections.abc import Mapping
 
 import msgspec
 
+from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
 from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
 from swimnomad.scenario.products.syntax import bare
 
@@ -29,6 +30,7 @@ DSKIT = Product(
         "probe_timeout": 2.0,
         "stream_pings": False,
         "tcp_timeout": 2.0,
+        "packet_bytes_max": DATAGRAM_BYTES_MAX,  # dskit allows 10 MiB.
     },
     settings={
         "gossip_interval": "gossip_interval",

@@ -135,7 +135,8 @@ class ShareStep(LinkStep, frozen=True):
 class LossStep(ShareStep, frozen=True, tag="loss"):
     """Drops packets at a `rate`, in bursts of `burst` packets on average if that is given.
 
-    `transport` is `udp` (the default), `tcp` or `both`. On TCP, loss appears as delay.
+    `transport` is `udp` (the default), `tcp` or `both`. On TCP, loss appears as delay. For a
+    product that sends no UDP packets, the default is `both`.
     """
 
     burst: float = 0.0
@@ -143,6 +144,10 @@ class LossStep(ShareStep, frozen=True, tag="loss"):
 
     def problems(self, survey: Survey, key: str) -> Problems:
         yield from burst_problems(LinkFields(loss=self.share, burst=self.burst), key, "share")
+        product = survey.cluster.definition
+        if self.transport == "udp" and product.packets == "tcp":
+            text = f"{product.title} sends no UDP packets; expected tcp or both"
+            yield Problem(f"{key}.transport", text)
 
     def fault(self) -> LinkFault:
         """Return the loss of UDP packets, or of TCP segments if only those are lost."""

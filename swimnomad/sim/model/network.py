@@ -13,7 +13,12 @@ from typing import Literal, NamedTuple
 
 import numpy as np
 
-from swimnomad.base.faults import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
+from swimnomad.base.faults import (
+    LOSSES_IN_A_ROW_MAX,
+    PACKET_DIAL_TIMEOUT,
+    RETRANSMISSION_TIMEOUT,
+    SYN_TIMEOUT,
+)
 from swimnomad.sim.model.arrays import Ints, Mask, Times, where
 
 Delay = Callable[[np.random.Generator, int], Times]
@@ -65,9 +70,15 @@ class ModelFault:
 
 
 class ModelNetwork:
-    """Samples packet delay and loss, regardless of whether the receiver is running."""
+    """Samples packet delay and loss, regardless of whether the receiver is running.
 
-    def __init__(self, paths: Topology | ModelLink, rng: np.random.Generator) -> None:
+    With `packets` set to `tcp`, each datagram needs a new connection, as in `sim/tcp_packets.py`.
+    """
+
+    def __init__(
+        self, paths: Topology | ModelLink, rng: np.random.Generator, packets: Transport = "udp"
+    ) -> None:
+        self._packets = packets
         self.faults: list[ModelFault] = []
         self._paths = paths
         self._rng = rng
@@ -76,10 +87,17 @@ class ModelNetwork:
 
     def is_reliable(self, timeout: float) -> bool:
         """Return whether every round trip is currently certain to finish within `timeout`."""
+        if self._packets == "tcp":  # The ping and the ack each follow a handshake.
+            timeout = min(timeout / 3, PACKET_DIAL_TIMEOUT)
         return not self.faults and 2 * self._longest < timeout
 
     def datagrams(self, sent: Times, senders: Ints, receivers: Ints) -> Times:
         """Return the arrival time of each datagram, or infinity if it is lost."""
+        if self._packets == "tcp":
+            connected = self._connect(sent, senders, receivers, SYN_TIMEOUT)
+            arrival = self._travel("tcp", connected, senders, receivers)
+            arrival[connected >= sent + PACKET_DIAL_TIMEOUT] = np.inf
+            return arrival
         arrival = self._travel("udp", sent, senders, receivers)
         for fault, hit in self._hits("udp", sent, senders, receivers):
             if fault.is_blocked:
@@ -92,6 +110,14 @@ class ModelNetwork:
 
     def exchanges(self, dialled: Times, callers: Ints, callees: Ints) -> tuple[Times, Times]:
         """Return the arrival times of requests and responses over new TCP connections."""
+        there, back = (callers, callees), (callees, callers)
+        connected = self._connect(dialled, callers, callees, RETRANSMISSION_TIMEOUT)
+        # The request waits for the last segment of the handshake, which may be lost as well.
+        request = np.maximum(*(self._travel("tcp", connected, *there) for _ in range(2)))
+        return request, self._travel("tcp", request, *back)
+
+    def _connect(self, dialled: Times, callers: Ints, callees: Ints, timeout: float) -> Times:
+        """Return when each connection is established; a lost segment is resent after `timeout`."""
         time = dialled.copy()
         there, back = (callers, callees), (callees, callers)
         for wait in DIAL_WAITS:
@@ -102,22 +128,26 @@ class ModelNetwork:
             if not is_blocked.any():
                 break
             time[is_blocked] += wait
-        connected = self._travel("tcp", self._travel("tcp", time, *there), *back)
-        # The request waits for the last segment of the handshake, which may be lost as well.
-        request = np.maximum(*(self._travel("tcp", connected, *there) for _ in range(2)))
-        return request, self._travel("tcp", request, *back)
+        return self._travel("tcp", self._travel("tcp", time, *there, timeout), *back, timeout)
 
-    def _travel(self, transport: Transport, sent: Times, senders: Ints, receivers: Ints) -> Times:
+    def _travel(
+        self,
+        transport: Transport,
+        sent: Times,
+        senders: Ints,
+        receivers: Ints,
+        timeout: float = RETRANSMISSION_TIMEOUT,
+    ) -> Times:
         paths = self._paths
         if isinstance(paths, ModelLink):
-            delays = self._delays(paths, transport, len(sent))
+            delays = self._delays(paths, transport, len(sent), timeout)
         else:
             table = paths.udp if transport == "udp" else paths.tcp
             links = table[paths.regions[senders], paths.regions[receivers]]
             delays = np.empty(len(sent))
             for number in where(np.bincount(links) > 0):
                 chosen = where(links == number)
-                delays[chosen] = self._delays(paths.links[number], transport, len(chosen))
+                delays[chosen] = self._delays(paths.links[number], transport, len(chosen), timeout)
         has_loss = transport == "tcp" and any(fault.loss for fault in self.faults)
         if has_loss or any(fault.delay for fault in self.faults):
             for fault, hit in self._hits(transport, sent, senders, receivers):
@@ -125,11 +155,11 @@ class ModelNetwork:
                     delays[hit] += fault.delay(self._rng, len(hit))
                 if has_loss and fault.loss:
                     self._retransmit(
-                        delays, hit[self._rng.random(len(hit)) < fault.loss], fault.loss
+                        delays, hit[self._rng.random(len(hit)) < fault.loss], fault.loss, timeout
                     )
         return sent + delays
 
-    def _delays(self, link: ModelLink, transport: Transport, count: int) -> Times:
+    def _delays(self, link: ModelLink, transport: Transport, count: int, timeout: float) -> Times:
         delays = link.delay(self._rng, count)
         if not link.loss:
             return delays
@@ -137,13 +167,13 @@ class ModelNetwork:
         if transport == "udp":
             delays[lost] = np.inf
         else:
-            self._retransmit(delays, lost, link.loss)
+            self._retransmit(delays, lost, link.loss, timeout)
         return delays
 
-    def _retransmit(self, delays: Times, lost: Ints, loss: float) -> None:
+    def _retransmit(self, delays: Times, lost: Ints, loss: float, timeout: float) -> None:
         """Add retransmission timeouts to TCP segment delays; retransmissions can also be lost."""
         for attempt in range(LOSSES_IN_A_ROW_MAX if len(lost) else 0):
-            delays[lost] += RETRANSMISSION_TIMEOUT * 2**attempt
+            delays[lost] += timeout * 2**attempt
             lost = lost[self._rng.random(len(lost)) < loss]
 
     def _hits(

@@ -34,6 +34,7 @@ class ModelBackend:
             paths=paths_of(network, places),
             sizes=message_sizes(len(places), is_compressed=swim.compression),
             reconnect_interval=serf.reconnect_interval,
+            packets=spec.definition.packets,
         )
         self.facts = ModelFacts(self.cluster, NodeNumbers(places, facts.hits), facts, excuse_grace)
         self._stalls = [

@@ -73,6 +73,7 @@ from swimnomad.sim.converged import converge
 from swimnomad.sim.host import Host
 from swimnomad.sim.invariants import Invariants
 from swimnomad.sim.servers.settings import RaftSettings
+from swimnomad.sim.tcp_packets import TcpPackets
 from swimnomad.sim.world import World
 
 if TYPE_CHECKING:
@@ -167,6 +168,8 @@ class SimBackend(Backend):
         if cluster.zones:
             self.world.network.places.update(cluster.node_places)
         self._assign_sites(*cluster.node_regions)
+        if cluster.definition.packets == "tcp":
+            self.world.network.send_over_tcp = TcpPackets(self.world.network).send
         self.world.network.default_link = default_link(network)
         for way, link in links_of(network, cluster.node_places):
             self.world.set_link(way.source, way.target, link, way.transport)

@@ -1,0 +1,120 @@
+"""dskit's transport: every packet needs a TCP connection, and there is no fallback ping."""
+
+from __future__ import annotations
+
+import random
+
+import numpy as np
+import pytest
+
+from swimnomad.base.faults import FaultTable, Latency, LinkFault
+from swimnomad.base.names import Address
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.run import run_scenario
+from swimnomad.sim.model.network import ModelLink, ModelNetwork
+from swimnomad.sim.network import Link, Network
+from swimnomad.sim.schedule import new_schedule
+from swimnomad.sim.tcp_packets import TcpPackets
+
+ONE_WAY = 0.001
+PACKETS = 4000
+
+
+class Machine:
+    def __init__(self, network, number):
+        self.name, self.region = f"node-{number}", "global"
+        self.address = Address(f"10.0.0.{number}", 7946)
+        self.faults = FaultTable()
+        self.arrivals = []
+        self._schedule = network.schedule
+        network.attach(self)
+
+    def receive_datagram(self, data, source):
+        self.arrivals.append(self._schedule.now)
+
+
+def pair(loss=0.0):
+    network = Network(new_schedule(), random.Random(1), None)
+    network.default_link = Link(Latency("constant", ONE_WAY), loss)
+    network.send_over_tcp = TcpPackets(network).send
+    return network, Machine(network, 1), Machine(network, 2)
+
+
+def simulated_arrivals(loss):
+    network, sender, receiver = pair(loss)
+    for _ in range(PACKETS):
+        network.send_datagram(sender, receiver.address, b"ping")
+    network.schedule.run_until(1000)
+    assert network.datagrams_lost == PACKETS - len(receiver.arrivals)
+    return receiver.arrivals
+
+
+def modelled_arrivals(loss):
+    link = ModelLink(lambda _, count: np.full(count, ONE_WAY), loss)
+    nodes = np.zeros(PACKETS, int)
+    network = ModelNetwork(link, np.random.default_rng(1), "tcp")
+    return [at for at in network.datagrams(np.zeros(PACKETS), nodes, nodes + 1) if at < np.inf]
+
+
+@pytest.mark.parametrize("arrivals", [simulated_arrivals, modelled_arrivals])
+def test_loss_becomes_delay_until_the_dial_times_out(arrivals):
+    assert arrivals(0.0) == pytest.approx([3 * ONE_WAY] * PACKETS)
+    times = arrivals(0.1)
+    # The handshake has two segments and survives one loss; the data is resent until it arrives.
+    assert len(times) / PACKETS == pytest.approx(0.9**2 * (1 + 2 * 0.1), abs=0.01)
+    assert sum(at < 0.1 for at in times) / PACKETS == pytest.approx(0.9**3, abs=0.02)
+    assert sum(1 < at < 1.1 for at in times) / PACKETS == pytest.approx(0.2 * 0.9**3, abs=0.02)
+
+
+@pytest.mark.parametrize("direction", ["in", "out"])
+@pytest.mark.parametrize(("seconds", "expected"), [(0.5, [1 + 3 * ONE_WAY]), (1.5, [])])
+def test_a_block_in_either_direction_allows_one_more_syn(direction, seconds, expected):
+    network, sender, receiver = pair()
+    receiver.faults.set_fault("block", LinkFault(direction=direction, blocked=True))
+    network.send_datagram(sender, receiver.address, b"ping")
+    network.schedule.run_until(seconds)
+    receiver.faults.clear_faults()
+    network.schedule.run_until(100)
+    assert receiver.arrivals == pytest.approx(expected)
+
+
+def test_data_on_an_established_connection_outlasts_a_block():
+    network, sender, receiver = pair()
+    network.send_datagram(sender, receiver.address, b"ping")
+    receiver.faults.set_fault("block", LinkFault(blocked=True))
+    network.schedule.run_until(5)
+    receiver.faults.clear_faults()
+    network.schedule.run_until(100)
+    assert receiver.arrivals == pytest.approx([0.2 + 0.4 + 0.8 + 1.6 + 3.2 + 3 * ONE_WAY])
+
+
+def scenario(product, step, on="sim"):
+    cluster = f"{{nodes: 5, product: {product}, start: converged}}"
+    check = "[{status: {of: node-3, as: alive}, always: true}]"
+    return load_text(f"duration: 3m\nsteps: [{step}]\nexpect: {check}\ncluster: {cluster}", on)
+
+
+@pytest.mark.parametrize("on", ["sim", "model"])
+@pytest.mark.parametrize(
+    ("product", "transport", "survives"),
+    [("loki", "udp", True), ("loki", "tcp", False), ("nomad", "tcp", True)],
+)
+def test_dskit_depends_on_tcp_alone(on, product, transport, survives):
+    step = f"{{block: {{target: node-3, transport: {transport}}}}}"
+    assert run_scenario(scenario(product, step, on), on=on).passed == survives
+
+
+def test_the_loss_step_applies_to_tcp_by_default():
+    lossy = scenario("loki", "{loss: 50%}")
+    assert lossy.steps[0].args.transport == "both"
+    assert load_text(to_yaml(lossy)) == lossy
+    assert scenario("consul", "{loss: 50%}").steps[0].args.transport == "udp"
+    with pytest.raises(ConfigError, match=r"loss\.transport: dskit .* sends no UDP packets"):
+        scenario("loki", "{loss: {rate: 50%, transport: udp}}")
+
+
+def test_real_agents_cannot_send_packets_over_tcp():
+    with pytest.raises(ConfigError, match=r"cluster\.product: .* over TCP.*use --on sim"):
+        load_text("cluster: {product: tempo}\nexpect: [converged]", "live")

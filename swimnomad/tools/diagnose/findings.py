@@ -5,31 +5,11 @@ from __future__ import annotations
 from typing import Literal
 
 from swimnomad.base.names import Value
+from swimnomad.tools.diagnose.model import LogEvent, Pool
 
-Cause = Literal[
-    "crash",
-    "pause",
-    "udp-blocked",
-    "inbound-blocked",
-    "packet-loss",
-    "partition",
-    "cluster-wide",
-    "name-conflict",
-    "address-change",
-    "bad-advertise-address",
-    "wrong-key",
-    "foreign-cluster",
-]
+Cause = str
+"""The identifier of a cause, such as `crash`. Each module in `rules` defines one."""
 Confidence = Literal["high", "medium", "low"]
-
-
-class Evidence(Value, frozen=True):
-    """A log line that supports a finding."""
-
-    file: str
-    line: int
-    text: str
-    """The message as logged. It is untrusted."""
 
 
 class Alternative(Value, frozen=True):
@@ -58,8 +38,8 @@ class Finding(Value, frozen=True):
 
     cause: Cause
     nodes: tuple[str, ...]
-    """The nodes at fault, by address if the logs give no name. Empty for `cluster-wide`, and if
-    the node at fault wrote a log without naming itself."""
+    """The nodes at fault; empty if all are affected alike. A node whose name is unknown appears
+    under its address, or under the label of its log."""
     confidence: Confidence
     start: float | None
     """The first symptom (`from` in JSON), or None if the lines have no timestamps."""
@@ -67,7 +47,7 @@ class Finding(Value, frozen=True):
     """The last symptom (`to` in JSON)."""
     summary: str
     """One sentence that says what happened and why the logs show it."""
-    evidence: tuple[Evidence, ...] = ()
+    evidence: tuple[LogEvent, ...] = ()
     """A few representative lines."""
     alternatives: tuple[Alternative, ...] = ()
     decide: str = ""
@@ -75,10 +55,6 @@ class Finding(Value, frozen=True):
     advice: tuple[str, ...] = ()
     """What to check or change for this product, one sentence or two each."""
     fault: InferredFault = InferredFault()
-    pool: str = ""
-    """The gossip pool, as in the log events."""
-
-    @property
-    def is_tunable(self) -> bool:
-        """Whether gossip settings can reduce the symptoms."""
-        return self.cause in ("pause", "packet-loss", "cluster-wide")
+    pool: Pool = "lan"
+    is_tunable: bool = False
+    """Whether gossip settings can reduce the symptoms."""

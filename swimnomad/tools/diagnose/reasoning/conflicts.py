@@ -1,0 +1,54 @@
+"""Reads the lines about two addresses for one name, which have two possible causes."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Sequence
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.symptoms import Sign
+
+
+def conflicts_by_name(case: Case) -> dict[str, list[LogEvent]]:
+    """Return the conflict lines about each name."""
+    found: dict[str, list[LogEvent]] = defaultdict(list)
+    last_subject: dict[int, str] = {}
+    for event in case.events:
+        if event.kind in (MessageKind.ADDRESS_CONFLICT, MessageKind.NAME_CONFLICT):
+            # Serf omits the writer's own name, but memberlist has just logged it.
+            name = event.subject or last_subject.get(event.log, event.writer)
+            last_subject[event.log] = name
+            found[name].append(event)
+    return found
+
+
+def claimed_addresses(case: Case, node: str, events: Sequence[LogEvent]) -> tuple[str, str]:
+    """Return the address that the cluster knew, and the one that it rejected."""
+    for event in events:
+        if event.writer != node and event.address:
+            return event.address, event.other_address
+    event = events[0]
+    is_newcomer = any(abs(event.time - start) <= case.gap for start in case.log_of(event).starts)
+    if is_newcomer and event.address:
+        return event.other_address, event.address
+    return event.address, event.other_address
+
+
+def is_old_address_dead(case: Case, node: str, events: Sequence[LogEvent]) -> bool:
+    """Return whether the node had stopped answering at its known address, or soon did."""
+    first = events[0]
+    if first.detail in ("suspect", "dead", "left"):
+        return True
+    nearby = case.symptoms_between(first.time - 4 * case.gap, first.time + 2 * case.gap, node)
+    # A peer may learn the second address first, and suspect it once it has lost the vote.
+    known, _ = claimed_addresses(case, node, events)
+    failures = [one for one in nearby if one.target == node and one.sign is Sign.FAILED]
+    if any(one.event.address and one.event.address in known for one in failures):
+        return True
+    is_suspected = any(one.target == node and one.sign is Sign.SUSPECT for one in nearby)
+    is_refuted = any(one.target == node and one.sign is Sign.REFUTED for one in nearby)
+    return any(event.detail in ("suspect", "dead") for event in events) or (
+        is_suspected and not is_refuted
+    )

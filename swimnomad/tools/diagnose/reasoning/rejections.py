@@ -1,0 +1,74 @@
+"""Finds the odd node out among nodes that reject each other's messages."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from typing import NamedTuple
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import Case
+
+OUTSIDERS_MAX = 20
+"""Further senders are not reported one by one."""
+
+
+class Outsider(NamedTuple):
+    """A node whose messages are rejected, or that rejects those of its peers."""
+
+    node: str
+    peers: list[str]
+    events: list[LogEvent]
+    is_corroborated: bool
+    """Whether several logs agree that it differs from several peers."""
+
+
+def outsiders(case: Case, events: Sequence[LogEvent]) -> Iterator[Outsider]:
+    """Yield the fewest nodes that account for all rejections, and explain their symptoms."""
+    edges: dict[str, dict[str, list[LogEvent]]] = defaultdict(lambda: defaultdict(list))
+    for event in events:
+        writer = "" if case.log_of(event).mixed else event.writer
+        is_named = event.kind is not MessageKind.UNEXPECTED_PING and event.subject
+        peer = event.subject if is_named else case.directory.name_at(event.address, event.time)
+        for node, other in ((writer, peer), (peer, writer)):
+            if node:
+                edges[node][other].append(event)
+    in_pool = _in_working_pool(case)
+    for _ in range(OUTSIDERS_MAX):
+        if not any(edges.values()):
+            return
+        node = max(edges, key=lambda name: _oddness(case, name, edges[name], in_pool))
+        own = edges.pop(node)
+        for peer in own:
+            edges.get(peer, {}).pop(node, None)
+        lines = sorted((one for some in own.values() for one in some), key=lambda one: one.time)
+        peers = [peer for peer in own if peer]
+        case.explain_node(node, lines[0].time - 4 * case.gap, lines[-1].time + 4 * case.gap)
+        is_corroborated = len(peers) > 1 and len({one.log for one in lines}) > 1
+        yield Outsider(node, peers, lines, is_corroborated)
+
+
+def _in_working_pool(case: Case) -> set[str]:
+    """Return the writers that saw another member join, so they agree with some node."""
+    joins = case.of_kind(MessageKind.JOINED)
+    return {join.writer for join in joins if join.subject != join.writer}
+
+
+def _oddness(
+    case: Case, node: str, peers: dict[str, list[LogEvent]], in_pool: set[str]
+) -> tuple[int, bool, bool, bool]:
+    if not peers:
+        return -1, False, False, False
+    # A seed node rejects every misconfigured newcomer, and is not at fault for that.
+    is_seed = node in in_pool and not any(
+        peer in case.members and peer in in_pool for peer in peers
+    )
+    is_seed &= not any(peer in case.members and peer not in case.writers for peer in peers)
+    first = min(events[0].time for events in peers.values())
+    starts = [start for log in case.writers.get(node, ()) for start in log.starts]
+    is_new = any(abs(first - start) <= case.gap for start in starts)
+    is_joining = any(
+        one.writer == node and "join" in one.text.lower() for some in peers.values() for one in some
+    )
+    return (0 if is_seed else len(peers)), is_joining, is_new, node not in case.writers

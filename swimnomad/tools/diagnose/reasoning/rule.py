@@ -1,0 +1,82 @@
+"""The interface of a rule."""
+
+from __future__ import annotations
+
+import enum
+from collections.abc import Callable, Iterable, Sequence
+from typing import NamedTuple
+
+from swimnomad.tools.diagnose.findings import Alternative, Cause, InferredFault
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.trouble import Trouble
+
+
+class Fit(enum.IntEnum):
+    """How well a cause fits the evidence."""
+
+    POSSIBLE = 1
+    """Nothing contradicts it."""
+    PLAUSIBLE = 2
+    """Part of its signature is there."""
+    LIKELY = 3
+    """Its signature is there, but a log that could contradict it is missing."""
+    CERTAIN = 4
+    """Its signature is there, and the usual other causes are ruled out."""
+
+
+class Judgement(NamedTuple):
+    """A rule's opinion on the trouble of one node."""
+
+    fit: Fit
+    summary: str
+    """What happened and why the logs show it, without a full stop."""
+    fault: InferredFault = InferredFault()
+    events: Sequence[LogEvent] = ()
+    """Evidence besides the node's symptoms."""
+
+
+class Explanation(NamedTuple):
+    """An incident that a rule has found. `analysis` turns it into a `Finding`."""
+
+    cause: Cause
+    nodes: Sequence[str]
+    fit: Fit
+    summary: str
+    events: Sequence[LogEvent]
+    """Every line that it explains."""
+    fault: InferredFault = InferredFault()
+    alternatives: Sequence[Alternative] = ()
+
+
+class Stage(enum.IntEnum):
+    """When a rule searches. Each sees only the symptoms that earlier ones left unexplained."""
+
+    MESSAGES = 1
+    """Causes with an error message of their own."""
+    GROUPS = 2
+    """Causes that affect many nodes at once."""
+    NODES = 3
+    """The trouble of single nodes is judged."""
+    LEFTOVERS = 4
+
+
+class Rule(NamedTuple):
+    """How to recognise one cause, and what to do about it.
+
+    In `advice` and `check`, `{node}` stands for the nodes at fault, and the other placeholders
+    are the fields of `hints.ProductHints`.
+    """
+
+    cause: Cause
+    order: int
+    """Within a stage, lower numbers search first. They also win among equally good fits."""
+    advice: Sequence[str]
+    check: str
+    """The log or command that would confirm this cause, as a clause that starts in lower case."""
+    judge: Callable[[Trouble], Judgement | None] | None = None
+    """Rates the cause for one node's symptoms; None means that they contradict it."""
+    searches: Sequence[tuple[Stage, Callable[[Case], Iterable[Explanation]]]] = ()
+    """Functions that find incidents in the whole pool, and mark their symptoms as explained."""
+    is_tunable: bool = False
+    """Whether gossip settings can reduce the symptoms."""

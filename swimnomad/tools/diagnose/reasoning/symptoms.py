@@ -1,0 +1,169 @@
+"""Log events as symptoms: `accuser` failed to reach `target`.
+
+A symptom says nothing about which of the two is at fault.
+"""
+
+from __future__ import annotations
+
+import enum
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from typing import Protocol, TypeVar
+
+import msgspec
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.model import LogEvent, NodeLog
+from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
+
+
+class Sign(enum.Enum):
+    """The kinds of symptom."""
+
+    SUSPECT = enum.auto()
+    """Every ping of a probe failed: direct, indirect and TCP."""
+    TCP_ONLY = enum.auto()
+    """Every UDP ping of a probe failed, but the TCP ping succeeded."""
+    PING_TIMEOUT = enum.auto()
+    """The direct ping of a probe failed. Logged only at debug level."""
+    UNANSWERED = enum.auto()
+    """The target's kernel accepted the TCP ping, but its process did not answer."""
+    REFUSED = enum.auto()
+    """The target's host refused a connection."""
+    UNREACHABLE = enum.auto()
+    """A connection failed in another way, or the accuser is retrying a failed member."""
+    REFUTED = enum.auto()
+    """The target heard that the accuser suspects it, so both were running."""
+    FAILED = enum.auto()
+    """The target was marked failed. The accuser is unknown, because failures spread by gossip."""
+
+
+PROBE_FAILURES = (Sign.SUSPECT, Sign.TCP_ONLY)
+HEARSAY = (Sign.REFUTED, Sign.FAILED)
+WARNINGS = (*PROBE_FAILURES, Sign.UNANSWERED, *HEARSAY)
+"""The signs that a healthy cluster does not show."""
+
+
+class Symptom(msgspec.Struct, eq=False, gc=False):
+    """One log line about a failure between two nodes. An unknown node is an empty string."""
+
+    time: float
+    sign: Sign
+    accuser: str
+    target: str
+    event: LogEvent
+    is_confirmed: bool = False
+    """Whether other nodes could not reach the target either, which clears the accuser."""
+    is_explained: bool = False
+
+
+class _Timed(Protocol):
+    @property
+    def time(self) -> float: ...
+
+
+_T = TypeVar("_T", bound=_Timed)
+_DIRECT = {
+    MessageKind.SUSPECT: Sign.SUSPECT,
+    MessageKind.TCP_ONLY: Sign.TCP_ONLY,
+    MessageKind.PING_TIMEOUT: Sign.PING_TIMEOUT,
+    MessageKind.RECONNECT: Sign.UNREACHABLE,
+}
+_CONNECTION_ERRORS = (
+    MessageKind.FALLBACK_FAILED,
+    MessageKind.PUSH_PULL_FAILED,
+    MessageKind.SEND_FAILED,
+    MessageKind.JOIN_FAILED,
+)
+SAME_PROBE = 1.0
+"""Seconds within which two lines belong to one probe, given timestamps without fractions."""
+
+
+def bursts(items: Iterable[_T], gap: float) -> list[list[_T]]:
+    """Split items that are sorted by time wherever more than `gap` seconds pass."""
+    found: list[list[_T]] = []
+    for item in items:
+        if found and item.time - found[-1][-1].time <= gap:
+            found[-1].append(item)
+        else:
+            found.append([item])
+    return found
+
+
+def having(symptoms: Iterable[Symptom], *signs: Sign) -> list[Symptom]:
+    """Return the symptoms with one of these signs."""
+    return [symptom for symptom in symptoms if symptom.sign in signs]
+
+
+def accusers(symptoms: Iterable[Symptom]) -> list[str]:
+    """Return the known accusers, in order of appearance."""
+    return list(dict.fromkeys(symptom.accuser for symptom in symptoms if symptom.accuser))
+
+
+def targets(symptoms: Iterable[Symptom]) -> list[str]:
+    """Return the known targets, in order of appearance."""
+    return list(dict.fromkeys(symptom.target for symptom in symptoms if symptom.target))
+
+
+def symptoms_of(
+    events: Sequence[LogEvent], logs: Sequence[NodeLog], directory: AddressDirectory, gap: float
+) -> list[Symptom]:
+    """Return the symptoms in sorted events. Those within `gap` seconds can confirm each other."""
+    found: list[Symptom] = []
+    last_fallback: dict[int, Symptom] = {}
+    for event in events:
+        writer = "" if logs[event.log].mixed else event.writer
+        symptom = None if event.startup else _symptom(event, writer, directory)
+        if symptom is None:
+            continue
+        found.append(symptom)
+        if event.kind is MessageKind.FALLBACK_FAILED:
+            last_fallback[event.log] = symptom
+        elif event.kind is MessageKind.SUSPECT:
+            # A failed TCP ping gives only an address. The probe's next line has the name.
+            fallback = last_fallback.pop(event.log, None)
+            is_unnamed = fallback is not None and fallback.target in fallback.event.address
+            if fallback and is_unnamed and event.time - fallback.time <= SAME_PROBE:
+                fallback.target = event.subject
+    _confirm(found, gap)
+    return found
+
+
+def _symptom(event: LogEvent, writer: str, directory: AddressDirectory) -> Symptom | None:
+    kind = event.kind
+    if kind in _DIRECT:
+        return Symptom(event.time, _DIRECT[kind], writer, event.subject, event)
+    if kind in (MessageKind.FAILED, MessageKind.MARKED_FAILED):
+        return Symptom(event.time, Sign.FAILED, "", event.subject, event)
+    if kind is MessageKind.REFUTED and event.detail != "alive":
+        # A suspicion learnt in a push/pull is logged as coming from the node itself.
+        accuser = "" if event.other == writer else event.other
+        return Symptom(event.time, Sign.REFUTED, accuser, writer, event)
+    if kind in _CONNECTION_ERRORS:
+        target = event.subject or directory.name_at(event.address, event.time)
+        if target != writer:
+            return Symptom(event.time, _connection_sign(event), writer, target, event)
+    return None
+
+
+def _connection_sign(event: LogEvent) -> Sign:
+    error = event.detail
+    if "refused" in error:
+        return Sign.REFUSED
+    is_late = "timeout" in error and "dial " not in error
+    if is_late and event.kind is MessageKind.FALLBACK_FAILED:
+        return Sign.UNANSWERED
+    return Sign.UNREACHABLE
+
+
+def _confirm(symptoms: Iterable[Symptom], gap: float) -> None:
+    by_target: dict[str, list[Symptom]] = defaultdict(list)
+    for symptom in symptoms:
+        by_target[symptom.target].append(symptom)
+    by_target.pop("", None)
+    for same_target in by_target.values():
+        for burst in bursts(having(same_target, *WARNINGS), gap):
+            witnesses = accusers(having(burst, *PROBE_FAILURES, Sign.UNANSWERED))
+            if len(witnesses) > 1 or any(symptom.event.confirmations for symptom in burst):
+                for symptom in burst:
+                    symptom.is_confirmed = True

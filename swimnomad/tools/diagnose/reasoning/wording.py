@@ -1,0 +1,39 @@
+"""Phrases that the rules' sentences have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from swimnomad.scenario.spec.prose import listed
+from swimnomad.tools.diagnose.reasoning.case import Case
+
+NAMES_SHOWN = 4
+
+
+def node_text(case: Case, node: str) -> str:
+    """Return a node's name, or a description if only its log is known."""
+    logs = case.writers.get(node)
+    return f"the writer of {node}" if logs and not logs[0].named else node
+
+
+def nodes_text(case: Case, nodes: Sequence[str]) -> str:
+    """Return `a, b and c`, or `a, b, c and 9 others`."""
+    names = [node_text(case, node) for node in nodes[:NAMES_SHOWN]]
+    if len(nodes) > NAMES_SHOWN:
+        names[-1] = f"{len(nodes) - NAMES_SHOWN + 1:,} others"
+    return listed(names) if names else "its peers"
+
+
+def lasting(case: Case, seconds: float) -> str:
+    """Return ` for about 10 s`, or nothing if the duration is unknown or negligible."""
+    if not case.logs.timed or seconds < 1:
+        return ""
+    for unit, size in (("h", 3600), ("min", 60)):
+        if seconds >= 2 * size:
+            return f" for about {seconds / size:.0f} {unit}"
+    return f" for about {seconds:.0f} s"
+
+
+def sentence(text: str) -> str:
+    """Add the full stop. Capitalise the start unless it is a name, whose case matters."""
+    return f"T{text[1:]}." if text.startswith("the writer of ") else f"{text}."

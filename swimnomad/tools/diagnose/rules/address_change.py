@@ -1,0 +1,76 @@
+"""A node came back at a new address while its peers still knew the old one.
+
+The messages are those of a name conflict, but the old address has stopped answering.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.conflicts import (
+    claimed_addresses,
+    conflicts_by_name,
+    is_old_address_dead,
+)
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, Stage
+
+RETURN_GAPS = 40
+"""A node that returns later than this many gaps after its failure was down for another reason."""
+
+
+def search(case: Case) -> Iterator[Explanation]:
+    """Yield each member that moved without leaving first."""
+    conflicts = conflicts_by_name(case)
+    for node in sorted({*conflicts, *case.members}):
+        rejections = conflicts.get(node, [])
+        if rejections and not is_old_address_dead(case, node, rejections):
+            continue
+        moves = _moves(case, node)
+        if not rejections and not moves:
+            continue
+        events = sorted([*rejections, *(join for _, join in moves)], key=lambda one: one.time)
+        if rejections:
+            old, new = claimed_addresses(case, node, rejections)
+        else:
+            old, new = moves[0][0].address, moves[0][1].address
+        start = min([events[0].time, *(failure.time for failure, _ in moves)])
+        symptoms = case.explain_node(node, start - 4 * case.gap, events[-1].time + 2 * case.gap)
+        summary = f"{node} came back at {host_of(new)} without having left at {host_of(old)}"
+        if rejections:
+            summary += ", so its peers rejected the new address as a name conflict"
+        else:
+            summary += ", so its peers marked it failed in between"
+        down = symptoms[0].time - case.interval if symptoms else start
+        fault = InferredFault(((min(down, start), events[0].time),), addresses=(old, new))
+        events += [one.event for one in symptoms]
+        yield Explanation("address-change", (node,), Fit.CERTAIN, summary, events, fault)
+
+
+def _moves(case: Case, node: str) -> list[tuple[LogEvent, LogEvent]]:
+    """Return the failures of a node that were soon followed by a join at another address."""
+    stops = [stop for log in case.writers.get(node, ()) for stop in log.stops]
+    found = []
+    for failure in case.about(node, MessageKind.FAILED):
+        join = case.next_join(node, failure.time)
+        if join is None or join.time - failure.time > RETURN_GAPS * case.gap:
+            continue
+        is_planned = any(0 <= failure.time - stop <= 4 * case.gap for stop in stops)
+        if join.address and failure.address not in ("", join.address) and not is_planned:
+            found.append((failure, join))
+    return found
+
+
+RULE = Rule(
+    cause="address-change",
+    order=4,
+    searches=((Stage.MESSAGES, search),),
+    advice=(
+        "Let {node} leave gracefully before it gets a new address, or give it a stable address.",
+        "{forget}.",
+    ),
+    check="see whether a process still runs at the old address of {node}",
+)

@@ -1,0 +1,145 @@
+"""The network failed or lost packets everywhere.
+
+Most nodes accuse each other, and no node or pair of sides accounts for it.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from statistics import median
+
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Judgement, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    PROBE_FAILURES,
+    Sign,
+    Symptom,
+    accusers,
+    bursts,
+    having,
+    targets,
+)
+from swimnomad.tools.diagnose.reasoning.trouble import Trouble
+from swimnomad.tools.diagnose.reasoning.wording import lasting
+
+SCATTERED_MIN = 3
+"""The number of unrelated pairs of nodes from which occasional failures are reported."""
+
+
+def search(case: Case) -> Iterator[Explanation]:
+    """Yield the bursts in which most nodes both accuse and are accused."""
+    found: list[list[Symptom]] = []
+    for burst in bursts(having(case.unexplained(), *PROBE_FAILURES), case.gap):
+        for part in bursts(_without_hubs(case, burst), case.gap):
+            if _is_widespread(case, part, burst):
+                window = case.unexplained(part[0].time - case.slack, part[-1].time + case.gap)
+                case.explain_with_aftermath(window)
+                found.append(window)
+    if found := [window for window in found if window]:
+        yield _explanation(case, found)
+
+
+def search_leftovers(case: Case) -> Iterator[Explanation]:
+    """Yield one explanation for occasional failures between unrelated nodes."""
+    leftovers = having(case.unexplained(), *PROBE_FAILURES, Sign.REFUTED)
+    if min(len(accusers(leftovers)) or math.inf, len(targets(leftovers))) >= SCATTERED_MIN:
+        case.explain(leftovers)
+        explanation = _explanation(case, bursts(leftovers, 8 * case.gap))
+        is_many = len(leftovers) >= max(10, len(case.members) / 2)
+        yield explanation._replace(fit=Fit.LIKELY if is_many else Fit.PLAUSIBLE)
+
+
+def _without_hubs(case: Case, burst: list[Symptom]) -> list[Symptom]:
+    """Remove the few nodes with the most failures, which may have faults of their own."""
+    for _ in range(min(1 + len(case.members) // 6, 4)):
+        counts = Counter(node for one in burst for node in (one.accuser, one.target) if node)
+        if counts:
+            ((hub, _),) = counts.most_common(1)
+            burst = [one for one in burst if hub not in (one.accuser, one.target)]
+    return burst
+
+
+def _is_widespread(case: Case, part: list[Symptom], burst: list[Symptom]) -> bool:
+    start, end = part[0].time, part[-1].time
+    if not accusers(part):  # The logs are merged, so only the targets are known.
+        counts = Counter(one.target for one in burst)
+        is_even = max(counts.values()) <= 3 * median(counts.values())
+        return is_even and len(counts) > 2 and len(burst) >= 2 * len(counts)
+    running = {
+        *accusers(burst),
+        *targets(having(case.unexplained(start, end + case.gap), Sign.REFUTED)),
+    }
+    # Nodes that only others accuse may simply be down.
+    mutual = [one for one in part if one.target in running or one.sign is Sign.TCP_ONLY]
+    observers = len(case.observers(start))
+    needed = max(2, (observers - min(1 + len(case.members) // 6, 4)) / 2)
+    if observers == 2:  # Removing a hub leaves one log, and the other must look the same.
+        is_alike = all(
+            len(targets(o for o in burst if o.accuser == a)) > 2 for a in accusers(burst)
+        )
+        return len(accusers(burst)) == 2 and is_alike
+    return len(accusers(mutual)) >= needed and len(targets(mutual)) >= max(2, needed / 2)
+
+
+def _explanation(case: Case, windows: Sequence[list[Symptom]]) -> Explanation:
+    symptoms = [one for window in windows for one in window]
+    failures = having(symptoms, *PROBE_FAILURES) or symptoms
+    spans = [having(window, *PROBE_FAILURES) or window for window in windows]
+    intervals = tuple((span[0].time - case.interval, span[-1].time) for span in spans)
+    seconds = sum(end - start for start, end in intervals)
+    observers = len(case.observers(symptoms[0].time)) or len(case.members)
+    rate = min(len(failures) * case.interval / (seconds * max(observers, 1)), 1.0)
+    suspicions = having(failures, Sign.SUSPECT)
+    nodes = plural(len({*accusers(failures), *targets(failures)}), "node")
+    happened = f"{plural(len(failures), 'probe')} among {nodes} failed{lasting(case, seconds)}"
+    events = [one.event for one in symptoms]
+    fit = Fit.CERTAIN if len(accusers(failures)) > 2 and len(failures) > 5 else Fit.LIKELY
+    if rate > 0.85 and len(suspicions) < len(failures) / 10:
+        summary = f"{happened} over UDP but succeeded over TCP, so UDP is blocked everywhere"
+        return Explanation("udp-blocked", (), fit, summary, events, InferredFault(intervals))
+    # A node whose probes all fail slows down to one in eight intervals.
+    is_outage = len(suspicions) >= len(failures) / 2 and rate > 0.1
+    fault = InferredFault(intervals, loss=1.0 if is_outage else _loss_for(rate))
+    trouble = "failed" if is_outage else "loses packets"
+    summary = f"{happened}, and no node stands out, so the network {trouble} everywhere"
+    return Explanation("cluster-wide", (), fit, summary, events, fault)
+
+
+def _loss_for(failure_rate: float) -> float:
+    """Return the loss at which this fraction of probes gets no UDP ack.
+
+    The direct ping takes two packets, and each of three indirect pings takes four.
+    """
+
+    def error(loss: float) -> float:
+        return abs((1 - (1 - loss) ** 2) * (1 - (1 - loss) ** 4) ** 3 - failure_rate)
+
+    return min((percent / 100 for percent in range(1, 100)), key=error)
+
+
+def judge(trouble: Trouble) -> Judgement | None:
+    """Offer this cause as an alternative if only the log of the node itself shows trouble."""
+    is_alone = len(trouble.case.writers) == 1 and trouble.log is not None
+    if is_alone and len(targets(trouble.outbound(*PROBE_FAILURES))) > 1:
+        return Judgement(Fit.POSSIBLE, f"{trouble.name} cannot reach several peers")
+    return None
+
+
+RULE = Rule(
+    cause="cluster-wide",
+    order=80,
+    searches=((Stage.GROUPS, search), (Stage.LEFTOVERS, search_leftovers)),
+    judge=judge,
+    advice=(
+        "Look at what all nodes share: the network, an overlay or CNI plugin, the hypervisor, or a"
+        " job that loads every host at once. Replacing single nodes will not help.",
+        "A longer suspicion timeout rides out short stalls, but delays the detection of real"
+        " failures.",
+    ),
+    check="see whether other nodes' logs also accuse many peers at that time",
+    is_tunable=True,
+)

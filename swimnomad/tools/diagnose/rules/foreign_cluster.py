@@ -1,0 +1,79 @@
+"""Nodes of another cluster send gossip here, usually because an address was reused.
+
+They use another label or datacenter, or ping a member that this cluster never had.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.findings import Alternative, InferredFault
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.rejections import outsiders
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
+
+
+def search(case: Case) -> Iterator[Explanation]:
+    """Yield each node that is in contact with another cluster."""
+    events = [
+        event
+        for event in case.of_kind(
+            MessageKind.WRONG_LABEL, MessageKind.MERGE_REFUSED, MessageKind.UNEXPECTED_PING
+        )
+        if _is_foreign(case, event)
+    ]
+    for node, peers, lines, is_corroborated in outsiders(case, events):
+        kinds = {event.kind: event for event in reversed(lines)}
+        alternatives = []
+        if label := kinds.get(MessageKind.WRONG_LABEL):
+            reason = f'messages with the label "{label.detail}" were discarded'
+        elif MessageKind.MERGE_REFUSED in kinds:
+            reason = "a merge was refused because the datacenter or pool differs"
+        else:
+            reason = f"pings arrived for {lines[0].subject}, which is not a member here"
+            if not any(case.log_of(event).starts for event in lines):
+                alternatives.append(Alternative("address-change", (lines[0].subject,)))
+        summary = (
+            f"{node_text(case, node)} and {nodes_text(case, peers)} belong to different clusters:"
+            f" {reason}"
+        )
+        fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY
+        fault = InferredFault(((lines[0].time, lines[-1].time),))
+        yield Explanation("foreign-cluster", (node,), fit, summary, lines, fault, alternatives)
+
+
+def _is_foreign(case: Case, event: LogEvent) -> bool:
+    if event.kind is MessageKind.MERGE_REFUSED:
+        return "wrong datacenter" in event.detail or "is not a server" in event.detail
+    if event.kind is MessageKind.WRONG_LABEL:
+        return True
+    # Within one cluster, such pings are for the previous process at this address. Loki and its
+    # relatives restart under the same name with a new random suffix.
+    stem, _, suffix = event.subject.rpartition("-")
+    if len(suffix) == 8 and stem and stem in (event.writer, event.writer.rpartition("-")[0]):
+        return False
+    sender = case.directory.name_at(event.address, event.time)
+    starts = [start for start in case.log_of(event).starts if start <= event.time]
+    if not starts:
+        return event.subject not in case.members and sender not in case.members
+    # The log lists every member since its start. A sender that joins later came with a merge.
+    known_by = max(event.time, starts[-1] + case.gap)
+    return not any(
+        join.log == event.log and starts[-1] <= join.time <= known_by
+        for join in case.about(sender, MessageKind.JOINED)
+    ) and (case.product.serf or not {event.subject, sender} & case.members)
+
+
+RULE = Rule(
+    cause="foreign-cluster",
+    order=2,
+    searches=((Stage.MESSAGES, search),),
+    advice=(
+        "{isolate}, so that a reused address cannot merge two clusters.",
+        "Look for foreign names in {members}. If the clusters have merged, separate them first.",
+    ),
+    check="find out which cluster {node} belongs to, and who had its address before",
+)

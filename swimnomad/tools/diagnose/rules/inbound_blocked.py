@@ -1,0 +1,69 @@
+"""A node can send but not receive.
+
+It accuses every healthy peer in turn, and they refute each suspicion, which it never hears. Behind
+a stateful firewall its own connections still work, so it reaches its accusers over TCP.
+"""
+
+from __future__ import annotations
+
+from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.reasoning.rule import Fit, Judgement, Rule
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    Sign,
+    targets,
+)
+from swimnomad.tools.diagnose.reasoning.trouble import Trouble
+from swimnomad.tools.diagnose.reasoning.wording import nodes_text
+
+
+def judge(trouble: Trouble) -> Judgement | None:
+    """Rate whether traffic to the node is blocked."""
+    case, name = trouble.case, trouble.name
+    accused = targets(trouble.outbound(Sign.SUSPECT))
+    suspicions, heard = trouble.inbound(Sign.SUSPECT), trouble.heard_accusations
+    if (
+        trouble.unanswered_rate >= 0.5
+        or len(trouble.inbound(Sign.TCP_ONLY)) > 1 + len(suspicions) / 5
+    ):
+        return None
+    fault = InferredFault(intervals=trouble.periods)
+    reached = trouble.outbound(Sign.TCP_ONLY)
+    if len(reached) > 2 + len(accused):
+        if not trouble.inbound(Sign.SUSPECT, Sign.REFUTED):
+            return None
+        summary = f"{name} reaches its peers over TCP, but they cannot reach it at all"
+        fit = Fit.LIKELY if suspicions else Fit.PLAUSIBLE
+        return Judgement(fit, f"{summary}, so inbound traffic is blocked", fault)
+    if heard:
+        victims = nodes_text(case, accused or targets(heard))
+        summary = (
+            f"{name} accused {victims}, which heard it and refuted; it can send but receives"
+            " nothing, so inbound traffic is blocked"
+        )
+        # A node that keeps refuting does receive.
+        if len(trouble.inbound(Sign.REFUTED)) > max(len(heard) / 2, 1):
+            return Judgement(Fit.PLAUSIBLE, summary, fault)
+        is_clear = len(targets(heard)) > 1 and len(suspicions) > 1
+        return Judgement(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+    if len(accused) > 1:
+        # Peers would have logged a refutation.
+        if len(set(accused[:-1]) & set(case.writers)) > 0 and suspicions:
+            return None
+        summary = f"{name} got no acks from {nodes_text(case, accused)}, and no peer confirmed that"
+        return Judgement(Fit.LIKELY, f"{summary}, so it probably receives nothing", fault)
+    if trouble.log is None and trouble.outages:
+        return Judgement(Fit.POSSIBLE, f"Peers cannot reach {name}", fault)
+    return None
+
+
+RULE = Rule(
+    cause="inbound-blocked",
+    order=60,
+    judge=judge,
+    advice=(
+        "Allow inbound UDP and TCP on {port} to {node}: host firewall, security groups, network"
+        " policies and published container ports.",
+        "The nodes that it accuses are healthy; do not restart them.",
+    ),
+    check="connect to {port} of {node} from a peer, and search other logs for refutations from it",
+)

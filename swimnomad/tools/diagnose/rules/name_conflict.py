@@ -1,0 +1,70 @@
+"""Two running nodes have the same name, or the same node ID.
+
+Peers reject the second address, while the first keeps answering probes.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.findings import Alternative, InferredFault
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.conflicts import (
+    claimed_addresses,
+    conflicts_by_name,
+    is_old_address_dead,
+)
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, Stage
+
+
+def search(case: Case) -> Iterator[Explanation]:
+    """Yield each name that two running nodes claim."""
+    for node, events in conflicts_by_name(case).items():
+        if is_old_address_dead(case, node, events):
+            continue
+        first, second = claimed_addresses(case, node, events)
+        start, end = events[0].time, events[-1].time
+        symptoms = case.explain_node(node, start - case.slack, end + 2 * case.gap)
+        summary = f"Two nodes claim the name {node}, at {first or 'this address'} and {second}"
+        # After a restart at a new address, it takes a few probes until the old one is suspected.
+        watchers = [name for name, logs in case.writers.items() if name != node]
+        is_watched = any(log.last > start + case.gap for log in case.logs.logs)
+        is_clear = (len(watchers) > 1 and is_watched) or len(watchers) > 2
+        if is_clear:
+            summary += "; the first still answers probes, so both are running"
+        yield Explanation(
+            "name-conflict",
+            (node,),
+            Fit.CERTAIN if is_clear else Fit.LIKELY,
+            summary,
+            [*events, *(one.event for one in symptoms)],
+            InferredFault(((start, end),), addresses=(first, second)),
+            () if is_clear else (Alternative("address-change", (node,)),),
+        )
+    yield from _duplicate_ids(case)
+
+
+def _duplicate_ids(case: Case) -> Iterator[Explanation]:
+    by_node: dict[str, list[LogEvent]] = defaultdict(list)
+    for event in case.of_kind(MessageKind.MERGE_REFUSED):
+        if "conflicting node ID" in event.detail and event.subject:
+            by_node[event.subject].append(event)
+    for node, events in by_node.items():
+        summary = f"{node} has the same node ID as another member, so it is refused"
+        fault = InferredFault(((events[0].time, events[-1].time),))
+        yield Explanation("name-conflict", (node,), Fit.LIKELY, summary, events, fault)
+
+
+RULE = Rule(
+    cause="name-conflict",
+    order=3,
+    searches=((Stage.MESSAGES, search),),
+    advice=(
+        "Stop one of the two, or give it a unique value of {name}. A cloned VM, image or data"
+        " directory is the usual source, and may also have copied the node ID.",
+    ),
+    check="see whether processes run at both addresses of {node}",
+)

@@ -1,0 +1,81 @@
+"""The link of one node loses packets.
+
+Only some probes fail, in both directions and in different ways, and suspicions are soon refuted.
+"""
+
+from __future__ import annotations
+
+import math
+
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.reasoning.rule import Fit, Judgement, Rule
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    Sign,
+)
+from swimnomad.tools.diagnose.reasoning.trouble import Trouble
+from swimnomad.tools.diagnose.reasoning.wording import lasting
+
+
+def judge(trouble: Trouble) -> Judgement | None:
+    """Rate whether the node's link is lossy."""
+    case = trouble.case
+    tcp_only, suspicions = trouble.both(Sign.TCP_ONLY), trouble.both(Sign.SUSPECT)
+    timeouts, refutations = trouble.both(Sign.PING_TIMEOUT), trouble.both(Sign.REFUTED)
+    failures, rate = len(tcp_only) + len(suspicions), trouble.udp_failure_rate
+    if (trouble.is_gone and not tcp_only) or not (failures or timeouts or refutations):
+        return None
+    loss = loss_for(rate if rate is not None else 0.1)
+    fault = InferredFault(intervals=trouble.periods, loss=loss)
+    count = plural(failures or len(timeouts) or len(refutations), "probe")
+    summary = (
+        f"{count} to or from {trouble.name} failed{lasting(case, trouble.end - trouble.start)}"
+        " while others succeeded, so its link loses packets"
+    )
+    is_partial = rate is not None and rate < 0.7
+    is_recovered = len(timeouts) > 1.5 * failures + 2
+    if len(tcp_only) > 1 and len(tcp_only) >= len(suspicions) / 4:
+        is_two_way = trouble.inbound(Sign.TCP_ONLY) or not trouble.inbound(Sign.SUSPECT)
+        is_mixed = len(suspicions) > 1 and len(suspicions) >= len(tcp_only) / 10
+        if is_two_way and (is_partial or is_recovered or is_mixed):
+            is_clear = failures >= 8 and (
+                is_recovered or (is_partial and (is_mixed or rate_low(rate)))
+            )
+            return Judgement(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+        if rate is None:
+            return Judgement(Fit.PLAUSIBLE, summary, fault)
+    if is_recovered and not trouble.inbound(Sign.FAILED):
+        return Judgement(Fit.LIKELY, summary, fault)
+    # Without TCP pings, loss shows as suspicions in both directions that are refuted at once.
+    is_refuted = len(trouble.inbound(Sign.REFUTED)) > 1 and len(trouble.outbound(Sign.REFUTED)) > 1
+    if is_refuted and is_partial:
+        return Judgement(Fit.LIKELY, summary, fault)
+    if tcp_only and failures < 3:
+        return Judgement(Fit.PLAUSIBLE, summary, fault)
+    return Judgement(Fit.POSSIBLE, summary, fault)
+
+
+def rate_low(rate: float | None) -> bool:
+    return rate is not None and rate < 0.5
+
+
+def loss_for(failure_rate: float) -> float:
+    """Return the loss on a node's link at which this fraction of its probes gets no UDP ack.
+
+    The direct ping and each of three indirect pings cross the link twice.
+    """
+    return round(1 - math.sqrt(1 - min(failure_rate, 0.9) ** 0.25), 2)
+
+
+RULE = Rule(
+    cause="packet-loss",
+    order=50,
+    judge=judge,
+    advice=(
+        "Look for drops on {node} and its uplink: `ip -s link`, receive buffer errors in"
+        " `netstat -su`, a full conntrack table, and an MTU below 1,500 bytes.",
+        "Until the link is fixed, a longer suspicion timeout prevents most flaps.",
+    ),
+    check="run `mtr --udp` between {node} and a peer",
+    is_tunable=True,
+)

@@ -1,0 +1,189 @@
+"""The network is split.
+
+Failed probes cross between two sides and never stay within one, and nothing is refuted until the
+split ends. A side may be a single node.
+"""
+
+from __future__ import annotations
+
+import math
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.tools.diagnose.findings import Alternative, InferredFault
+from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Judgement, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    HEARSAY,
+    Sign,
+    Symptom,
+    accusers,
+    bursts,
+    having,
+    targets,
+)
+from swimnomad.tools.diagnose.reasoning.trouble import Trouble
+from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
+
+CROSSING_MIN = 0.9
+"""The fraction of failed probes that must cross the split; others may be unrelated."""
+CHECKS_MIN = 3
+"""Failed probes that must agree with the sides beyond those needed to derive them."""
+_Sides = dict[str, bool]
+
+
+def search(case: Case) -> Iterator[Explanation]:
+    """Yield the partitions with at least two nodes on each side."""
+    for burst in bursts(having(case.unexplained(), Sign.SUSPECT), case.gap):
+        probes = [one for one in burst if one.accuser and not one.is_explained]
+        if probes and (explanation := _explain(case, probes)):
+            yield explanation
+
+
+def _explain(case: Case, probes: list[Symptom]) -> Explanation | None:
+    start, end = probes[0].time, probes[-1].time
+    window = case.unexplained(start - case.slack, end + 2 * case.gap)
+    pairs = list(dict.fromkeys((one.accuser, one.target) for one in probes))
+    # Where probes are too sparse to connect a side, the members that it marked failed do.
+    suspected = set(targets(probes))
+    healed = _healed(case, window, suspected)
+    failures = [
+        (one.event.writer, one.target)
+        for one in having(window, Sign.FAILED)
+        if one.target in suspected and one.time < (healed or math.inf) - case.slack
+    ]
+    sides, components = _two_sides([*pairs, *dict.fromkeys(failures)])
+    crossing = [pair for pair in pairs if sides[pair[0]] != sides[pair[1]]]
+    groups = [sorted(node for node in sides if sides[node] is side) for side in (True, False)]
+    if len(crossing) < CROSSING_MIN * len(pairs) or _is_hung(window, probes):
+        return None
+    complaining = [group for group in groups if set(group) & set(accusers(probes))]
+    if len(complaining) == 2:
+        checks = len({*crossing, *failures}) - len(sides) + components
+        if min(map(len, groups)) < 2 or checks < CHECKS_MIN:
+            return None
+        small, large = sorted(groups, key=len)
+        fit, alternatives = Fit.CERTAIN, []
+        reason = "each side suspected the other, but not itself"
+    else:
+        lost = targets(probes)
+        if not _failed_together(case, probes, window):
+            return None
+        small, large = sorted((sorted(lost), sorted(case.members - set(lost))), key=len)
+        small = small or accusers(probes)
+        fit, alternatives = Fit.LIKELY, [Alternative("crash", tuple(sorted(lost)))]
+        reason = (
+            f"{plural(len(lost), 'node')} became unreachable at once, and their logs are missing"
+        )
+    large = sorted({*large, *case.members} - set(small))
+    own = [one for one in window if one.target in sides and _crosses(one, set(small))]
+    case.explain_with_aftermath(own)
+    summary = (
+        f"The network split{lasting(case, (healed or start) - start)} between"
+        f" {nodes_text(case, small)} and the other {plural(len(large), 'node')}; {reason}"
+    )
+    fault = InferredFault(((start - case.interval, healed),), sides=(tuple(small), tuple(large)))
+    events = [one.event for one in own]
+    return Explanation("partition", small, fit, summary, events, fault, alternatives)
+
+
+def _crosses(symptom: Symptom, side: set[str]) -> bool:
+    if symptom.sign in HEARSAY or not symptom.accuser:
+        return True
+    return (symptom.accuser in side) != (symptom.target in side)
+
+
+def _healed(case: Case, window: Sequence[Symptom], suspected: set[str]) -> float | None:
+    """Return when the suspected nodes first refuted or rejoined."""
+    joins = [case.next_join(node, window[0].time + case.slack) for node in suspected]
+    refutations = [one.time for one in having(window, Sign.REFUTED) if one.target in suspected]
+    return min([*(join.time for join in joins if join), *refutations], default=None)
+
+
+def _is_hung(window: Sequence[Symptom], probes: Sequence[Symptom]) -> bool:
+    """Return whether the targets' hosts were reachable, which rules out a partition."""
+    return len(having(window, Sign.UNANSWERED, Sign.REFUSED)) >= len(probes) / 2
+
+
+def _failed_together(case: Case, probes: Sequence[Symptom], window: Sequence[Symptom]) -> bool:
+    """Return whether several nodes without logs failed at once, in the view of several peers."""
+    lost = targets(probes)
+    confirmed = targets(one for one in probes if one.is_confirmed)
+    if len(confirmed) < 2 or any(node in case.writers for node in lost):
+        return False
+    if having(window, Sign.REFUSED):
+        return False
+    first = sorted(min(one.time for one in probes if one.target == node) for node in confirmed)
+    # The fewer logs there are, the longer it takes until one of them probes a given node.
+    wait = case.interval * len(case.members) / len(accusers(probes))
+    return first[1] - first[0] <= case.slack + 3 * wait
+
+
+def _two_sides(pairs: Sequence[tuple[str, str]]) -> tuple[_Sides, int]:
+    """Assign sides so that most pairs are split; also return the number of connected groups."""
+    peers: dict[str, list[str]] = defaultdict(list)
+    for one, other in pairs:
+        peers[one].append(other)
+        peers[other].append(one)
+    sides: _Sides = {}
+    components = 0
+    for root in sorted(peers, key=lambda node: -len(peers[node])):
+        if root in sides:
+            continue
+        components += 1
+        sides[root] = True
+        queue = [root]
+        for node in queue:
+            for peer in peers[node]:
+                if peer not in sides:
+                    sides[peer] = not sides[node]
+                    queue.append(peer)
+    # An unrelated failure may have put a node on the wrong side.
+    for node, own in peers.items():
+        if 2 * sum(sides[peer] == sides[node] for peer in own) > len(own):
+            sides[node] = not sides[node]
+    return sides, components
+
+
+def judge(trouble: Trouble) -> Judgement | None:
+    """Rate whether the node alone was cut off."""
+    case, name = trouble.case, trouble.name
+    accused, suspicions = targets(trouble.outbound(Sign.SUSPECT)), trouble.inbound(Sign.SUSPECT)
+    if trouble.unanswered_rate >= 0.5 or trouble.inbound(Sign.REFUSED):
+        return None
+    if len(trouble.both(Sign.TCP_ONLY)) > 2 + len(trouble.both(Sign.SUSPECT)) / 5:
+        return None
+    sides = (trouble.node,), tuple(sorted(case.members - {trouble.node}))
+    fault = InferredFault(tuple(trouble.outages) or trouble.periods, sides=sides)
+    duration = lasting(case, trouble.end - trouble.start)
+    summary = f"{name} was cut off from the network{duration}"
+    if trouble.heard_accusations:
+        is_few = len(trouble.heard_accusations) == 1
+        return Judgement(Fit.PLAUSIBLE, summary, fault) if is_few else None
+    if accused and suspicions:
+        is_clear = len(suspicions) > 1 and set(accused[:-1]) & set(case.writers)
+        summary += "; it and its peers suspected each other, and neither heard the other"
+        return Judgement(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+    if len(accused) > 1:
+        return Judgement(Fit.PLAUSIBLE, summary, fault)
+    if trouble.log is None and trouble.outbound(Sign.REFUTED) and trouble.outages:
+        summary += "; when it came back, it had suspected its peers too"
+        return Judgement(Fit.LIKELY, summary, fault)
+    if trouble.log is None and trouble.inbound(Sign.SUSPECT, Sign.FAILED, Sign.UNREACHABLE):
+        return Judgement(Fit.POSSIBLE, summary, fault)
+    return None
+
+
+RULE = Rule(
+    cause="partition",
+    order=70,
+    searches=((Stage.GROUPS, search),),
+    judge=judge,
+    advice=(
+        "Find what separated {node} from the rest: a switch, zone, VPN, route or firewall change.",
+        "Compare {members} on both sides. Without Serf's reconnects, the sides of a long partition"
+        " stay apart until a node joins again.",
+    ),
+    check="see whether the log of {node} continues and suspects the other nodes",
+)

@@ -1,0 +1,61 @@
+"""UDP is blocked, but TCP passes.
+
+Every probe across the block succeeds only over TCP. Peers name the blocked node, and it names all
+of them.
+"""
+
+from __future__ import annotations
+
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.tools.diagnose.findings import InferredFault
+from swimnomad.tools.diagnose.reasoning.rule import Fit, Judgement, Rule
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    Sign,
+    accusers,
+    targets,
+)
+from swimnomad.tools.diagnose.reasoning.trouble import Trouble
+from swimnomad.tools.diagnose.reasoning.wording import lasting, nodes_text
+
+BLOCKED_RATE = 0.7
+"""The estimated rate of failed probes above which UDP counts as blocked rather than lossy."""
+
+
+def judge(trouble: Trouble) -> Judgement | None:
+    """Rate whether UDP to or from the node is blocked."""
+    tcp_only = trouble.both(Sign.TCP_ONLY)
+    if len(tcp_only) <= 2 * len(trouble.both(Sign.SUSPECT)):
+        return None
+    name, rate = trouble.name, trouble.udp_failure_rate
+    peers = accusers(trouble.inbound(Sign.TCP_ONLY)) + targets(trouble.outbound(Sign.TCP_ONLY))
+    peers = list(dict.fromkeys(peers))
+    duration = lasting(trouble.case, trouble.end - trouble.start)
+    summary = (
+        f"{plural(len(tcp_only), 'probe')} between {name} and {nodes_text(trouble.case, peers)}"
+        f" succeeded only over TCP{duration}, so UDP is blocked"
+    )
+    fault = InferredFault(intervals=trouble.periods)
+    # At debug level, lost pings that indirect probes made up for show that some UDP passes.
+    in_debug = [one for one in tcp_only if trouble.case.log_of(one.event).debug]
+    if len(trouble.both(Sign.PING_TIMEOUT)) > 1.3 * len(in_debug) + 2:
+        return None
+    if rate is None:
+        return Judgement(Fit.LIKELY if len(tcp_only) > 1 else Fit.PLAUSIBLE, summary, fault)
+    if rate < BLOCKED_RATE:
+        return Judgement(Fit.POSSIBLE, summary, fault) if len(tcp_only) < 20 else None
+    is_clear = len(tcp_only) >= 10 and rate >= 0.85
+    return Judgement(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+
+
+RULE = Rule(
+    cause="udp-blocked",
+    order=40,
+    judge=judge,
+    advice=(
+        "Allow UDP as well as TCP on {port}, to and from {node}: host firewall, security groups,"
+        " network policies and published container ports.",
+        "If a container was restarted behind NAT, remove its stale entries with"
+        " `conntrack -D -p udp`.",
+    ),
+    check="run `tcpdump -n udp` on {node} and see whether gossip both arrives and leaves",
+)

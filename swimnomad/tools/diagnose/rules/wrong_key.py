@@ -1,0 +1,49 @@
+"""A node has a different gossip key than its peers, or only one side encrypts.
+
+Both sides log that they cannot decrypt the other's messages. The node at fault is the one that all
+those lines have in common.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.findings import Alternative, InferredFault
+from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.rejections import outsiders
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
+
+
+def search(case: Case) -> Iterator[Explanation]:
+    """Yield each node whose key differs."""
+    for node, peers, events, is_corroborated in outsiders(
+        case, case.of_kind(MessageKind.WRONG_KEY)
+    ):
+        is_plain = any("remote state is" in event.detail.lower() for event in events)
+        reason = "only one side encrypts gossip" if is_plain else "their gossip keys differ"
+        summary = (
+            f"{node_text(case, node)} and {nodes_text(case, peers)} cannot read each other's"
+            f" messages, so {reason}"
+        )
+        alternatives = []
+        if len(peers) == 1:
+            alternatives.append(Alternative("wrong-key", (peers[0],)))
+        if node not in case.members and node not in case.writers:
+            alternatives.append(Alternative("foreign-cluster", (node,)))
+        fit = Fit.CERTAIN if is_corroborated else Fit.LIKELY
+        fault = InferredFault(((events[0].time, events[-1].time),))
+        yield Explanation("wrong-key", (node,), fit, summary, events, fault, alternatives)
+
+
+RULE = Rule(
+    cause="wrong-key",
+    order=1,
+    searches=((Stage.MESSAGES, search),),
+    advice=(
+        "On {node} and on a healthy peer, compare {keys}.",
+        "A node that was down during a key rotation still has the old key.",
+    ),
+    check="compare the gossip key of {node} with that of a third node",
+)

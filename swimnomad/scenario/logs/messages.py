@@ -1,7 +1,7 @@
 """Parse the log messages of memberlist and Serf, in the wording of any release.
 
 The patterns cover github.com/hashicorp/memberlist (state.go, net.go) and github.com/hashicorp/serf
-(serf/serf.go), and the membership messages of products that use memberlist without Serf.
+(serf/serf.go). Each product's `LogFormat` adds its own messages.
 """
 
 from __future__ import annotations
@@ -11,6 +11,8 @@ import re
 from typing import Final
 
 import msgspec
+
+from swimnomad.scenario.products.log_format import LOG_FORMATS, without_fields
 
 
 class MessageKind(enum.StrEnum):
@@ -116,6 +118,7 @@ _WORDINGS: Final[tuple[tuple[MessageKind, str, str], ...]] = (
         rf"{_NAME} as failed, suspect timeout reached(?: \((?P<confirmations>\d{{1,9}}) peer)?",
     ),
     (_K.REFUTED, "Refuting a ", r"(?P<detail>\w+) message(?: \(from: (?P<other>[^)]*)\))?"),
+    (_K.REFUTED, "Refuting an ", rf"(?P<detail>alive) message for '{_NAME}' \({_ADDRESS}\)"),
     (_K.REFUTED, "Refuting an ", r"(?P<detail>alive) message(?: \(from: (?P<other>[^)]*)\))?"),
     (_K.PING_TIMEOUT, "Failed ping: ", rf"{_NAME} \(timeout reached"),
     (_K.PING_TIMEOUT, "Failed UDP ping: ", rf"{_NAME} \(timeout reached"),
@@ -128,9 +131,10 @@ _WORDINGS: Final[tuple[tuple[MessageKind, str, str], ...]] = (
     (_K.STREAM, "TCP connection from", rf"(?:=|: ){_ADDRESS}"),
     (_K.STREAM, "Responding to push/pull sync with: ", _ADDRESS),
     (_K.SEND_FAILED, "Failed to send ", rf"[\w ]+?(?: to {_ADDRESS})?: {_DETAIL}"),
+    (_K.SEND_FAILED, "Failed to send gossip to ", rf"{_ADDRESS}: {_DETAIL}"),
+    (_K.RECEIVE_FAILED, "dropped input from ", rf"{_ADDRESS}: {_DETAIL}"),  # swimnomad's agent
     (_K.SEND_FAILED, "Failed to forward ack: ", _DETAIL),
     (_K.SEND_FAILED, "Failed to push local state: ", _DETAIL),
-    (_K.SEND_FAILED, "WriteTo failed", rf"\W+addr\W+{_ADDRESS}\W+err\W+{_DETAIL}"),  # dskit
     (_K.RECEIVE_FAILED, "failed to receive", rf"[\w ]*: {_DETAIL}"),
     (_K.RECEIVE_FAILED, "Failed to receive ", rf"(?:remote state|user message): {_DETAIL}"),
     (_K.RECEIVE_FAILED, "Failed to read remote state: ", _DETAIL),
@@ -180,11 +184,6 @@ _WORDINGS: Final[tuple[tuple[MessageKind, str, str], ...]] = (
     (_K.MERGE_REFUSED, "ignoring alive message for '", rf"{_NAME}': {_DETAIL}"),
     (_K.MERGE_REFUSED, "luster merge canceled", rf":? ?{_DETAIL}"),
     (_K.SHUTDOWN, "Shutdown without a Leave", ""),
-    # Alertmanager (cluster/delegate.go) and Docker (libnetwork/networkdb/event_delegate.go).
-    (_K.JOINED, "NotifyJoin", rf"\W+node\W+(?P<subject>[^\s\"]+)\W+addr\W+?{_ADDRESS}"),
-    (_K.GONE, "NotifyLeave", rf"\W+node\W+(?P<subject>[^\s\"]+)\W+addr\W+?{_ADDRESS}"),
-    (_K.JOINED, "Node ", rf"(?P<subject>[^\s/]+)/{_ADDRESS}, joined gossip cluster"),
-    (_K.GONE, "Node ", rf"(?P<subject>[^\s/]+)/{_ADDRESS}, left gossip cluster"),
 )
 """Each wording's kind, its fixed start, and a pattern for the rest."""
 
@@ -193,6 +192,11 @@ _PATTERNS: Final = {
     for _, start, _ in _WORDINGS
 }
 _START: Final = re.compile("|".join(map(re.escape, sorted(_PATTERNS, key=len, reverse=True))))
+_OF_PRODUCTS: Final = [
+    (MessageKind(kind), re.compile(pattern))
+    for each in LOG_FORMATS.values()
+    for kind, pattern in each.events.items()
+]
 _LIBRARY: Final = re.compile(r"\b(?:memberlist|serf): +(?!memberlist: |serf: )")
 _GENERIC: Final = frozenset(
     {"Failed to send ", "failed to receive", "Failed to receive ", "queue depth", "msg type ("}
@@ -206,6 +210,7 @@ _KEY_ERROR: Final = re.compile(
 _MERGE_ERROR: Final = re.compile(
     r"Member '(?P<subject>.*?)' (?:part of wrong|is not a server|has conflicting node ID)"
 )
+_LABEL_ERROR: Final = re.compile(r"label b?'(.*)' is not ours")
 _PEER: Final = re.compile(rf"(?:->|from=|dial (?:tcp|udp)[46]? (?!\S*->)){_ADDRESS}")
 _STATES: Final = {"0": "alive", "1": "suspect", "2": "dead", "3": "left"}
 _WITH_ERROR: Final = frozenset(
@@ -241,12 +246,22 @@ def parse_message(text: str, *, from_memberlist: bool = False) -> LogMessage | N
         for kind, rest in _PATTERNS[start[0]]:
             if found := rest.match(text, position):
                 return _message(kind, start[0], found.groupdict(""))
+    for kind, pattern in _OF_PRODUCTS:
+        if found := pattern.search(text):
+            return _message(kind, "", found.groupdict(""))
     if not is_gossip:
         return None
     detail = text[library.end() if library else 0 :].strip()
     if _KEY_ERROR.search(detail):
         return _message(_K.WRONG_KEY, "", {"detail": detail})
     return LogMessage(_K.OTHER, detail=detail)
+
+
+def keyword_pattern() -> str:
+    """Return an RE2 pattern that every line with a gossip message matches, before unquoting."""
+    starts = [start for start in _PATTERNS if start not in _GENERIC]
+    own = [without_fields(pattern.pattern) for _, pattern in _OF_PRODUCTS]
+    return "|".join(["memberlist[:_]", "serf: ", *map(re.escape, starts), *own])
 
 
 def _message(kind: MessageKind, start: str, fields: dict[str, str]) -> LogMessage:
@@ -259,6 +274,8 @@ def _message(kind: MessageKind, start: str, fields: dict[str, str]) -> LogMessag
             kind = _K.WRONG_KEY
         elif refused := _MERGE_ERROR.search(detail):
             kind, subject = _K.MERGE_REFUSED, refused["subject"]
+        elif label := _LABEL_ERROR.search(detail):
+            kind, detail = _K.WRONG_LABEL, label[1]
     elif kind is _K.NAME_VOTE:
         detail = start.partition(" ")[0]
     elif kind is _K.ADDRESS_CONFLICT:

@@ -67,9 +67,11 @@ class NodeLog(msgspec.Struct, kw_only=True):
     last: float
     """Times of the first and last line, gossip or not."""
     times: Sequence[float] = ()
-    """Sorted times of the lines, gossip or not. In very large logs, a sample."""
+    """Sorted times of the lines, gossip or not."""
     gaps: Sequence[Gap] = ()
-    """Silences of at least 2 s. In very large logs, only those just before a gossip line."""
+    """Silences of at least 2 s. If `sampled`, mainly those just before a refutation."""
+    sampled: bool = False
+    """Whether other lines than gossip were only sampled, because the logs are very large."""
     starts: Sequence[float] = ()
     stops: Sequence[float] = ()
     """Times of process starts and of graceful stops."""
@@ -91,8 +93,7 @@ class Logs(msgspec.Struct, kw_only=True):
     """Everything that was read."""
 
     product: str
-    """`consul`, `nomad`, `serf`, `loki`, `mimir`, `tempo`, `alertmanager`, `weaviate`, `swarm`,
-    `metallb`, or `memberlist` if the lines do not show it."""
+    """A name in the product catalog; `memberlist` if the lines do not show the product."""
     events: Sequence[LogEvent]
     """Sorted by time."""
     logs: Sequence[NodeLog]

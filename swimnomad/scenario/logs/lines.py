@@ -1,0 +1,193 @@
+"""Split a log line into its prefixes, its timestamp and its message.
+
+The message may be plain text, logfmt or JSON. It may be wrapped by syslog, journald, `kubectl`,
+Compose, a container runtime, `grep` or a log shipper, in any combination.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from typing import Final
+
+import msgspec
+
+from swimnomad.scenario.logs.messages import LogMessage, parse_message
+from swimnomad.scenario.logs.timestamps import Precision, Timestamp, match_timestamp
+
+
+class ParsedLine(msgspec.Struct, gc=False):
+    """The parts of a log line."""
+
+    text: str = ""
+    """The message, unquoted. Structured fields that identify nodes follow it as `key=value`."""
+    time: Timestamp | None = None
+    """The most complete timestamp; of equally complete ones, the innermost."""
+    utc_offset: float | None = None
+    """The offset of local time from UTC in seconds, if the line has a timestamp in each."""
+    source: str = ""
+    """The host, pod, container or file that a prefix names."""
+    program: str = ""
+    """The syslog tag or container name."""
+    module: str = ""
+    """The logger's name and other context in a structured line."""
+    debug: bool = False
+
+    def message(self) -> LogMessage | None:
+        """Return the gossip message in the line, if any."""
+        return parse_message(self.text, from_memberlist="memberlist_logger" in self.module)
+
+    @property
+    def is_wan(self) -> bool | None:
+        """Whether the line is from Consul's WAN pool, or None if it names no pool."""
+        found = _POOL.search(self.module or self.text)
+        return found[1] == "wan" if found else None
+
+
+_COLOURS: Final = re.compile(r"(?:\x1b|#033|\\u001b|\^\[)\[[0-9;]*[mK]")
+_POOL: Final = re.compile(r"\b(?:memberlist|serf)\.(lan|wan)\b")
+_LEVEL: Final = r"(?i:trace|debug?|info|warn(?:ing)?|err(?:or)?|fatal)\b"
+_HOST: Final = rf"(?!{_LEVEL})(?P<source>\w[\w.-]*)"
+_TAG: Final = r"(?P<program>[\w./@-]+)"
+_BEFORE_TIME: Final = re.compile(
+    r"\[pod/(?P<source>[^/\]\s]+)/(?P<program>[^\]\s]+)\]"  # kubectl logs --prefix
+    rf"|(?!{_LEVEL})(?P<service>\w[\w.@-]*) +\|(?= |$)"  # Compose, docker service logs
+    r"|(?P<file>[\w./\\-]+?(?:\.(?:log|txt|out|json)[\w.-]*?|/syslog|/messages))"
+    r"(?::\d+:(?!\d\d[:.])|:)"  # grep -Hn
+    rf"|<\d{{1,3}}>(?:1 )?|>|\[(?!{_LEVEL})"  # syslog priority, quotation, bracketed time or name
+)
+_AFTER_TIME: Final = re.compile(
+    rf"(?: [A-Z]{{3,4}}(?= \S+ \S+\[\d+\]:))? {_HOST} {_TAG}(?:\[\d+\])?:(?= |$)"  # syslog
+    r"| (?:stdout|stderr) [FP] "  # CRI
+)
+_RFC5424: Final = re.compile(rf" {_HOST} {_TAG} \S+ \S+ (?:-|(?:\[[^\]]*\])+) ")
+_WORDS: Final = re.compile(  # stern, kubetail, pdsh: names in front of a complete log line
+    rf"(?:[\w-]+ (?=\S+ [a-z]\S* ))??{_HOST}(?:\]|:| {_TAG})?\s+"
+    r"(?=\d{4}[-/]\d\d[-/]|[A-Z][a-z]{2} [ \d]\d \d\d:|\{\"|(?:level|ts|time)=|==> )"
+)
+_SPACE: Final = re.compile(r"[\s\]\ufeff]*")
+_LOGFMT: Final = re.compile(r"[\w.@-]+=")
+_PAIR: Final = re.compile(r'(?<![^ ])([\w.@-]+)=("[^"\\]*(?:\\.[^"\\]*)*"?|[^ ]*)')
+_ESCAPE: Final = re.compile(r'\\([nt"\\])')
+
+_MESSAGE_KEYS: Final = ("@message", "msg", "memberlist")
+_WRAPPER_KEYS: Final = ("log", "MESSAGE", "line", "message")
+_TIME_KEYS: Final = ("@timestamp", "ts", "time", "timestamp", "t", "__REALTIME_TIMESTAMP")
+_SOURCE_KEYS: Final = ("pod", "pod_name", "_HOSTNAME", "hostname", "host", "container_name")
+_NAMING_KEYS: Final = (
+    *("received", "node event", "name", "node", "node name", "addr", "node addr"),
+    *("advertise-addr", "err", "error"),
+)
+"""Fields that the products' patterns need, in the order in which they expect them."""
+_LAYERS_MAX: Final = 8
+
+
+def without_colours(line: str) -> str:
+    """Remove terminal colour codes, also in the forms in which syslog and JSON escape them."""
+    return _COLOURS.sub("", line)
+
+
+def parse_line(line: str) -> ParsedLine:
+    """Parse a line without colour codes. Any text is accepted."""
+    parsed = ParsedLine()
+    for _ in range(_LAYERS_MAX):
+        line = _without_prefixes(line, parsed)
+        fields = _fields(line)
+        if not fields:
+            break
+        inner = _read_fields(fields, parsed)
+        if inner is None:
+            return parsed
+        line = inner
+    parsed.text = line.rstrip()
+    parsed.debug = parsed.debug or "[DEBUG]" in line
+    return parsed
+
+
+def _without_prefixes(line: str, parsed: ParsedLine) -> str:
+    position, has_time = 0, False
+    for _ in range(_LAYERS_MAX):
+        position = space.end() if (space := _SPACE.match(line, position)) else position
+        if stamped := match_timestamp(line, position):
+            _add_time(parsed, stamped[0])
+            position, is_first, has_time = stamped[1], not has_time, True
+            found = _AFTER_TIME.match(line, position) if is_first else None
+            if found is None and line.startswith("<"):
+                found = _RFC5424.match(line, position)
+        else:
+            found = _BEFORE_TIME.match(line, position)
+            if found is None and not has_time:
+                found = _WORDS.match(line, position)
+            if found is None:
+                break
+        if found is not None:
+            names = found.groupdict()
+            source = names.get("source") or names.get("service") or names.get("file")
+            parsed.source = source or parsed.source
+            parsed.program = names.get("program") or parsed.program
+            position = found.end()
+    return line[position:]
+
+
+def _add_time(parsed: ParsedLine, time: Timestamp) -> None:
+    known = parsed.time
+    if known is None or time.precision >= known.precision:
+        parsed.time = time
+    if known is not None and (known.precision is Precision.FULL) != (
+        time.precision is Precision.FULL
+    ):
+        local, full = sorted((known, time), key=lambda each: each.precision)
+        # Only the time of day is compared, because the local timestamp may lack a year.
+        offset = (local.seconds - full.seconds + 11 * 3600 + 450) % 86400 - 11 * 3600
+        parsed.utc_offset = offset // 900 * 900
+
+
+def _fields(body: str) -> Mapping[str, object]:
+    """Return the fields of a JSON or logfmt line; none for plain text."""
+    if body.startswith("{"):
+        try:
+            return msgspec.json.decode(body.rstrip(", \t\n"), type=dict[str, object])
+        except (msgspec.DecodeError, RecursionError, UnicodeError):
+            return {}
+    if not _LOGFMT.match(body):
+        return {}
+    fields = {key: _unquoted(value) for key, value in _PAIR.findall(body)}
+    return fields if len(fields) > 1 else {}
+
+
+def _unquoted(value: str) -> str:
+    if not value.startswith('"'):
+        return value
+    value = value[1:].removesuffix('"')
+    return _ESCAPE.sub(lambda m: " " if m[1] in "nt" else m[1], value) if "\\" in value else value
+
+
+def _read_fields(fields: Mapping[str, object], parsed: ParsedLine) -> str | None:
+    """Fill in `parsed` from structured fields. Return the inner line if they only wrap one."""
+    for key in _TIME_KEYS:
+        if key in fields and (stamped := match_timestamp(str(fields[key]))):
+            _add_time(parsed, stamped[0])
+            break
+    parsed.debug = str(fields.get("level") or fields.get("@level")).lower() == "debug"
+    parsed.module = str(fields.get("@module") or fields.get("caller") or "")
+    text = _first(fields, _MESSAGE_KEYS)
+    if not text and (inner := _first(fields, _WRAPPER_KEYS)):
+        for labels in (fields.get("kubernetes"), fields.get("labels"), fields):
+            if isinstance(labels, dict) and (source := _first(labels, _SOURCE_KEYS)):
+                parsed.source = source
+                break
+        parsed.program = _first(fields, ("SYSLOG_IDENTIFIER", "_COMM")) or parsed.program
+        return without_colours(inner)
+    if "memberlist: " not in text and "serf: " not in text:
+        text += "".join(f" {key}={fields[key]}" for key in _NAMING_KEYS if key in fields)
+    parsed.text = text.strip()
+    parsed.debug = parsed.debug if "] memberlist: " not in text else "[DEBUG]" in text
+    return None
+
+
+def _first(fields: Mapping[str, object], keys: tuple[str, ...]) -> str:
+    """Return the first non-empty string among the values of `keys`."""
+    for key in keys:
+        if (value := fields.get(key)) and isinstance(value, str):
+            return value
+    return ""

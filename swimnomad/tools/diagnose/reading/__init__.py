@@ -1,0 +1,1 @@
+"""Turn files, directories and archives into `Logs`; see `reader`."""

@@ -1,0 +1,224 @@
+"""Combine the streams of one product into the `Logs` that the rules read."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Mapping, Sequence
+from itertools import pairwise
+from typing import Final
+
+from swimnomad.base.durations import duration_text
+from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.scenario.products.log_format import LOG_FORMATS
+from swimnomad.tools.diagnose.model import Gap, LogEvent, Logs, NodeLog
+from swimnomad.tools.diagnose.reading import writers
+from swimnomad.tools.diagnose.reading.clocks import complete_times, remove_skew
+from swimnomad.tools.diagnose.reading.lives import Life, split_lives
+from swimnomad.tools.diagnose.reading.pools import separate_pools
+from swimnomad.tools.diagnose.reading.streams import Collector, Stream
+
+GAP_SECONDS: Final = 2.0
+_WITH_OWN_ADDRESS: Final = frozenset(
+    {
+        *(MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT),
+        *(MessageKind.RECONNECT, MessageKind.REJOIN, MessageKind.PUSH_PULL),
+        *(MessageKind.ADDRESS_CONFLICT, MessageKind.ADDRESS_UPDATED, MessageKind.NAME_CONFLICT),
+        MessageKind.PUSH_PULL_FAILED,
+    }
+)
+"""Messages whose addresses are those of their subject."""
+
+
+def assemble(product: str, streams: Sequence[Stream], collector: Collector) -> Logs:
+    """Return the logs of one cluster."""
+    notes = complete_times(streams)
+    timed = any(r.precision is not None for s in streams if s.gossip_lines for r in s.records)
+    notes += _time_untimed(streams, timed)
+    if product in ("consul", "serf", "memberlist"):
+        separate_pools(streams)
+    members = _members(streams, collector.members)
+    stable_names = product not in LOG_FORMATS or not LOG_FORMATS[product].random_names
+    by_stream = [split_lives(stream) for stream in streams if stream.records]
+    for lives in by_stream:
+        writers.name_by_clues(lives, members, collector.owners, stable_names=stable_names)
+    # A log without gossip lines still shows when its node ran, if the node is known.
+    lives = [life for lives in by_stream for life in lives if life.stream.gossip_lines or life.name]
+    if timed:
+        remove_skew(_by_node(lives))
+        writers.name_by_peers(lives, members)
+    for life in lives:
+        life.name = life.name or writers.guess_name(life, members)
+
+    groups = _by_node(lives)
+    logs, events = [], []
+    for index, (group, name) in enumerate(zip(groups, _labels(groups), strict=True)):
+        own = _events(group, name, index)
+        logs.append(_node_log(group, name, own, members))
+        events += own
+        if logs[-1].named:
+            members.setdefault(name, [])
+    events.sort(key=lambda event: event.time)
+    return Logs(
+        product=product,
+        events=events,
+        logs=logs,
+        members=members,
+        lines=collector.lines,
+        timed=timed,
+        notes=[*notes, *_notes(logs)],
+    )
+
+
+def _time_untimed(streams: Sequence[Stream], others_are_timed: bool) -> list[str]:
+    """Space the lines of streams without timestamps one second apart."""
+    untimed = [s for s in streams if all(record.precision is None for record in s.records)]
+    start = min((s.records[0].time for s in streams if s.records and s.records[0].time), default=0)
+    for stream in untimed:
+        for index, record in enumerate(stream.records):
+            record.time = (start if others_are_timed else 0.0) + index
+    files = dict.fromkeys(stream.file for stream in untimed if stream.gossip_lines)
+    return [f"{file} has no timestamps, so durations in it are unknown." for file in files]
+
+
+def _members(streams: Sequence[Stream], listed: Mapping[str, str]) -> dict[str, list[str]]:
+    records = [record for stream in streams for record in stream.records if record.event]
+    members: dict[str, list[str]] = {}
+    for record in sorted(records, key=lambda record: record.time):
+        event = record.event
+        assert event is not None
+        if event.other:
+            members.setdefault(event.other, [])
+        if not event.subject:
+            continue
+        hosts = members.setdefault(event.subject, [])
+        if event.kind in _WITH_OWN_ADDRESS:
+            for host in map(host_of, (event.address, event.other_address)):
+                if host and host not in hosts:
+                    hosts.append(host)
+    if not listed.keys().isdisjoint(members) or not members:
+        for name, host in listed.items():
+            if host not in members.setdefault(name, []):
+                members[name].append(host)
+    return members
+
+
+def _by_node(lives: Sequence[Life]) -> list[list[Life]]:
+    """Group the lives that have the same name and address. Unnamed ones group by rotated file."""
+    addresses: dict[str, str] = {}
+    for life in sorted(lives, key=lambda life: -life.records[0].time):
+        if life.address:
+            addresses[life.name] = life.address
+    groups: dict[tuple[str, ...], list[Life]] = defaultdict(list)
+    for life in lives:
+        if life.name:
+            groups[life.name, life.address or addresses.get(life.name, "")].append(life)
+        else:
+            stream = life.stream
+            place = stream.source or writers.without_extensions(stream.file)
+            groups["", place, stream.program].append(life)
+    return list(groups.values())
+
+
+def _labels(groups: Sequence[Sequence[Life]]) -> list[str]:
+    """Return each group's member name, or else a label that no other group has."""
+    labels = [group[0].name or writers.label_of(group[0].stream) for group in groups]
+    counts = Counter(labels)
+    taken = {event.subject for group in groups for life in group for event in life.events}
+    return [
+        label
+        if group[0].name or (counts[label] == 1 and label not in taken)
+        else ":".join(filter(None, (group[0].stream.file, group[0].stream.source)))
+        for group, label in zip(groups, labels, strict=True)
+    ]
+
+
+def _events(group: Sequence[Life], name: str, index: int) -> list[LogEvent]:
+    """Return the events of one node, without those that overlapping files repeat."""
+    first_seen: dict[tuple[object, ...], Stream] = {}
+    events = []
+    for life in group:
+        for event in life.events:
+            event.writer, event.log = name, index
+            if len(group) > 1:
+                key = (
+                    event.time,
+                    event.kind,
+                    event.pool,
+                    event.subject,
+                    event.other,
+                    event.address,
+                )
+                if first_seen.setdefault(key, life.stream) is not life.stream:
+                    continue
+            events.append(event)
+    return events
+
+
+def _node_log(
+    group: Sequence[Life], name: str, events: Sequence[LogEvent], members: writers.Members
+) -> NodeLog:
+    records = [(record, life.stream.file) for life in group for record in life.records]
+    records.sort(key=lambda pair: pair[0].time)
+    timed = [pair for pair in records if pair[0].precision is not None] or records
+    times = [record.time for record, _ in timed]
+    gaps = [
+        Gap(earlier.time, later.time, file, later.line)
+        for (earlier, _), (later, file) in pairwise(timed)
+        if later.time - earlier.time >= GAP_SECONDS and earlier.run == later.run
+    ]
+    streams = {id(life.stream): life.stream for life in group}.values()
+    named = bool(group[0].name)
+    known = members.get(name, ()) if named else ()
+    address = next((life.address for life in group if life.address), "")
+    stops = [
+        event.time
+        for event in events
+        if event.kind is MessageKind.STOPPING
+        or (event.kind is MessageKind.LEFT and event.subject == name and event.pool == "lan")
+    ]
+    stops.sort()
+    skew = group[0].skew
+    return NodeLog(
+        name=name,
+        named=named,
+        mixed=group[0].mixed,
+        address=address or (known[0] if len(known) == 1 else ""),
+        files=tuple(dict.fromkeys(stream.file for stream in streams)),
+        first=times[0],
+        last=times[-1],
+        times=times,
+        gaps=gaps,
+        sampled=any(record.run for record, _ in records),
+        starts=sorted(event.time for event in events if event.kind is MessageKind.STARTED),
+        stops=stops[:1] + [later for earlier, later in pairwise(stops) if later - earlier > 5],
+        debug=any(stream.debug for stream in streams),
+        resolution=0.001 if any(round(time + skew, 3) % 1 for time in times[:100]) else 1.0,
+        skew=skew,
+        gossip_lines=sum(
+            life.stream.gossip_lines
+            if len(life.records) == len(life.stream.records)
+            else sum(r.event is not None and r.marker is None for r in life.records)
+            for life in group
+        ),
+    )
+
+
+def _notes(logs: Sequence[NodeLog]) -> list[str]:
+    notes = []
+    if skewed := [log for log in logs if log.skew]:
+        shifts = [
+            f"{log.name} {duration_text(abs(log.skew))} {'ahead' if log.skew > 0 else 'behind'}"
+            for log in skewed[:5]
+        ]
+        more = f" and {len(skewed) - 5} more" if len(skewed) > 5 else ""
+        notes.append(f"Corrected for clock skew or time zone: {', '.join(shifts)}{more}.")
+    notes += [
+        f"{log.files[0]} mixes the lines of several nodes without naming them; one file per node, "
+        "or a prefix on each line, gives a better diagnosis."
+        for log in logs
+        if log.mixed
+    ]
+    if unnamed := [log.name for log in logs if not log.named and not log.mixed]:
+        listed = ", ".join(unnamed[:5]) + (" and more" if len(unnamed) > 5 else "")
+        notes.append(f"Cannot tell which node wrote {listed}; name each file after its node.")
+    return notes

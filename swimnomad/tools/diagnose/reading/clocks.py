@@ -1,0 +1,193 @@
+"""Put all logs on one clock: complete their timestamps, then remove the skew between them."""
+
+from __future__ import annotations
+
+import statistics
+from bisect import bisect_left, bisect_right
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+from datetime import UTC, datetime
+from typing import Final
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.logs.timestamps import Precision
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reading.lives import Life
+from swimnomad.tools.diagnose.reading.streams import Record, Stream
+
+_SPREAD: Final = 2.5
+"""Seconds within which gossip reaches all nodes. Smaller skews cannot be measured."""
+_SKEW_MAX: Final = 900.0
+_ZONE_MAX: Final = 26 * 3600.0
+_ANCHORS_MAX: Final = 12
+"""Occurrences of one membership event that are compared."""
+_SHARED: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
+_KNOWN_BEFORE: Final = (MessageKind.REJOIN, MessageKind.NAME_CONFLICT)
+
+Anchors = dict[tuple[MessageKind, str, str], list[tuple[float, bool]]]
+"""For each kind, subject and pool: the times, and whether the writer's own timer caused them."""
+
+
+def complete_times(streams: Sequence[Stream]) -> list[str]:
+    """Give every record a time in UTC, and return notes on what had to be assumed."""
+    notes = []
+    dated = next(filter(None, map(_first_dated, streams)), None)
+    for stream in streams:
+        reference = _first_dated(stream) or dated
+        for record in stream.records:
+            if record.precision is Precision.NO_YEAR:
+                latest = reference + 183 * 86400 if reference else stream.modified + 2 * 86400
+                record.time = _with_year(record.time, latest)
+            if record.precision in (Precision.NO_YEAR, Precision.NO_ZONE):
+                record.time -= stream.utc_offset or 0.0
+        _fill_in(stream.records)
+    gossip = [(s, r.precision) for s in streams for r in s.records if r.event and not r.marker]
+    if dated is None and any(precision is Precision.NO_YEAR for _, precision in gossip):
+        notes.append("The timestamps have no year; it was taken from the age of the files.")
+    local = (Precision.NO_YEAR, Precision.NO_ZONE)
+    if any(precision in local and stream.utc_offset is None for stream, precision in gossip):
+        notes.append("Timestamps without a time zone were read as UTC.")
+    return notes
+
+
+def _first_dated(stream: Stream) -> float | None:
+    return next((record.time for record in stream.records if record.precision), None)
+
+
+def _with_year(seconds: float, latest: float) -> float:
+    """Move a time to the last year in which it is not after `latest`."""
+    moment = datetime.fromtimestamp(seconds, UTC)
+    year = datetime.fromtimestamp(latest, UTC).year
+    while True:
+        try:
+            if (moved := moment.replace(year=year).timestamp()) <= latest:
+                return moved
+        except ValueError:  # February 29
+            pass
+        year -= 1
+
+
+def _fill_in(records: Sequence[Record]) -> None:
+    """Give lines without a timestamp that of a neighbour: the next for banners, else the last."""
+    timed = [record for record in records if record.precision is not None]
+    following = 0
+    for record in records if timed else ():
+        if record.precision is not None:
+            following += 1
+        else:
+            index = following if record.marker else following - 1
+            record.time = timed[max(0, min(index, len(timed) - 1))].time
+
+
+def remove_skew(groups: Sequence[Sequence[Life]]) -> None:
+    """Align groups of lives, each with one clock, by the membership events that they share."""
+    anchors = [_anchors(group) for group in groups]
+    is_zoned = [all(life.is_zoned for life in group) for group in groups]
+    waiting = sorted(range(len(groups)), key=lambda index: -len(anchors[index]))
+    while waiting:
+        # Logs that share no event, as on the two sides of a partition, are aligned separately.
+        skews = {waiting.pop(0): 0.0}
+        reference: Anchors = {}
+        _merge(reference, anchors[next(iter(skews))], 0.0)
+        # Logs that agree with the reference go first, so that it is complete for the others.
+        for limit in (_SPREAD, _SPREAD, *[_SKEW_MAX if all(is_zoned) else _ZONE_MAX] * 2):
+            for index in (index for index in waiting if index not in skews):
+                skew = _skew(anchors[index], reference, _SKEW_MAX if limit == _SPREAD else limit)
+                if skew is not None and abs(skew) <= limit:
+                    skews[index] = skew
+                    _merge(reference, anchors[index], skew)
+        waiting = [index for index in waiting if index not in skews]
+        trusted = [skew for index, skew in skews.items() if is_zoned[index]] or skews.values()
+        centre = statistics.median_low(trusted)
+        for index, skew in skews.items():
+            if abs(skew - centre) > _SPREAD:
+                for life in groups[index]:
+                    life.shift(_rounded(skew - centre))
+
+
+def _rounded(skew: float) -> float:
+    """Return the nearest time zone offset if the skew is within measurement error of one."""
+    zone = round(skew / 900) * 900.0
+    return zone if abs(skew - zone) <= _SPREAD else round(skew, 1)
+
+
+def _anchors(group: Sequence[Life]) -> Anchors:
+    anchors: Anchors = defaultdict(list)
+    for life in (life for life in group if not life.mixed):
+        for kind, subject, event, is_own in _shared_events(life):
+            times = anchors[kind, subject, event.pool]
+            if len(times) < _ANCHORS_MAX:
+                times.append((event.time, is_own))
+    return anchors
+
+
+def _shared_events(life: Life) -> Iterator[tuple[MessageKind, str, LogEvent, bool]]:
+    """Yield the events that other nodes log at the same time. A first join counts as a start."""
+    timers: dict[tuple[str, str], float] = {}
+    seen: set[tuple[str, str]] = set()
+    joined: dict[str, float] = {}
+    is_new = not any(
+        event.kind in _KNOWN_BEFORE or (event.startup and event.kind is MessageKind.REFUTED)
+        for event in life.events
+    )
+    for event in life.events:
+        member = event.subject, event.pool
+        if event.kind is MessageKind.MARKED_FAILED:
+            timers[member] = event.time
+        if event.kind not in _SHARED or event.subject == life.name or event.detail == "forced":
+            continue
+        if event.kind is not MessageKind.JOINED or member in seen:
+            is_own = event.kind is not MessageKind.JOINED and event.time < timers.get(member, 0) + 2
+            yield event.kind, event.subject, event, is_own
+        elif life.start is not None and event.pool not in joined:
+            # A new node learns of old members late, but just when they learn of it.
+            joined[event.pool] = event.time
+            if is_new:
+                yield MessageKind.STARTED, life.name, event, False
+        elif event.time - joined.get(event.pool, 0.0) > _SPREAD:
+            yield MessageKind.STARTED, event.subject, event, False
+        seen.add(member)
+
+
+def _merge(reference: Anchors, anchors: Anchors, skew: float) -> None:
+    for key, times in anchors.items():
+        known = reference.setdefault(key, [])
+        for time, is_own in times:
+            if len(known) < 2 * _ANCHORS_MAX and all(
+                abs(time - skew - other) > 2 * _SPREAD for other, _ in known
+            ):
+                known.append((time - skew, is_own))
+
+
+def _skew(anchors: Anchors, reference: Anchors, limit: float) -> float | None:
+    """Return the offset that matches most events with the reference, or None if none does."""
+    differences: list[float] = []
+    shared = 0
+    for key in anchors.keys() & reference.keys():
+        found = [
+            time - other
+            for time, is_own in anchors[key]
+            for other, is_others_own in reference[key]
+            # Two timers expire independently, so their difference says nothing about the clocks.
+            if not (is_own and is_others_own) and abs(time - other) <= limit
+        ]
+        differences += found
+        shared += min(len(anchors[key]), len(reference[key]), len(found))
+    if not differences:
+        return None
+    differences.sort()
+
+    def near(offset: float) -> list[float]:
+        start = bisect_left(differences, offset - _SPREAD)
+        return differences[start : bisect_right(differences, offset + _SPREAD)]
+
+    best = max(map(near, differences), key=len)
+    if 2 * len(near(0.0)) >= len(best):
+        return statistics.median(near(0.0))
+    skew = statistics.median(best)
+    is_zone = abs(skew) > _SKEW_MAX and abs(skew - round(skew / 1800) * 1800) < 60
+    # A single match may be a node that learned of the event late, so it needs to be the only one.
+    is_certain = (
+        len(best) > 2 or is_zone or (len(differences) == len(best) and abs(skew) < _SKEW_MAX)
+    )
+    return skew if len(best) >= 0.6 * shared and is_certain else None

@@ -1,0 +1,140 @@
+"""Split a stream at each process start, because the name and address may change there."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Final
+
+import msgspec
+
+from swimnomad.scenario.logs.messages import MessageKind, host_of
+from swimnomad.scenario.logs.timestamps import Precision
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reading.streams import Record, Stream
+
+_START_SECONDS: Final = 2.0
+"""How long before a `started` marker the process may have started."""
+_JOIN_SECONDS: Final = 60.0
+"""How long after a start a failed join is normal, if the node joins later."""
+_SETTLE_SECONDS: Final = 5.0
+_MEMBERSHIP: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, MessageKind.LEFT)
+
+
+class Life(msgspec.Struct):
+    """The lines that one process wrote to one stream."""
+
+    stream: Stream
+    records: list[Record]
+    events: list[LogEvent] = []
+    start: LogEvent | None = None
+    name: str = ""
+    """The member name, once it is known."""
+    address: str = ""
+    mixed: bool = False
+    skew: float = 0.0
+
+    @property
+    def is_zoned(self) -> bool:
+        """Whether the timestamps have a known time zone."""
+        known = self.stream.utc_offset is not None
+        return known or any(record.precision is Precision.FULL for record in self.records[:50])
+
+    def shift(self, skew: float) -> None:
+        """Subtract `skew` seconds from all times."""
+        self.skew += skew
+        for record in self.records:
+            record.time -= skew
+            if record.event is not None:
+                record.event.time = record.time
+
+
+def split_lives(stream: Stream) -> list[Life]:
+    """Return the lives in a stream whose records have their final times."""
+    records = stream.records
+    steps = [later.time - earlier.time for earlier, later in pairwise(records)]
+    if sum(step < 0 for step in steps) > 2 * sum(step > 0 for step in steps):
+        records.reverse()  # Newest first, as from Grafana or `journalctl -r`.
+    for record in records:
+        if record.event is not None:
+            record.event.time = record.time
+    if _is_mixed(stream):
+        events = [record.event for record in records if record.event and not record.marker]
+        return [Life(stream, records, events, mixed=True)]
+    cuts = [0, *_starts(records), len(records)]
+    return [_life(stream, records[start:end]) for start, end in pairwise(cuts) if start < end]
+
+
+def _is_mixed(stream: Stream) -> bool:
+    """Return whether several nodes wrote the stream, which shows as repeated membership events."""
+    latest: dict[tuple[str, str], LogEvent] = {}
+    repeats = total = 0
+    for record in stream.records if not stream.source else ():
+        if (event := record.event) is not None and event.kind in _MEMBERSHIP:
+            previous = latest.get((event.subject, event.pool))
+            if previous and previous.kind is event.kind and 0 <= event.time - previous.time < 1.5:
+                repeats += 1
+            total += 1
+            latest[event.subject, event.pool] = event
+    return repeats > 0 and repeats >= 0.3 * total
+
+
+def _starts(records: Sequence[Record]) -> list[int]:
+    """Return the index of each process's first record."""
+    cuts: list[int] = []
+    has_gossip, awaits_started = True, False
+    for index, record in enumerate(records):
+        if record.marker in ("starting", "name"):
+            if has_gossip:
+                cuts.append(index)
+            has_gossip, awaits_started = False, True
+        elif record.marker == "started":
+            if not awaits_started:
+                first, floor = index, cuts[-1] + 1 if cuts else 0
+                while first > floor and _is_same_start(records[first - 1], record):
+                    first -= 1
+                cuts.append(first)
+            awaits_started = False
+        elif record.event is not None:
+            has_gossip = True
+    return cuts
+
+
+def _is_same_start(earlier: Record, started: Record) -> bool:
+    if earlier.event and earlier.event.kind in (MessageKind.STOPPING, MessageKind.SHUTDOWN):
+        return False
+    return earlier.marker is None and abs(started.time - earlier.time) <= _START_SECONDS
+
+
+def _life(stream: Stream, records: list[Record]) -> Life:
+    life = Life(stream, records)
+    is_stopping = False
+    for record in records:
+        if (event := record.event) is None:
+            continue
+        if event.kind is MessageKind.STARTED:
+            life.name = life.name or event.subject
+            if life.start is None:
+                life.start = event
+                event.time = record.time = records[0].time
+                life.events.insert(0, event)
+        elif event.kind is not MessageKind.STOPPING or not is_stopping:
+            is_stopping = is_stopping or event.kind is MessageKind.STOPPING
+            life.events.append(event)
+    if life.start is not None:
+        _read_start(life, life.start.time)
+    return life
+
+
+def _read_start(life: Life, start: float) -> None:
+    """Take the name and address from the node's own join, and flag start-up noise."""
+    joins = [event for event in life.events if event.kind is MessageKind.JOINED]
+    early = [event for event in joins if event.time - start < _JOIN_SECONDS]
+    own = next((event for event in early if event.pool == "lan"), None)
+    if own is not None and life.name in ("", own.subject, own.subject.rpartition(".")[0]):
+        life.name, life.address = own.subject, host_of(own.address)
+    joined = next((event.time for event in joins if event.subject != life.name), None)
+    settled = (start if joined is None else min(joined, start + _JOIN_SECONDS)) + _SETTLE_SECONDS
+    noise = (MessageKind.JOINED, MessageKind.JOIN_FAILED, MessageKind.REFUTED, MessageKind.REJOIN)
+    for event in life.events:
+        event.startup = event.kind in noise and event.time <= settled

@@ -1,0 +1,136 @@
+"""Read logs as people have them: any mix of files, directories, archives and standard input."""
+
+from __future__ import annotations
+
+import os
+import time  # noqa: TID251 - timestamps without a year are dated by the wall clock
+from collections import Counter, defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from contextlib import suppress
+from pathlib import Path
+
+from swimnomad.errors import UsageError
+from swimnomad.scenario.products.log_format import LOG_FORMATS
+from swimnomad.tools.diagnose.model import Logs
+from swimnomad.tools.diagnose.reading.assembly import assemble
+from swimnomad.tools.diagnose.reading.sources import STDIN, UnreadableFile, list_files, read_source
+from swimnomad.tools.diagnose.reading.streams import Collector, Stream
+
+Progress = Callable[[int, int], None]
+"""Receives the bytes read so far and the total, which is 0 if unknown."""
+_LISTED_MAX = 5
+
+
+def read_logs(
+    paths: Sequence[Path], *, product: str | None = None, progress: Progress | None = None
+) -> list[Logs]:
+    """Return the logs of each product found, the one with the most gossip lines first.
+
+    Args:
+        paths: Files, directories, archives, or `-` for standard input.
+        product: The name of the product, if the lines do not show it or only it is wanted.
+        progress: Called after each piece of input.
+
+    Raises:
+        UsageError: If a path does not exist, or no file has a gossip line.
+    """
+    files = list_files(paths)
+    statuses = [_status(file) for file in files]
+    total, done = sum(size for size, _ in statuses), 0
+    collector = Collector(total)
+
+    def advance(size: int) -> None:
+        nonlocal done
+        done += size
+        if progress is not None:
+            progress(done, total if done <= total else 0)
+
+    problems = []
+    for file, (_, collector.modified) in zip(files, statuses, strict=True):
+        streams, lines = len(collector.streams), collector.lines
+        try:
+            read_source(file, collector.read, advance)
+        except UnreadableFile as error:
+            # Half a log would look like a crash of its node.
+            del collector.streams[streams:]
+            collector.lines = lines
+            problems.append(f"{'stdin' if file == STDIN else file}: {error}")
+    if len(problems) == len(files):
+        raise UsageError(_listed(problems))
+    return _clusters(collector, product, ", ".join(map(str, paths[:_LISTED_MAX])), problems)
+
+
+def read_texts(texts: Mapping[str, str], *, product: str | None = None) -> Logs:
+    """Return the logs of one cluster, given the text of each file by name.
+
+    Raises:
+        UsageError: If no text has a gossip line.
+    """
+    collector = Collector(0)
+    collector.modified = time.time()
+    for name, text in texts.items():
+        collector.read(name, iter([text.removesuffix("\n").encode() + b"\n"]))
+    return _clusters(collector, product, ", ".join(list(texts)[:_LISTED_MAX]), [])[0]
+
+
+def _status(path: Path) -> tuple[int, float]:
+    """Return a file's size and modification time."""
+    with suppress(OSError):  # Reading the file reports the cause.
+        if path != STDIN and os.path.isfile(path):
+            status = path.stat()
+            # Build tools and some archives reset the time to 1970 or 1980.
+            return status.st_size, status.st_mtime if status.st_mtime > 1e9 else time.time()
+    return 0, time.time()
+
+
+def _listed(problems: Sequence[str]) -> str:
+    more = len(problems) - _LISTED_MAX
+    return "; ".join(problems[:_LISTED_MAX]) + (f"; and {more} more" if more > 0 else "")
+
+
+def _clusters(
+    collector: Collector, product: str | None, inputs: str, problems: Sequence[str]
+) -> list[Logs]:
+    gossip = [stream for stream in collector.streams if stream.gossip_lines]
+    if not gossip:
+        raise UsageError(_listed([_no_gossip(collector, inputs), *problems]))
+    votes = sum((stream.votes for stream in gossip), Counter[str]())
+    has_serf = any(
+        record.event and "serf: " in record.event.text for s in gossip for record in s.records
+    )
+    default = product or _winner(votes) or ("serf" if has_serf else "memberlist")
+    found = {_winner(stream.votes) for stream in gossip}
+    by_product: dict[str, list[Stream]] = defaultdict(list)
+    for stream in gossip:
+        # A product that was asked for but not recognised replaces the guess.
+        own = _winner(stream.votes) if product is None or product in found else ""
+        by_product[own or default].append(stream)
+    programs = {stream.program for stream in gossip}
+    for stream in collector.streams:
+        own = _winner(stream.votes)
+        if not stream.gossip_lines and own in by_product and stream.program in programs:
+            by_product[own].append(stream)
+    clusters = [
+        assemble(name, streams, collector)
+        for name, streams in by_product.items()
+        if product in (None, name)
+    ]
+    clusters.sort(key=lambda logs: -sum(log.gossip_lines for log in logs.logs))
+    if problems:
+        clusters[0].notes = [f"Skipped {_listed(problems)}.", *clusters[0].notes]
+    return clusters
+
+
+def _winner(votes: Counter[str]) -> str:
+    return max(votes, key=votes.__getitem__, default="")
+
+
+def _no_gossip(collector: Collector, inputs: str) -> str:
+    inputs = "stdin" if inputs == "-" else inputs
+    if not collector.lines:
+        return f"{inputs}: empty; expected the log of a product that uses memberlist"
+    product = _winner(sum((stream.votes for stream in collector.streams), Counter[str]()))
+    hint = LOG_FORMATS[product].hint if product else ""
+    hint = hint or 'expected lines such as "memberlist: Suspect NAME has failed"'
+    count = f"{collector.lines:,} line{'s' if collector.lines != 1 else ''}"
+    return f"{inputs}: no gossip messages in {count}; {hint}"

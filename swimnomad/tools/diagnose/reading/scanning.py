@@ -1,0 +1,97 @@
+"""Select the lines to parse. Small inputs are parsed completely, large ones only in part.
+
+In a large input, RE2 finds the lines that may be gossip. The others matter only for their
+timestamps, so a sample is enough, plus the lines before a refutation, which show a pause.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from functools import cache
+from typing import Final
+
+import re2
+
+from swimnomad.scenario.logs.messages import keyword_pattern
+from swimnomad.scenario.products.log_format import LOG_FORMATS, without_fields
+
+COMPLETE_BYTES: Final = 16 << 20
+"""Inputs up to this total size are parsed line by line."""
+LINE_BYTES_MAX: Final = 8192
+"""Longer lines are truncated."""
+_SAMPLE_BYTES: Final = 32 << 10
+_HEAD_BYTES: Final = 8 << 10
+_CONTEXT_BYTES: Final = 4 << 10
+_CONTEXT_BUDGET: Final = 4 << 20
+
+Visitor = Callable[[str, int, int], None]
+"""Receives a line, its number and its run. No line was skipped within a run."""
+
+
+@cache
+def _keywords() -> Callable[[bytes], Iterator[re.Match[bytes]]]:
+    patterns = [keyword_pattern(), " <=="]
+    for each in LOG_FORMATS.values():
+        patterns += [each.starting, each.started, each.stopping, without_fields(each.name)]
+    pattern = re.sub(r"\(\?P<\w+>", "(?:", "|".join(filter(None, patterns)))
+    options = re2.Options()
+    options.encoding = re2.Options.Encoding.LATIN1
+    options.never_capture = True
+    find: Callable[[bytes], Iterator[re.Match[bytes]]]
+    find = re2.compile(pattern.encode(), options).finditer
+    return find
+
+
+class Scanner:
+    """Passes lines to a visitor, within budgets that all files share."""
+
+    def __init__(self, total_bytes: int) -> None:
+        """Create a scanner for inputs of this size on disk, or 0 if it is unknown."""
+        self._complete = COMPLETE_BYTES if total_bytes <= COMPLETE_BYTES else 0
+        self._context = _CONTEXT_BUDGET
+        self._runs = 0
+
+    def scan(self, chunks: Iterator[bytes], visit: Visitor) -> int:
+        """Visit the lines of one file, and return how many it has. Run 0 is a complete read."""
+        number = run = 0
+        for chunk in chunks:
+            is_complete = len(chunk) <= self._complete and run == 0
+            self._complete = self._complete - len(chunk) if is_complete else 0
+            position = 0
+            for start, end in [(0, len(chunk))] if is_complete else self._select(chunk, number):
+                if start > position:
+                    number += chunk.count(b"\n", position, start)
+                    run = self._runs = self._runs + 1
+                for line in chunk[start : end - 1].split(b"\n"):
+                    number += 1
+                    visit(_decoded(line[:LINE_BYTES_MAX]), number, run)
+                position = end
+        return number
+
+    def _select(self, chunk: bytes, lines_before: int) -> Iterator[tuple[int, int]]:
+        """Yield ascending ranges of whole lines, the last of which ends the chunk."""
+        last = len(chunk) - 1
+        wanted = [(at, at) for at in (*range(0, last, _SAMPLE_BYTES), last)]
+        if lines_before == 0:
+            wanted.append((0, min(_HEAD_BYTES, last)))
+        for found in _keywords()(chunk):
+            start, end = found.span()
+            if self._context > 0 and chunk.find(b"Refuting", start, end + 24) >= 0:
+                self._context -= _CONTEXT_BYTES
+                wanted.append((max(0, start - _CONTEXT_BYTES), start))
+            else:
+                wanted.append((start, start))
+        position = 0
+        for first, final in sorted(wanted):
+            if final >= position:
+                start = max(position, chunk.rfind(b"\n", 0, first) + 1)
+                position = chunk.index(b"\n", final) + 1
+                yield start, position
+
+
+def _decoded(line: bytes) -> str:
+    try:
+        return line.decode()
+    except UnicodeDecodeError:
+        return line.decode("cp1252", "replace")

@@ -1,0 +1,204 @@
+"""Sort the lines of each file into streams: one for each host and program that a prefix names."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator
+from itertools import chain, islice
+from typing import Final, Literal
+
+import msgspec
+
+from swimnomad.errors import UsageError
+from swimnomad.scenario.logs.lines import ParsedLine, parse_line, without_colours
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.logs.timestamps import Precision
+from swimnomad.scenario.products.log_format import LOG_FORMATS
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reading.scanning import Scanner
+
+EVENTS_MAX: Final = 300_000
+"""Limit on the gossip lines that are kept, which bounds memory."""
+_ROUTINE_MAX: Final = 50_000
+_ROUTINE: Final = frozenset(
+    {MessageKind.STREAM, MessageKind.PUSH_PULL, MessageKind.UPDATED, MessageKind.OTHER}
+)
+_PLAIN_MAX: Final = 400_000
+"""Limit on the other lines whose time is kept."""
+_STREAMS_MAX: Final = 20_000
+_VOTES_MAX: Final = 50
+_TEXT_MAX: Final = 600
+_METADATA_CHUNKS: Final = 16
+_METADATA_FILES: Final = ("agent.json", "members.json", "cluster.json")
+
+Marker = Literal["starting", "started", "stopping", "name"]
+_MARKER_FIELDS: Final[tuple[Marker, ...]] = ("name", "starting", "started", "stopping")
+_MARKERS: Final = [
+    (marker, re.compile(pattern))
+    for marker in _MARKER_FIELDS
+    for each in LOG_FORMATS.values()
+    if (pattern := getattr(each, marker))
+]
+_ANY_MARKER: Final = re.compile(
+    "|".join(pattern.pattern.replace("?P<name>", "?:") for _, pattern in _MARKERS)
+)
+_MARKS: Final = {name: re.compile(each.marks) for name, each in LOG_FORMATS.items()}
+_SECTION: Final = re.compile(r"==> (.+) <==\s*$")
+"""The heading that `head` and `tail` print before each file."""
+
+
+class Record(msgspec.Struct, gc=False):
+    """A line with a timestamp, a gossip message or a marker."""
+
+    time: float
+    precision: Precision | None
+    """None if the line has no timestamp."""
+    line: int
+    run: int
+    event: LogEvent | None = None
+    marker: Marker | None = None
+    """The field of `LogFormat` that matched. For `name`, the event's subject is the name."""
+
+
+class Stream(msgspec.Struct):
+    """The lines of one file that share a prefix."""
+
+    file: str
+    source: str
+    program: str
+    modified: float
+    """When the file was last written, as a reference for timestamps without a year."""
+    records: list[Record] = []
+    votes: Counter[str] = msgspec.field(default_factory=Counter)
+    """How many lines look like each product's."""
+    voted: int = 0
+    gossip_lines: int = 0
+    debug: bool = False
+    names_pools: bool = False
+    utc_offset: float | None = None
+
+
+class _Member(msgspec.Struct, rename="pascal"):
+    name: str
+    addr: str
+    port: int = 0
+
+
+class _AgentConfig(msgspec.Struct, rename="pascal"):
+    node_name: str
+
+
+class _Metadata(msgspec.Struct, rename="pascal"):
+    config: _AgentConfig | None = None
+    members: list[_Member] = []
+
+
+class Collector:
+    """Accumulates the streams of all files, and what debug archives say about the cluster."""
+
+    def __init__(self, total_bytes: int) -> None:
+        self.streams: list[Stream] = []
+        self.owners: dict[str, str] = {}
+        """The agent whose logs are below a directory."""
+        self.members: dict[str, str] = {}
+        self.lines = 0
+        self.modified = 0.0
+        """The modification time of the file being read."""
+        self._scanner = Scanner(total_bytes)
+        self._events = self._plain = 0
+        self._file = self._section = ""
+        self._open: dict[tuple[str, str], Stream] = {}
+
+    def read(self, name: str, chunks: Iterator[bytes]) -> None:
+        """Read one text file."""
+        directory, _, base = name.replace("\\", "/").rpartition("/")
+        if base in _METADATA_FILES:
+            start = list(islice(chunks, _METADATA_CHUNKS))
+            if self._read_metadata(directory, b"".join(start)):
+                return
+            chunks = chain(start, chunks)
+        self._file, self._section, self._open = name, "", {}
+        self.lines += self._scanner.scan(chunks, self._visit)
+
+    def _read_metadata(self, directory: str, data: bytes) -> bool:
+        try:
+            found = msgspec.json.decode(data, type=_Metadata | list[_Member])
+        except (msgspec.DecodeError, UnicodeError, RecursionError):
+            return False
+        if isinstance(found, _Metadata) and found.config:
+            self.owners[directory] = found.config.node_name
+        for member in found if isinstance(found, list) else found.members:
+            # `consul debug` lists the WAN pool, whose names end in the datacenter.
+            name = member.name.rpartition(".")[0] if member.port == 8302 else member.name
+            self.members[name or member.name] = member.addr
+        return True
+
+    def _visit(self, raw: str, number: int, run: int) -> None:
+        raw = without_colours(raw).strip()
+        if not raw:
+            return
+        if raw.endswith("<==") and (section := _SECTION.search(raw)):
+            self._section = section[1]
+            return
+        line = parse_line(raw)
+        stream = self._stream(line)
+        if stream is None:
+            return
+        if line.utc_offset is not None:
+            stream.utc_offset = line.utc_offset
+        time, precision = (line.time.seconds, line.time.precision) if line.time else (0.0, None)
+        record = Record(time, precision, number, run)
+        if message := line.message():
+            stream.gossip_lines += 1
+            stream.debug = stream.debug or line.debug
+            if message.kind not in _ROUTINE or self._events < _ROUTINE_MAX:
+                is_wan = line.is_wan
+                stream.names_pools = stream.names_pools or is_wan is not None
+                record.event = event = self._event(message.kind, raw, number)
+                event.pool = "wan" if is_wan else "lan"
+                event.subject, event.other = message.subject, message.other
+                event.address, event.other_address = message.address, message.other_address
+                event.confirmations, event.detail = message.confirmations, message.detail
+        elif _ANY_MARKER.search(line.text):
+            self._mark(record, line.text, raw)
+        if stream.voted < _VOTES_MAX and (record.event or len(stream.records) < 20):
+            stream.voted += record.event is not None
+            weight = 10 if record.event else 1
+            stream.votes.update({name: weight for name, mark in _MARKS.items() if mark.search(raw)})
+        if record.event is None:
+            if precision is None:
+                return
+            self._plain += 1
+            if self._plain > _PLAIN_MAX and stream.records and not stream.records[-1].event:
+                record.run = -number  # It replaces its predecessor, so it starts no gap.
+                stream.records.pop()
+        stream.records.append(record)
+
+    def _stream(self, line: ParsedLine) -> Stream | None:
+        key = (line.source or self._section, line.program)
+        stream = self._open.get(key)
+        if stream is None and len(self.streams) < _STREAMS_MAX:
+            stream = self._open[key] = Stream(self._file, *key, self.modified)
+            self.streams.append(stream)
+        elif stream is None and line.message():
+            raise UsageError(f"the logs exceed the limit of {_STREAMS_MAX:,} files and hosts")
+        return stream
+
+    def _mark(self, record: Record, text: str, raw: str) -> None:
+        for marker, pattern in _MARKERS:
+            if found := pattern.search(text):
+                kind = MessageKind.STOPPING if marker == "stopping" else MessageKind.STARTED
+                record.marker, record.event = marker, self._event(kind, raw, record.line)
+                record.event.subject = found["name"] if marker == "name" else ""
+                return
+
+    def _event(self, kind: MessageKind, raw: str, number: int) -> LogEvent:
+        self._events += 1
+        if self._events > EVENTS_MAX:
+            raise UsageError(
+                f"{self._file}:{number}: the logs exceed the limit of {EVENTS_MAX:,} gossip "
+                "lines; pass a shorter period or fewer nodes"
+            )
+        text = raw[:_TEXT_MAX]
+        return LogEvent(time=0.0, writer="", kind=kind, file=self._file, line=number, text=text)

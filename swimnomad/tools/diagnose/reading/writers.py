@@ -1,0 +1,147 @@
+"""Work out which member wrote each log, when no start-up message says so.
+
+The clues, strongest first: a debug archive's metadata, a line prefix, the file's path, and what the
+other logs say at the same time.
+"""
+
+from __future__ import annotations
+
+import re
+from bisect import bisect_left, bisect_right
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.reading.lives import Life
+from swimnomad.tools.diagnose.reading.streams import Stream
+
+_ABOUT_OTHERS: Final = frozenset(
+    {
+        *(MessageKind.SUSPECT, MessageKind.MARKED_FAILED, MessageKind.PING_TIMEOUT),
+        *(MessageKind.TCP_ONLY, MessageKind.PUSH_PULL_FAILED, MessageKind.FAILED),
+        MessageKind.RECONNECT,
+    }
+)
+"""Messages that a node never logs about itself."""
+_EXTENSIONS: Final = re.compile(r"(?i)(?:\.(?:log|txt|out|err|jsonl?|gz|bz2|xz)(?:[.-]\d+)*)+$")
+_RANDOM_SUFFIX: Final = re.compile(r"-(?:[0-9a-f]{8}|[0-9a-f]{12})$")
+_IP: Final = re.compile(r"(?<!\d)\d{1,3}(?:[._-]\d{1,3}){3}(?!\d)")
+_REFUTED_WITHIN: Final = 30.0
+
+Members = Mapping[str, Sequence[str]]
+
+
+def label_of(stream: Stream) -> str:
+    """Return the prefix of the lines, or else the file's name without extensions."""
+    return _stem(stream.source or stream.file)
+
+
+def without_extensions(path: str) -> str:
+    """Return a path without `.log`, `.log.2.gz` and the like, which rotated files share."""
+    return _EXTENSIONS.sub("", path)
+
+
+def _stem(path: str) -> str:
+    return without_extensions(re.split(r"[/\\]", path)[-1]) or path
+
+
+def _short(name: str) -> str:
+    """Return a name without its domain, region or random suffix, in lower case."""
+    if _IP.fullmatch(name):
+        return name
+    return _RANDOM_SUFFIX.sub("", name.partition(".")[0]).lower()
+
+
+def _others(life: Life) -> set[str]:
+    return {event.subject for event in life.events if event.kind in _ABOUT_OTHERS}
+
+
+def name_by_clues(
+    lives: Sequence[Life], members: Members, owners: Mapping[str, str], *, stable_names: bool
+) -> None:
+    """Name the lives of one stream from each other, the metadata, the prefix and the path."""
+    stream = lives[0].stream
+    names = {life.name for life in lives} - {""}
+    for life in lives:
+        if life.name or life.mixed:
+            continue
+        others = _others(life)
+        path = stream.file.replace("\\", "/")
+        known = [name for directory, name in owners.items() if path.startswith(f"{directory}/")]
+        if stable_names and len(names) == 1:
+            known += names
+        # Other lives of a product with random names had another name.
+        candidates = [name for name in members if name not in others and name not in names]
+        found = (_member_in(clue, candidates, members) for clue in _clues(stream))
+        life.name = next((name for name in known if name not in others), "") or next(
+            filter(None, found), ""
+        )
+
+
+def _clues(stream: Stream) -> Iterator[str]:
+    if stream.source:
+        yield _stem(stream.source)
+        yield stream.source
+        yield stream.source.rpartition("@")[2]  # service.1.task@host
+        return
+    yield _stem(stream.file)
+    yield from reversed(re.split(r"[/\\]", stream.file)[-4:-1])
+
+
+def _member_in(clue: str, candidates: Sequence[str], members: Members) -> str:
+    """Return the only candidate that a host, pod or file name refers to, or ""."""
+    lower = clue.lower()
+    hosts = {re.sub("[_-]", ".", found) for found in _IP.findall(clue)}
+    words = f"-{re.sub(r'[^a-z0-9]+', '-', lower)}-"
+    within = [n for n in candidates if f"-{re.sub(r'[^a-z0-9]+', '-', _short(n))}-" in words]
+    longest = max((len(_short(name)) for name in within), default=0)
+    for matches in (
+        [name for name in candidates if name.lower() == lower],
+        [name for name in candidates if _short(name) == _short(clue)],
+        [name for name in candidates if hosts.intersection(members[name])],
+        [name for name in within if len(_short(name)) == longest],
+    ):
+        if matches:
+            return matches[0] if len(matches) == 1 else ""
+    return ""
+
+
+def name_by_peers(lives: Sequence[Life], members: Members) -> None:
+    """Name the remaining lives from the other logs. All must be on one clock."""
+    unnamed = [life for life in lives if not life.name and not life.mixed and life.events]
+    if not unnamed or len(lives) < 2:
+        return
+    suspicions = sorted(
+        (event.time, event.subject, life.name)
+        for life in lives
+        for event in life.events
+        if event.kind is MessageKind.SUSPECT
+    )
+    for life in unnamed:
+        others = _others(life)
+        candidates = members.keys() - others - {each.name for each in lives}
+        votes: Counter[str] = Counter()
+        refutations = [event for event in life.events if event.kind is MessageKind.REFUTED][:50]
+        for event in refutations:
+            start = bisect_left(suspicions, (event.time - _REFUTED_WITHIN,))
+            recent = suspicions[start : bisect_right(suspicions, (event.time + 2.0,))]
+            votes.update({name for _, name, by in recent if by in ("", event.other)} & candidates)
+        ranked = [*votes.most_common(2), ("", 0), ("", 0)]
+        if ranked[0][1] > 2 * ranked[1][1] and 2 * ranked[0][1] >= len(refutations):
+            life.name = ranked[0][0]
+        elif len(candidates) == 1 and len(others) >= max(2, len(members) - 1):
+            life.name = candidates.pop()  # It complains about every member but one.
+
+
+def guess_name(life: Life, members: Members) -> str:
+    """Return the label of a stream if it is probably a member that no log mentions, or ""."""
+    label = label_of(life.stream)
+    if life.mixed or _short(label) in {_short(name) for name in _others(life)}:
+        return ""
+    for name in members:
+        if re.sub(r"\d+", "0", _short(name)) == re.sub(r"\d+", "0", _short(label)):
+            _, dot, domain = name.partition(".")
+            return label if _IP.fullmatch(label) else label.partition(".")[0] + dot + domain
+    is_host = life.stream.source == label and life.stream.program
+    return label if is_host else ""

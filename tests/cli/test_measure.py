@@ -12,6 +12,7 @@ import pytest
 from swimnomad.scenario.files.network_file import read_network
 from tests.cli.cli_support import CommandLine
 from tests.tools.measure.test_captures import SEGMENTS
+from tests.tools.measure.test_files import NODES
 from tests.tools.measure.test_pings import BUSYBOX, IPUTILS
 
 
@@ -77,3 +78,19 @@ def test_an_agent_that_does_not_answer_is_named(swimnomad: CommandLine, agent: s
     outcome = swimnomad("measure", "--from", agent)
     assert outcome.status == 1
     outcome.assert_one_line("cannot query ", "127.0.0.1:9: cannot connect")
+
+
+def test_unknown_lines_are_reported_with_the_result(swimnomad, tmp_path):
+    (tmp_path / "noted.txt").write_text(f"\x1b[2Jfrom the office\n{IPUTILS}")
+    outcome = swimnomad("measure", "--ping", "noted.txt")
+    warning = "noted.txt: 1 line was not understood (line 1: '\\x1b[2Jfrom the office')"
+    assert (outcome.status, outcome.err) == (0, f"swimnomad measure: warning: {warning}\n")
+    assert warning in outcome.out
+
+
+def test_coordinates_from_a_file_combine_with_pings(swimnomad):
+    found = json.loads(
+        swimnomad("measure", "--from", str(NODES), "--ping", "ping.txt", "--json").out
+    )
+    assert found["network"]["latency"]["a"] == 0.00101
+    assert found["network"]["observed"]["for"] == 1.2

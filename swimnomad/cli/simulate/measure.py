@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import sys
+import os
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -15,19 +15,25 @@ if TYPE_CHECKING:
     from swimnomad.base.names import Address
     from swimnomad.cli.common.client import AgentClient
     from swimnomad.tools.measure.agents import CoordinateSource, Estimates
-    from swimnomad.tools.measure.finding import Finding
+    from swimnomad.tools.measure.measurement import Measurement
 
-TEXT_BYTES_MAX = 256 * 1024 * 1024
-"""Maximum size of an input file, enough for a month of pings at one per second."""
 ANSWER_TIME = 10.0
 """Timeout in seconds for each request to an agent."""
 FILE = click.Path(path_type=Path, allow_dash=True)
 
 
 @option_reader
-def _read_agents(values: tuple[str, ...]) -> tuple[str | Address, ...]:
-    """Parse each --from value as an agent's URL or a Serf RPC address."""
-    return tuple(read_agent_url(one) if "/" in one else read_serf_address(one) for one in values)
+def _read_agents(values: tuple[str, ...]) -> tuple[str | Address | Path, ...]:
+    """Parse each --from value as an agent's URL, a file or a Serf RPC address."""
+    return tuple(map(_read_agent, values))
+
+
+def _read_agent(value: str) -> str | Address | Path:
+    if "://" not in value and (value == "-" or value.endswith(".json") or os.path.isfile(value)):
+        return Path(value)
+    if "/" in value:
+        return read_agent_url(value.removesuffix("/v1/coordinate/nodes"))
+    return read_serf_address(value)
 
 
 @click.command("measure")
@@ -37,7 +43,8 @@ def _read_agents(values: tuple[str, ...]) -> tuple[str | Address, ...]:
     multiple=True,
     metavar="AGENT",
     callback=_read_agents,
-    help="Read coordinates from this agent: http://HOST:4646, or HOST:7373 for a Serf agent.",
+    help="Read coordinates from http://HOST:8500 (Consul), http://HOST:4646 (swimnomad), "
+    "HOST:7373 (Serf), or a file with Consul's /v1/coordinate/nodes.",
 )
 @option(
     "--serf-auth",
@@ -46,7 +53,21 @@ def _read_agents(values: tuple[str, ...]) -> tuple[str | Address, ...]:
     metavar="KEY",
     help="Serf RPC auth token (the agents' -rpc-auth). [env: SERF_RPC_AUTH]",
 )
-@option("--ping", "pings", multiple=True, type=FILE, metavar="FILE", help="Saved output of ping.")
+@option(
+    "--consul-token",
+    default="",
+    envvar="CONSUL_HTTP_TOKEN",
+    metavar="TOKEN",
+    help="Consul ACL token with node:read. [env: CONSUL_HTTP_TOKEN]",
+)
+@option(
+    "--ping",
+    "pings",
+    multiple=True,
+    type=FILE,
+    metavar="FILE",
+    help="Saved output of ping, fping or mtr.",
+)
 @option(
     "--interval",
     metavar="TIME",
@@ -74,8 +95,9 @@ def _read_agents(values: tuple[str, ...]) -> tuple[str | Address, ...]:
 def command(
     *,
     agent: AgentClient,
-    agents: tuple[str | Address, ...],
+    agents: tuple[str | Address | Path, ...],
     serf_auth: str,
+    consul_token: str,
     pings: tuple[Path, ...],
     interval: float | None,
     captures: tuple[Path, ...],
@@ -94,21 +116,23 @@ def command(
     from swimnomad.cli.common.output import json_text
     from swimnomad.scenario.files.writing import network_to_yaml
     from swimnomad.tools.measure.capture import study_capture
-    from swimnomad.tools.measure.finding import combine
-    from swimnomad.tools.measure.losses import study_pings
-    from swimnomad.tools.measure.ping import read_pings
+    from swimnomad.tools.measure.files import study_files
+    from swimnomad.tools.measure.lines import name_of, read_lines
+    from swimnomad.tools.measure.measurement import combine
 
-    inputs = [Path("/dev/stdin") if one == STDOUT else one for one in (*pings, *captures)]
+    files = [*(one for one in agents if isinstance(one, Path)), *pings]
+    addresses = tuple(one for one in agents if not isinstance(one, Path))
+    inputs = [Path("/dev/stdin") if one == STDOUT else one for one in (*files, *captures)]
     check_outputs(inputs, {"--output": path})
-    findings: list[Finding] = []
-    runs = [run for one in pings for run in read_pings(_read(one), _name(one))]
-    if runs:
-        findings.append(study_pings(runs, interval))
-    findings += [study_capture(_read(one), _name(one)) for one in captures]
-    if agents or not findings:
-        findings.insert(0, _ask(agent, agents or (agent.address,), serf_auth))
-    found = combine(findings)
-    notes = [printable(note) for note in found.notes]
+    measurements = study_files(files, interval)
+    measurements += [study_capture(read_lines(one), name_of(one)) for one in captures]
+    if addresses or not inputs:
+        measurements.insert(0, _ask(agent, addresses or (agent.address,), serf_auth, consul_token))
+    found = combine(measurements)
+    warnings = [printable(warning) for warning in found.warnings]
+    for warning in warnings:
+        click.echo(f"swimnomad measure: warning: {warning}", err=True)
+    notes = [*map(printable, found.notes), *(f"Warning: {warning}." for warning in warnings)]
     if as_json:
         text = json_text({"network": found.network, "notes": notes}) + "\n"
     else:
@@ -120,35 +144,19 @@ def command(
         path.write_text(text, encoding="utf-8")
 
 
-def _name(path: Path) -> str:
-    """Return the name of an input for use in error messages."""
-    return "standard input" if str(path) == "-" else str(path)
-
-
-def _read(path: Path) -> str:
-    """Return the text of a file, or of standard input if `path` is `-`."""
-    from swimnomad.base.texts import decode_text, read_text
-    from swimnomad.errors import UsageError
-
-    if str(path) != "-":
-        return read_text(path, TEXT_BYTES_MAX)
-    data = sys.stdin.buffer.read(TEXT_BYTES_MAX + 1)
-    if len(data) > TEXT_BYTES_MAX:
-        text = f"input exceeds the limit of {TEXT_BYTES_MAX} bytes"
-        raise UsageError(f"{_name(path)}: {text}")
-    return decode_text(data, _name(path))
-
-
-def _ask(agent: AgentClient, addresses: tuple[str | Address, ...], serf_auth: str) -> Finding:
+def _ask(
+    agent: AgentClient, addresses: tuple[str | Address, ...], serf_auth: str, consul_token: str
+) -> Measurement:
     """Estimate the network's latency from the coordinates of the given agents."""
     import trio
 
-    from swimnomad.tools.measure.agents import AgentEstimates, SerfEstimates, describe_estimates
+    from swimnomad.tools.measure.agents import SerfEstimates, describe_estimates
+    from swimnomad.tools.measure.consul import HttpEstimates
 
     async def ask_all() -> list[tuple[str, Estimates]]:
         async with agent.for_many(ANSWER_TIME) as http:
             sources: list[CoordinateSource] = [
-                AgentEstimates(http, address)
+                HttpEstimates(http, address, consul_token)
                 if isinstance(address, str)
                 else SerfEstimates(address, serf_auth)
                 for address in addresses

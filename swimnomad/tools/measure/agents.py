@@ -6,12 +6,13 @@ never probed each other. Coordinates carry no information about packet loss or j
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import combinations
 from typing import Any, Protocol
 from urllib.parse import quote
 
-from swimnomad.base.faults import Latency
+from swimnomad.base.faults import DELAY_MAX, Latency
 from swimnomad.base.names import Value
 from swimnomad.errors import UsageError
 from swimnomad.nomad.api.answers import RoundTrips
@@ -24,7 +25,7 @@ from swimnomad.protocol.serf.coordinates import (
 )
 from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec
 from swimnomad.scenario.spec.targets import is_name
-from swimnomad.tools.measure.finding import Finding, distribution, rounded
+from swimnomad.tools.measure.measurement import Measurement, distribution, rounded
 from swimnomad.tools.measure.sites import group_nodes, trip_between
 from swimnomad.tools.report.agent_source import AgentSource
 from swimnomad.tools.report.following import NotThere
@@ -94,11 +95,23 @@ class SerfEstimates(SerfSource):
             except (TypeError, KeyError, AttributeError, ValueError):
                 raise NotThere("the response is not valid Serf RPC") from None
         known = {name: place for name, place in found.items() if place is not None}
-        trips = {
-            (one, other): distance(known[one], known[other])
-            for one, other in combinations(sorted(known), 2)
-        }
-        return Estimates(trips, {name: region for name, region in regions.items() if region})
+        return estimates_between(known, regions)
+
+
+def estimates_between(
+    coordinates: Mapping[str, Coordinate], regions: Mapping[str, str]
+) -> Estimates:
+    """Return the distances between nodes, ignoring invalid and initial coordinates."""
+    usable = [
+        name
+        for name, one in coordinates.items()
+        if len(one.vec) == DIMENSIONS and is_valid(one) and one.error < ERROR_MAX
+    ]
+    trips = {
+        (one, other): min(distance(coordinates[one], coordinates[other]), DELAY_MAX)
+        for one, other in combinations(_some(sorted(usable)), 2)
+    }
+    return Estimates(trips, {name: region for name, region in regions.items() if region})
 
 
 def _some(names: Sequence[str]) -> list[str]:
@@ -108,19 +121,16 @@ def _some(names: Sequence[str]) -> list[str]:
 
 
 def _read_coordinate(answer: Any) -> Coordinate | None:  # noqa: ANN401 - untrusted input
-    """Decode a coordinate; return None if it is missing or was never updated."""
+    """Decode a coordinate; return None if it is missing."""
     if not answer[b"Ok"]:
         return None
     place = answer[b"Coord"]
     vec = tuple(float(one) for one in place[b"Vec"])
-    if len(vec) != DIMENSIONS:
-        return None
     rest = (float(place[name]) for name in (b"Error", b"Adjustment", b"Height"))
-    coordinate = Coordinate(vec, *rest)
-    return coordinate if is_valid(coordinate) and coordinate.error < ERROR_MAX else None
+    return Coordinate(vec, *rest)
 
 
-def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Finding:
+def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Measurement:
     """Derive a network description from the agents' round-trip time estimates.
 
     Args:
@@ -138,7 +148,7 @@ def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Finding:
     agents = ", ".join(address for address, _ in found)
     if not names:
         text = "fewer than two nodes have coordinates; new nodes get them after their first probes"
-        raise UsageError(f"{agents}: {text}")
+        raise UsageError(f"{agents}: {text}, and Consul lists only those that the token may read")
     groups = group_nodes(names, trips)
     sites = dict(zip(_site_names(groups, regions), groups, strict=True))
     near = [trip for group in groups for trip in _trips(trips, combinations(group, 2))]
@@ -149,7 +159,7 @@ def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Finding:
             middle = rounded(sorted(between)[len(between) // 2] / 2)
             links.append(LinkSpec(between=(one, other), latency=Latency("constant", middle)))
     network = NetworkSpec(
-        latency=distribution([trip / 2 for trip in near]) if near else None,
+        latency=distribution(Counter(trip / 2 for trip in near)) if near else None,
         links=tuple(links),
         sites={name: len(group) for name, group in sites.items()} if len(groups) > 1 else {},
     )
@@ -162,7 +172,7 @@ def describe_estimates(found: Sequence[tuple[str, Estimates]]) -> Finding:
             f"{name}: {', '.join(group[:5])}{' …' if len(group) > 5 else ''}"
             for name, group in sites.items()
         ]
-    return Finding(network, tuple(notes))
+    return Measurement(network, tuple(notes))
 
 
 def _trips(trips: Mapping[tuple[str, str], float], pairs: Iterable[tuple[str, str]]) -> list[float]:

@@ -1,128 +1,237 @@
-"""Estimate latency, packet loss and stalls from ping replies.
+"""Estimate latency, packet loss and stalls from ping runs.
 
-A few consecutive losses are a burst. A long gap, or replies that arrive seconds late and all at
-once, indicate a stall: a period in which no packets got through.
+A stall is a period in which no packets got through. It shows as a gap too long to be random loss,
+or as replies that arrive seconds late and all at once.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Sequence
+import math
+from collections import Counter
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
-from statistics import fmean, median
+from statistics import fmean
 
-from swimnomad.base.faults import DELAY_MAX, Latency
-from swimnomad.scenario.spec.cluster import NetworkSpec, Stalled, StallSpec
-from swimnomad.scenario.spec.units import show_short, write_share
-from swimnomad.tools.measure.finding import Finding, distribution, one_way, rounded
-from swimnomad.tools.measure.ping import PingRun
+from msgspec.structs import replace
 
-STALL_MIN = 1.0
-"""Minimum duration of a stall, in seconds."""
+from swimnomad.base.faults import DELAY_MAX
+from swimnomad.scenario.spec.cluster import NetworkSpec, Observed, Stalled, StallSpec
+from swimnomad.scenario.spec.units import DURATION_MAX, PERIOD_MAX, show_short
+from swimnomad.tools.measure.measurement import (
+    Measurement,
+    counted,
+    distribution,
+    loss_bound,
+    loss_note,
+    one_way,
+    quantile,
+    rounded,
+)
+from swimnomad.tools.measure.runs import STALL_MIN, PingRun
+
 STALL_PINGS_MIN = 3
-"""Minimum number of consecutive lost pings in a stall; fewer may be random loss."""
+"""Minimum number of consecutive lost pings in a stall."""
+FALSE_STALL_RISK = 0.001
+"""Accepted probability that random loss anywhere in the input is taken for a stall."""
 LATE_FACTOR = 10
 """A reply slower than this multiple of the typical round-trip time was delayed by a stall."""
 BURST_MIN = 1.5
-"""Minimum mean number of consecutive losses for loss to count as bursty."""
+"""Minimum ratio of the mean gap length to that of independent losses, for loss to be bursty."""
 BURSTS_MIN = 5
 """Minimum number of loss events needed to estimate the burst length."""
-LENGTHS_MIN = 3
-"""Minimum number of stalls needed to estimate the distribution of their durations."""
-MISSED_MAX = 3.0
-"""The 95% upper bound on the expected count of an event never observed (the rule of three)."""
+TARGETS_SHOWN = 5
 
 
 @dataclass
-class _Record:
-    """Round-trip times, losses and stalls accumulated from ping runs."""
+class _Gap:
+    """Consecutive lost pings, possibly across runs."""
 
-    trips: list[float] = field(default_factory=list)
-    """Round-trip times in seconds, excluding stalls."""
-    gaps: list[int] = field(default_factory=list)
-    """The length of each sequence of consecutive lost pings."""
+    pings: int = 0
+    seconds: float = 0.0
+    is_open: bool = False
+    """Whether the output ends before the next reply."""
+
+
+@dataclass
+class _Path:
+    """The observations of one target. Times are in seconds."""
+
+    seconds: float = 0.0
+    trips: Counter[float] = field(default_factory=Counter)
+    """Round-trip times, excluding stalls."""
+    losses: list[int] = field(default_factory=list)
+    """The length of each gap that is not a stall."""
     stalls: dict[Stalled, list[float]] = field(default_factory=lambda: {"lost": [], "late": []})
-    """Stall durations in seconds, by kind of stall."""
+    shortest_stall: float = STALL_MIN
+    final_stall: float = 0.0
+    """Duration so far of a stall at the end of the output."""
 
 
-def study_pings(runs: Sequence[PingRun], interval: float | None = None) -> Finding:
+def study_pings(runs: Sequence[PingRun], interval: float | None = None) -> Measurement:
     """Derive a network description from ping runs.
 
     Args:
-        runs: One or more runs, each with at least one reply.
-        interval: Seconds between pings, for runs that do not state it. Defaults to one second.
+        runs: The runs in chronological order. At least one has a reply.
+        interval: Seconds between pings, for runs that do not show it. Defaults to one second.
     """
-    record = _Record()
-    usual = median(trip for run in runs for _, trip in run.answers)
-    seconds = 0.0
+    by_target: dict[str, list[PingRun]] = {}
     for run in runs:
-        pause = run.interval or interval or 1.0
-        seconds += run.sent * pause
-        _follow(run, pause, max(STALL_MIN, LATE_FACTOR * usual), record)
-    lost = sum(record.gaps)
-    share = lost / (lost + len(record.trips))
-    length = fmean(record.gaps) if len(record.gaps) >= BURSTS_MIN else 1.0
-    network = NetworkSpec(
-        latency=distribution([trip / 2 for trip in record.trips]),
-        loss=one_way(share),
-        burst=rounded(length) if length >= BURST_MIN else 0.0,
-        stalls=tuple(_stalls(record, seconds)),
+        by_target.setdefault(run.target, []).append(run)
+    silent = [target for target, its in by_target.items() if not any(run.replies for run in its)]
+    for target in silent:
+        del by_target[target]
+    paths = [_follow(its, interval or 1.0) for its in by_target.values()]
+    trips: Counter[float] = Counter()
+    for path in paths:
+        trips.update({trip / 2: count for trip, count in path.trips.items()})
+    losses = [length for path in paths for length in path.losses]
+    pings = sum(losses) + trips.total()
+    rate = sum(losses) / pings
+    burst = fmean(losses) if len(losses) >= BURSTS_MIN else 0.0
+    # Paths may have been measured at the same time, so their times do not add up to a bound.
+    seconds = rounded(min(max(path.seconds for path in paths), PERIOD_MAX / 2))
+    observed = replace(
+        Observed.during(seconds),
+        shortest_stall=rounded(min(max(path.shortest_stall for path in paths), DELAY_MAX)),
+        loss_max=one_way(loss_bound(len(losses), sum(losses), pings)),
     )
-    return Finding(network, tuple(_notes(runs, record, share, seconds)))
+    network = NetworkSpec(
+        latency=distribution(trips),
+        loss=one_way(rate),
+        burst=rounded(burst) if burst * (1 - rate) >= BURST_MIN else 0.0,
+        stalls=tuple(_stall_specs(paths)),
+        observed=observed,
+    )
+    used = [run for its in by_target.values() for run in its]
+    notes = [
+        f"{counted(sum(run.sent for run in used), 'ping')} to {_listed(list(by_target))} in "
+        f"{show_time(seconds)}, {counted(sum(run.replies for run in used), 'reply', 'replies')}.",
+        "Latency is half the round-trip time.",
+        loss_note(rate),
+        *_stall_notes(paths, observed),
+        *_assumptions(used, interval),
+    ]
+    warnings = [f"ignored {_listed(silent)}, which never replied"] if silent else []
+    return Measurement(network, tuple(notes), tuple(warnings))
 
 
-def _follow(run: PingRun, pause: float, late: float, record: _Record) -> None:
-    """Add the round-trip times, losses and stalls of one run to the record."""
-    expected, held_until = 1, 0.0
-    for number, trip in run.answers:
-        _note_gap(number - expected, pause, record)
-        expected = number + 1
-        sent = number * pause
-        if sent < held_until:
+def _follow(runs: Sequence[PingRun], default_interval: float) -> _Path:
+    """Classify the replies and gaps of the runs to one target."""
+    path, gaps = _Path(), [_Gap()]
+    every_trip: Counter[float] = Counter()
+    for run in runs:
+        every_trip.update(run.trips)
+        every_trip.update(run.slow.values())
+    usual = quantile(every_trip, 0.5)
+    for run in runs:
+        interval = run.interval or default_interval
+        timeout = run.timeout or interval
+        path.seconds += run.replies * interval + (run.sent - run.replies) * timeout
+        _add_replies(run, interval, max(STALL_MIN, LATE_FACTOR * usual), path)
+        for lost in run.gaps:
+            if not (gaps[-1].is_open and lost.start == run.first):
+                gaps.append(_Gap())
+            gaps[-1].pings += len(lost)
+            gaps[-1].seconds += len(lost) * timeout
+        if run.sent:
+            gaps[-1].is_open = bool(run.gaps) and run.last in run.gaps[-1]
+    path.trips = path.trips or Counter([usual])
+    if gaps[-1].is_open and gaps[-1].pings == 1 and not runs[-1].waits:
+        gaps.pop()  # the last ping may still have been in flight
+    least = _stall_pings(len(gaps) - 1, every_trip.total())
+    slowest = max(run.timeout or run.interval or default_interval for run in runs)
+    path.shortest_stall = max(STALL_MIN, least * slowest)
+    for gap in gaps[1:]:
+        if gap.pings >= least and rounded(gap.seconds) >= STALL_MIN:
+            path.stalls["lost"].append(gap.seconds)
+            path.final_stall = gap.seconds if gap is gaps[-1] and gap.is_open else 0.0
+        else:
+            path.losses.append(gap.pings)
+    return path
+
+
+def _add_replies(run: PingRun, interval: float, late: float, path: _Path) -> None:
+    path.trips.update(run.trips)
+    held_until = -math.inf
+    for number, trip in sorted(run.slow.items()):
+        sent = number * interval
+        if not run.waits and sent < held_until and trip > (held_until - sent) / 2:
             continue  # delayed by the same stall as the previous ping
         if trip >= late:
             held_until = sent + trip
-            record.stalls["late"].append(trip + pause / 2)  # the stall started between pings
+            path.stalls["late"].append(trip + interval / 2)  # the stall started between pings
         else:
-            record.trips.append(trip)
-    if (missing := run.sent - expected + 1) > 1:  # the last ping may still have been in flight
-        _note_gap(missing, pause, record)
+            path.trips[trip] += 1
 
 
-def _note_gap(count: int, pause: float, record: _Record) -> None:
-    if count >= STALL_PINGS_MIN and count * pause >= STALL_MIN:
-        record.stalls["lost"].append(count * pause)
-    elif count > 0:
-        record.gaps.append(count)
+def _stall_pings(gaps: int, replies: int) -> int:
+    """Return the shortest gap, in pings, that independent losses are unlikely to explain."""
+    # Gaps per reply estimate the loss rate, however long the stalls are. One gap is the candidate.
+    rate = min((gaps - 1) / replies, 0.9)
+    if rate <= 0:
+        return STALL_PINGS_MIN
+    return max(STALL_PINGS_MIN, 1 + math.ceil(math.log(FALSE_STALL_RISK / gaps, rate)))
 
 
-def _stalls(record: _Record, seconds: float) -> Iterable[StallSpec]:
-    for packets, lengths in record.stalls.items():
-        if lengths:
-            lasting = Latency("constant", rounded(min(fmean(lengths), DELAY_MAX)))
-            if len(lengths) >= LENGTHS_MIN:
-                lasting = distribution([min(length, DELAY_MAX) for length in lengths])
-            yield StallSpec(rounded(seconds / len(lengths)), lasting, packets=packets)
+def _stall_specs(paths: Sequence[_Path]) -> Iterator[StallSpec]:
+    """Yield one definition for each group of stalls whose durations are within a factor of two.
+
+    One distribution for all would invent durations between a short stall and a rare long one.
+    """
+    seconds = sum(path.seconds for path in paths)
+    for packets in paths[0].stalls:
+        lengths = sorted(min(one, DELAY_MAX) for path in paths for one in path.stalls[packets])
+        while lengths:
+            group = [length for length in lengths if length > lengths[-1] / 2]
+            del lengths[-len(group) :]
+            every = min(rounded(seconds / len(group)), DURATION_MAX)
+            yield StallSpec(every, distribution(Counter(group)), packets=packets)
 
 
-def _notes(runs: Sequence[PingRun], record: _Record, share: float, seconds: float) -> Iterable[str]:
-    sent, targets = sum(run.sent for run in runs), dict.fromkeys(run.target for run in runs)
-    answers = sum(len(run.answers) for run in runs)
-    yield f"{sent} pings to {', '.join(targets)} in {show_time(seconds)}, {answers} replies."
-    if any(run.interval is None for run in runs):
-        yield "The ping interval is not in the output, so stall durations may be inaccurate."
-    yield "Latency is half the round-trip time."
-    each = write_share(one_way(share))
-    yield f"Loss: {write_share(rounded(share))} of round trips, or {each} in each direction."
-    count = sum(map(len, record.stalls.values()))
-    if count:
-        yield f"Stalls: {count}. Measured on a single path, but assumed to affect all nodes."
+def _stall_notes(paths: Sequence[_Path], observed: Observed) -> Iterator[str]:
+    lengths = [length for path in paths for kind in path.stalls.values() for length in kind]
+    bound = f"one per {show_time(observed.unseen_every)} (95% bound)"
+    if not lengths:
+        yield f"No stalls seen. This does not exclude up to {bound}."
     else:
-        yield f"No stalls seen: less than one per {show_time(seconds / MISSED_MAX)} (95% bound)."
+        longest = show_short(rounded(max(lengths)))
+        yield f"Stalls: {len(lengths)}, {'the longest ' if lengths[1:] else ''}lasting {longest}."
+        if final := max(path.final_stall for path in paths):
+            yield f"The output ends during a stall of at least {show_short(rounded(final))}."
+        if max(lengths) > DELAY_MAX:
+            yield "Stalls are cut to one hour below, the longest that can be simulated."
+        if sum(path.seconds for path in paths) > DURATION_MAX:
+            yield "Stalls rarer than one per week are written as one per week."
+        yield "Stalls are assumed to affect all nodes."
+        yield f"Longer stalls are not excluded: up to {bound}."
+    yield f"Stalls shorter than {show_short(observed.shortest_stall)} count as loss."
+
+
+def _assumptions(runs: Sequence[PingRun], interval: float | None) -> Iterator[str]:
+    if interval is None and any(run.interval is None and not run.waits for run in runs):
+        yield "The output does not show the ping interval; 1 s is assumed (see --interval)."
+    if timeouts := [run.timeout for run in runs if run.timeout and run.gaps]:
+        each = show_short(rounded(max(timeouts)))
+        yield f"Windows ping waits for each reply; a lost ping counts as {each}."
+    if jumps := sum(run.jumps for run in runs):
+        yield (
+            f"Ignored {counted(jumps, 'jump')} in the timestamps: the measuring host was paused, "
+            "or its clock was set."
+        )
+    if all(run.has_summary for run in runs):
+        yield "The counts match the summary in the output."
+    else:
+        yield "Without a summary, an outage at the end shows only if timeouts are logged (ping -O)."
+
+
+def _listed(targets: Sequence[str]) -> str:
+    more = len(targets) - TARGETS_SHOWN
+    return ", ".join(targets[:TARGETS_SHOWN]) + (f" and {more} more" if more > 0 else "")
 
 
 def show_time(seconds: float) -> str:
     """Format a duration in the largest unit that fits."""
     for unit, name in ((86_400.0, "days"), (3600.0, "h"), (60.0, "min")):
         if seconds >= 2 * unit:
-            return f"{seconds / unit:.3g} {name}"
+            return f"{rounded(seconds / unit):g} {name}"
     return show_short(rounded(seconds))

@@ -20,7 +20,7 @@ from swimnomad.scenario.files.loader import load_text
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
-from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec
+from swimnomad.scenario.spec.cluster import LinkSpec, NetworkSpec, Observed
 from swimnomad.tools.measure import agents
 from swimnomad.tools.measure.agents import (
     AgentEstimates,
@@ -28,7 +28,7 @@ from swimnomad.tools.measure.agents import (
     SerfEstimates,
     describe_estimates,
 )
-from swimnomad.tools.measure.finding import Finding, combine
+from swimnomad.tools.measure.measurement import Measurement, combine
 from swimnomad.tools.measure.sites import group_nodes
 from swimnomad.tools.report.following import NotThere
 from tests.live.http.http_support import server, several
@@ -192,8 +192,13 @@ def test_of_several_sources_each_says_what_it_knows_best() -> None:
     links = (LinkSpec(between=("a", "b"), latency=far),)
     coordinates = NetworkSpec(latency=near, links=links, sites={"a": 1, "b": 1})
     pings = NetworkSpec(latency=far, loss=0.1, burst=3.0)
-    found = combine([Finding(coordinates, ("one",)), Finding(pings, ("two",))])
+    found = combine([Measurement(coordinates, ("one",)), Measurement(pings, ("two",))])
     assert found.network == NetworkSpec(
-        latency=near, loss=0.1, burst=3.0, links=links, sites={"a": 1, "b": 1}
+        observed=Observed(0.0),
+        latency=near,
+        loss=0.1,
+        burst=3.0,
+        links=links,
+        sites={"a": 1, "b": 1},
     )
     assert found.notes == ("one", "two")

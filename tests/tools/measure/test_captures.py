@@ -25,7 +25,7 @@ SEGMENTS = f"""\
 
 @pytest.mark.parametrize("separator", ["\t", ",", ";"])
 def test_handshakes_tell_round_trips_and_repeated_segments_losses(separator: str) -> None:
-    found = study_capture(SEGMENTS.replace("\t", separator), "capture.txt")
+    found = study_capture(SEGMENTS.replace("\t", separator).splitlines(), "capture.txt")
     assert found.network.latency == Latency(
         "quantiles", values=(0.01, 0.01, 0.02), shares=(0.0, 0.5, 1.0)
     )
@@ -42,8 +42,16 @@ def test_handshakes_tell_round_trips_and_repeated_segments_losses(separator: str
         (f"{HEAD}0\t10\t\t\n", ": no TCP handshake found"),
         (f"{HEAD}0\tmany\t0.1\t\n", ":2: expected 4 columns matching the header, got '0\\tmany"),
         (f"{HEAD}0\t10\t0.1\t\n0\n", ":3: expected 4 columns matching the header, got '0'"),
+        (f"{HEAD}0\t10\tnan\t\n", ":2: expected 4 columns matching the header"),
+        (f"{HEAD}0\t10\t0,1\t\n".replace("\t", ","), ":2: expected 4 columns, got 5; with decimal"),
     ],
 )
 def test_what_is_no_list_of_segments_is_refused(text: str, complaint: str) -> None:
     with pytest.raises(UsageError, match=re.escape("capture.txt" + complaint)):
-        study_capture(text, "capture.txt")
+        study_capture(text.splitlines(), "capture.txt")
+
+
+@pytest.mark.parametrize("row", ["0;10;0,02;", '0,10,"0,02",', "0\t10\t2,0E-02"])
+def test_decimal_commas_are_read(row):
+    found = study_capture([HEAD.strip().replace("\t", row[1]), row], "capture.txt").network
+    assert (found.latency, found.loss) == (Latency("constant", 0.01), 0)

@@ -1,0 +1,73 @@
+"""Stream the lines of a measurement file, in any encoding that a shell or console saves."""
+
+from __future__ import annotations
+
+import codecs
+import sys
+from collections.abc import Iterator
+from contextlib import nullcontext
+from itertools import chain
+from pathlib import Path
+from typing import BinaryIO
+
+from swimnomad.base.texts import SAVE_AS, plain_lines
+from swimnomad.errors import UsageError
+
+FILE_BYTES_MAX = 2**31
+"""Maximum size of an input, enough for a month of `ping -D -i 0.2`."""
+DOCUMENT_MAX = 2**24
+"""Maximum number of characters held in memory: one line, or a whole JSON or mtr file."""
+_CHUNK_BYTES = 2**18
+
+
+def name_of(path: Path) -> str:
+    """Return the name of an input for use in messages."""
+    return "standard input" if str(path) == "-" else str(path)
+
+
+def read_lines(path: Path) -> Iterator[str]:
+    """Yield the lines of a file, or of standard input if `path` is `-`.
+
+    Bytes that are not UTF-8 become U+FFFD. Windows consoles write translated words in a legacy code
+    page, and only the ASCII parts of a line carry data.
+
+    Raises:
+        UsageError: If the file is unreadable, is not text, or exceeds a limit.
+    """
+    is_stdin = str(path) == "-"
+    try:
+        if not is_stdin and path.exists():
+            if not path.is_file():  # Opening a named pipe could block forever.
+                raise UsageError(f"{path}: not a regular file; use - to read standard input")
+            _check_size(path.stat().st_size, str(path))
+        with nullcontext(sys.stdin.buffer) if is_stdin else path.open("rb") as file:
+            yield from _split(file, name_of(path))
+    except (OSError, ValueError) as error:  # ValueError: the path is invalid.
+        raise UsageError(f"{name_of(path)}: {getattr(error, 'strerror', None) or error}") from None
+
+
+def _split(file: BinaryIO, source: str) -> Iterator[str]:
+    first = file.read(_CHUNK_BYTES)
+    is_wide = first.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
+    decoder = codecs.getincrementaldecoder("utf-16" if is_wide else "utf-8-sig")("replace")
+    size, rest = 0, ""
+    for chunk in chain([first], iter(lambda: file.read(_CHUNK_BYTES), b"")):
+        size += len(chunk)
+        _check_size(size, source)
+        text = rest + decoder.decode(chunk)
+        if "\0" in text:
+            problem = "the file contains NUL characters, so it is compressed or not plain text"
+            raise UsageError(f"{source}: {problem}; {SAVE_AS}")
+        # A final CR may be the first half of a CRLF.
+        *lines, rest = plain_lines(text.removesuffix("\r")).split("\n")
+        rest += "\r" if text.endswith("\r") else ""
+        if len(rest) > DOCUMENT_MAX:
+            raise UsageError(f"{source}: a line exceeds the limit of {DOCUMENT_MAX} characters")
+        yield from lines
+    if rest:
+        yield rest.removesuffix("\r")
+
+
+def _check_size(size: int, source: str) -> None:
+    if size > FILE_BYTES_MAX:
+        raise UsageError(f"{source}: the input exceeds the limit of {FILE_BYTES_MAX} bytes")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from typing import ClassVar, Literal
 
 from swimnomad.scenario.expect.views import one_node
@@ -14,6 +15,7 @@ from swimnomad.scenario.runtime.check_context import (
     some,
 )
 from swimnomad.scenario.runtime.facts import Report
+from swimnomad.scenario.runtime.fault_log import ENDS_PROCESS
 from swimnomad.scenario.runtime.flap_text import describe_flaps
 from swimnomad.scenario.runtime.kinds import CheckKind, Expectation, Survey, TimedStep
 from swimnomad.scenario.runtime.outages import Outage
@@ -90,13 +92,21 @@ class DetectedCheck(CheckKind, tag="detected"):
         return [one for one in self._outages.values() if not self.of or one.subject in self._of]
 
     def _observers(self) -> list[tuple[Outage, str]]:
-        """Return each outage with each of its observers that is still running."""
-        lives = self.scene.facts.lives
+        """Return each outage with each of its observers whose process is still running."""
+        facts = self.scene.facts
+        # A restarted peer may never learn of a member that is already gone.
+        exits = {
+            name: fault.start
+            for fault in facts.faults.all
+            if fault.word in ENDS_PROCESS
+            for name in fault.nodes or ()
+        }
         return [
             (outage, observer)
             for outage in self._meant()
             for observer in outage.observers
-            if lives[observer] == "running"
+            if facts.lives[observer] == "running"
+            and (exits.get(observer, -math.inf) <= outage.time or self._knows(outage, observer))
         ]
 
     def _knows(self, outage: Outage, observer: str) -> bool:

@@ -84,6 +84,7 @@ check: $(DEV) docs
 	$(BIN)/lint-imports
 	$(BIN)/python scripts/conformance.py --check
 	$(BIN)/python scripts/openapi.py --check
+	$(BIN)/python scripts/python_api.py --check
 
 format: $(DEV)
 	$(BIN)/ruff format .

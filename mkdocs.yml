@@ -37,6 +37,7 @@ nav:
       - how-to/measure.md
       - how-to/explore.md
       - how-to/lab.md
+      - how-to/python.md
       - how-to/testing.md
       - how-to/agents.md
       - how-to/observe.md
@@ -57,6 +58,7 @@ nav:
       - explanation/reproduction.md
   - Reference:
       - reference/commands.md
+      - reference/python.md
       - reference/scenarios.md
       - reference/backends.md
       - reference/networks.md

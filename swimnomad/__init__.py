@@ -1,7 +1,7 @@
 """A gossip-cluster simulator that runs the real protocol, on sockets or in virtual time.
 
-See docs/explanation/architecture.md. The protocol is in `protocol`, and `scenario/run.py`
-runs a scenario file.
+Start with `Simulation`; docs/reference/python.md lists all names. They are imported on first use,
+so that the command line starts quickly.
 """
 
 from __future__ import annotations
@@ -12,6 +12,82 @@ from importlib.machinery import ModuleSpec
 from types import ModuleType
 
 from swimnomad.base.version import __version__ as __version__
+
+TYPE_CHECKING = False  # Importing `typing` would take longer than the rest of this file.
+
+_EXPORTS = {
+    name: f"swimnomad.{module}"
+    for module, names in {
+        "tools.library.simulation": "Simulation StepResult MemberView ExpectationFailed",
+        "tools.library.generated.options": "ClusterOptions",
+        "tools.library.events": "EventRecord EventKind",
+        "scenario.runtime.result": "Result CheckResult",
+        "tools.library.builders": "steps checks",
+        "tools.library.arguments": "StepOptions StepSpec CheckSpec Duration Rate Targets Delay",
+        "tools.library.sweeping": "sweep SweepResult",
+    }.items()
+    for name in names.split()
+}
+"""The module of each public name. Keep it in sync with the imports below and `__all__`."""
+
+__all__ = [  # noqa: RUF022 - in the order of the reference
+    "Simulation",
+    "ClusterOptions",
+    "StepResult",
+    "MemberView",
+    "EventRecord",
+    "EventKind",
+    "Result",
+    "CheckResult",
+    "ExpectationFailed",
+    "steps",
+    "StepOptions",
+    "StepSpec",
+    "checks",
+    "CheckSpec",
+    "Duration",
+    "Rate",
+    "Targets",
+    "Delay",
+    "sweep",
+    "SweepResult",
+]
+
+if TYPE_CHECKING:
+    from swimnomad import errors as errors
+    from swimnomad.scenario.runtime.result import CheckResult, Result
+    from swimnomad.tools.library.arguments import (
+        CheckSpec,
+        Delay,
+        Duration,
+        Rate,
+        StepOptions,
+        StepSpec,
+        Targets,
+    )
+    from swimnomad.tools.library.builders import checks, steps
+    from swimnomad.tools.library.events import EventKind, EventRecord
+    from swimnomad.tools.library.generated.options import ClusterOptions
+    from swimnomad.tools.library.simulation import (
+        ExpectationFailed,
+        MemberView,
+        Simulation,
+        StepResult,
+    )
+    from swimnomad.tools.library.sweeping import SweepResult, sweep
+else:  # Hidden from type checkers, which would otherwise accept any misspelled name.
+
+    def __getattr__(name: str) -> object:
+        if name == "errors":
+            return import_module("swimnomad.errors")
+        if name not in _EXPORTS:
+            raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        value = globals()[name] = getattr(import_module(_EXPORTS[name]), name)
+        return value
+
+    def __dir__() -> list[str]:
+        return [*__all__, "__version__"]
+
 
 _MOVED = {
     "swimnomad.report": "swimnomad.tools.report",

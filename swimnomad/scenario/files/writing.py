@@ -187,22 +187,23 @@ def _fields(value: msgspec.Struct) -> dict[str, object]:
         if field.default_factory is not msgspec.NODEFAULT:
             default = field.default_factory()
         if field.required or found != default:
-            written[key] = _written(found, hints[field.name])
+            written[key] = written_value(found, hints[field.name])
     return written
 
 
-def _written(value: Any, kind: Any) -> object:  # noqa: ANN401 - any value of the model
+def written_value(value: Any, kind: Any) -> object:  # noqa: ANN401 - any value of the model
+    """Return a value of the type `kind` in the form that it has in a file."""
     if typing.get_origin(kind) is Annotated:
         return _annotated(value, typing.get_args(kind)[1])
     options = [one for one in typing.get_args(kind) if one is not type(None)]
     if value is None:
         return None
     if isinstance(value, tuple):
-        items = [_written(item, options[0]) for item in value]
+        items = [written_value(item, options[0]) for item in value]
         # Without brackets, an empty string would be read as no value.
         return items[0] if len(items) == 1 and not isinstance(items[0], list) else items
     if isinstance(value, dict):
-        return {name: _written(item, options[1]) for name, item in value.items()}
+        return {name: written_value(item, options[1]) for name, item in value.items()}
     if isinstance(value, Latency):
         return _latency(value)
     if isinstance(value, Bandwidth):
@@ -210,7 +211,7 @@ def _written(value: Any, kind: Any) -> object:  # noqa: ANN401 - any value of th
     if isinstance(value, Value):
         return _fields(value)
     if len(options) == 1 and typing.get_origin(options[0]) is Annotated:
-        return _written(value, options[0])
+        return written_value(value, options[0])
     return value
 
 
@@ -221,7 +222,7 @@ def _annotated(value: Any, marker: str) -> object:  # noqa: ANN401 - any value o
         case "product":
             return value
         case "settings":
-            return {name: _written(item, SETTING_KINDS[name]) for name, item in value.items()}
+            return {name: written_value(item, SETTING_KINDS[name]) for name, item in value.items()}
         case _:
             return _QUANTITIES[marker](value)
 

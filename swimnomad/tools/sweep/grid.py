@@ -161,6 +161,19 @@ def parse_setting(text: str) -> Setting:
     return Setting(key, tuple(values))
 
 
+def checked_setting(key: str, values: Sequence[str]) -> Setting:
+    """Return a setting whose values are already separate.
+
+    Raises:
+        UsageError: If the key is malformed or a value is missing.
+    """
+    if _KEY.fullmatch(key) is None:
+        raise UsageError(f"expected a key such as cluster.nodes or steps[0].loss.rate, got {key!r}")
+    if not values or not all(values):
+        raise UsageError(f"{key}: expected at least one value, and no empty one")
+    return Setting(key, tuple(values))
+
+
 def _check_decimal_comma(key: str, values: Sequence[str]) -> None:
     """Reject likely decimal commas, such as `1,5%` and `0,05`; `0,5%` means 0% and 5%."""
     for first, second in pairwise(values):

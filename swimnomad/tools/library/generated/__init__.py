@@ -1,0 +1,1 @@
+"""Typed methods for the scenario language, written by `scripts/python_api.py`."""

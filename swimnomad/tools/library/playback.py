@@ -1,0 +1,115 @@
+"""A simulated run that the caller advances step by step."""
+
+from __future__ import annotations
+
+from collections.abc import Coroutine
+from contextlib import suppress
+from typing import Any, TypeVar
+
+import msgspec
+
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+from swimnomad.scenario.run import excuse_grace, expects_invariants
+from swimnomad.scenario.runner import POLL, Runner, StepFailed
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
+from swimnomad.scenario.runtime.observer import CheckDecided, RunEvent
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.spec.units import DURATION_MAX
+from swimnomad.scenario.steps.links import HealStep
+from swimnomad.sim.collector import collected_rarely
+from swimnomad.tools.report.record import RecordLine
+from swimnomad.tools.report.recorder import LineMaker
+
+T = TypeVar("T")
+
+
+class Playback:
+    """The runner of scenario files, held between steps.
+
+    It starts by replaying the steps and the duration of `scenario`.
+
+    Attributes:
+        failures: The steps and checks that have failed, in order.
+    """
+
+    def __init__(self, scenario: Scenario, seed: int, logs: NodeLogs | None = None) -> None:
+        self._lines: list[RecordLine] = []
+        self._line_maker = LineMaker(self._lines.append)
+        self.failures: list[CheckResult] = []
+        self.facts = Facts(excuse_grace(scenario))
+        self.facts.observer = self._observe
+        self.backend = SimBackend(
+            self.facts,
+            seed,
+            has_journal=False,
+            has_invariants=expects_invariants(scenario),
+            is_driven=True,
+            logs=logs,
+        )
+        assert self.backend.tasks is not None
+        self._tasks = self.backend.tasks
+        # The end is not known yet, and recurring faults must continue until then.
+        endless = msgspec.structs.replace(scenario, duration=DURATION_MAX)
+        self._runner = Runner(endless, self.backend, self.facts, seed, is_endless=True)
+        self._run(self._runner.open())
+        for number, step in enumerate(scenario.steps, 1):
+            self.do(step, number)
+        self.wait_until(scenario.duration)
+
+    @property
+    def now(self) -> float:
+        """Simulated seconds since the first node started."""
+        return self.backend.now
+
+    @property
+    def lines(self) -> list[RecordLine]:
+        """The lines of the run's record so far."""
+        self._line_maker.finish_line()
+        return self._lines
+
+    def wait_until(self, time: float) -> None:
+        """Advance to a time."""
+        self._run(self._runner.wait_until(time))
+
+    def wait_for(self, condition: Condition, timeout: float) -> CheckResult | None:
+        """Advance until a condition holds; return the failure if it does not in time."""
+        waiting = TimedStep(HealStep(), after=condition, timeout=timeout)  # The step never runs.
+
+        async def wait() -> CheckResult | None:
+            with suppress(StepFailed):
+                await self._runner.wait_for(waiting, "run")
+                return None
+            return self.failures.pop()
+
+        return self._run(wait())
+
+    def wait_for_checks(self) -> None:
+        """Advance until every check with a time limit has a result."""
+        while self._runner.awaits_checks(has_tasks=self._tasks.is_busy):
+            self.wait_until(self.now + POLL)
+
+    def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
+        """Run a step, and return the nodes that it acted on, or None if it failed."""
+
+        async def do() -> tuple[str, ...] | None:
+            with suppress(StepFailed):  # Already in `failures`.
+                return await self._runner.do(step, f"step {number}", str(number))
+            return None
+
+        return self._run(do())
+
+    def result(self) -> Result:
+        """Return the result so far."""
+        return run_to_end(self._runner.preview())
+
+    def _run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+        with collected_rarely():
+            return self._tasks.run(coroutine)
+
+    def _observe(self, event: RunEvent) -> None:
+        self._line_maker(event)
+        if isinstance(event, CheckDecided) and not event.result.passed:
+            self.failures.append(event.result)

@@ -1,0 +1,432 @@
+"""A simulated cluster that a Python script drives.
+
+The runner of scenario files executes everything, and a `Script` records it. Runs are deterministic,
+so the state can be rebuilt from the script. That starts a check in the past, undoes a step that
+failed, and recovers from a `KeyboardInterrupt`.
+"""
+
+from __future__ import annotations
+
+import html
+import operator
+import os
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from pathlib import Path
+from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
+from typing import Literal, NamedTuple, Unpack, get_args
+
+import msgspec
+from msgspec.structs import replace
+
+from swimnomad.base.inputs import check_outputs, files_read
+from swimnomad.base.names import address_at
+from swimnomad.base.suggestions import choices, did_you_mean
+from swimnomad.errors import ConfigError, SwimnomadError, UsageError
+from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+from swimnomad.scenario.checker import EPSILON
+from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.results.terminal import check_lines
+from swimnomad.scenario.runner import POLL
+from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, TimedStep
+from swimnomad.scenario.runtime.observer import Life
+from swimnomad.scenario.runtime.result import CheckResult, Result
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.scenario.spec.units import DURATION_MAX, parse_duration, show_seconds
+from swimnomad.scenario.steps.loops import all_steps
+from swimnomad.tools.library.arguments import (
+    CheckSpec,
+    Duration,
+    StepSpec,
+    given,
+    parse,
+    python_name,
+    reject_unknown,
+    scalar_text,
+    timed,
+    validate,
+)
+from swimnomad.tools.library.events import EventKind, EventRecord, event_records
+from swimnomad.tools.library.generated.options import ClusterOptions, cluster_section
+from swimnomad.tools.library.generated.steps import StepMethods
+from swimnomad.tools.library.playback import Playback
+from swimnomad.tools.library.script import PLACES, Script, is_endless
+from swimnomad.tools.report.page import make_page
+from swimnomad.tools.report.record import Ending, RunRecord
+from swimnomad.tools.report.recorder import header_of
+
+MOMENT = 0.001
+"""Seconds between a step and a check that follows it immediately."""
+FRAME_HEIGHT = 760
+"""Height of the report in a notebook, in pixels."""
+
+
+class ExpectationFailed(SwimnomadError, AssertionError):
+    """A check failed, a condition did not hold in time, or a step failed after it had started.
+
+    The simulation can still be inspected, saved and continued.
+
+    Attributes:
+        check: What was expected and what was measured.
+    """
+
+    def __init__(self, check: CheckResult) -> None:
+        super().__init__(check)
+        self.check = check
+
+    def __str__(self) -> str:
+        return "\n".join(check_lines(self.check))
+
+
+class StepResult(NamedTuple):
+    """A step that was run.
+
+    Attributes:
+        id: The step's ID, for `heal` and `expect`.
+        time: Simulated time at which it started, in seconds.
+        nodes: The nodes that it acted on; empty for a background step.
+    """
+
+    id: str
+    time: float
+    nodes: tuple[str, ...]
+
+
+class MemberView(NamedTuple):
+    """An entry in a node's member list.
+
+    Attributes:
+        status: `alive`, `leaving`, `left` or `failed`, as `serf members` shows it.
+        suspected: Whether the node suspects the member. Its status is still `alive` then.
+    """
+
+    name: str
+    address: str
+    status: str
+    suspected: bool
+    tags: dict[str, str]
+
+
+class Simulation(StepMethods[StepResult]):
+    """A simulated cluster. The same calls with the same seed give the same events.
+
+    Every step of the scenario language is a method. Time passes only in `run`, in `expect`, and in
+    steps that wait, such as `leave`. Nothing needs to be closed.
+
+    Args:
+        nodes: The number of nodes, or their names; the default is 5.
+        seed: Random seed.
+        name: Title of the report and of the saved scenario.
+        network: The `network` section of a scenario file, or the name of a network file or of a
+            built-in network.
+        cluster: The other keys of a scenario file's `cluster` section; see `ClusterOptions`.
+
+    Raises:
+        ConfigError: If an argument is invalid. So do the methods, which then change nothing.
+    """
+
+    def __init__(
+        self,
+        nodes: int | Sequence[str] | None = None,
+        *,
+        seed: int = 1,
+        name: str = "simulation",
+        network: Mapping[str, object] | str | os.PathLike[str] | None = None,
+        **cluster: Unpack[ClusterOptions],
+    ) -> None:
+        reject_unknown(
+            "Simulation", cluster, ["nodes", "seed", "network", *ClusterOptions.__annotations__]
+        )
+        self._seed = operator.index(seed)
+        section = given({"nodes": nodes, **cluster_section(cluster)})
+        with files_read() as self._inputs:
+            setup = parse(given({"name": name, "cluster": section, "network": network}))
+        validate(setup)
+        self._script = Script(setup)
+        self._wall_seconds = 0.0
+        self._playback: Playback | None = None
+        self._reported = 0
+        """Number of the playback's failures that have been raised."""
+        with self._advancing() as playback:
+            self._script.started(playback.now)
+
+    @property
+    def now(self) -> float:
+        """Simulated seconds since the first node started. Nodes start 10 ms apart."""
+        return round(self._script.now, PLACES)
+
+    @property
+    def nodes(self) -> dict[str, Life]:
+        """The true state of each node's process: `running`, `paused`, `killed` or `left`."""
+        return dict(self._current().facts.lives)
+
+    def run(
+        self,
+        duration: Duration | None = None,
+        *,
+        until: CheckSpec | Callable[[], object] | Duration | None = None,
+        timeout: Duration | None = None,
+    ) -> float:
+        """Advance the simulated time, and return the seconds that passed.
+
+        Args:
+            duration: How long to run.
+            until: Instead of a duration, a condition from `checks`, a function that is called every
+                100 ms until it returns true, or a time.
+            timeout: Maximum wait for a condition or function; the default is 5 minutes.
+
+        Raises:
+            ExpectationFailed: If the wait timed out, or a background step or a check with
+                `always` failed in the meantime.
+        """
+        if (duration is None) == (until is None):
+            raise TypeError("run() needs either a duration or `until`")
+        start = self._script.now
+        limit = STEP_TIMEOUT if timeout is None else _seconds("timeout", timeout)
+        if isinstance(until, CheckSpec):
+            self._wait_for(self._condition(until), limit)
+        elif callable(until):
+            self._poll(until, limit)
+        elif timeout is not None:
+            raise TypeError("run() takes a timeout only if `until` is a condition or a function")
+        elif until is not None:
+            self._wait_until(_seconds("until", until))
+        else:
+            self._wait_until(start + _seconds("duration", duration))
+        self._raise_failures()
+        return round(self._script.now - start, PLACES)
+
+    def expect(
+        self,
+        check: CheckSpec,
+        *,
+        within: Duration | Literal["bound"] | None = None,
+        always: bool = False,
+        of: str = "",
+    ) -> CheckResult:
+        """Assert that a check passes now, and add it to the result and the saved scenario.
+
+        A check needs to observe the run from its start, so each call simulates the run again. To
+        wait for a condition in a long run, use `run`.
+
+        Args:
+            check: A check from `checks`.
+            within: Instead, run until it passes, at most this long after the step `of`. `"bound"`
+                is the convergence bound of the cluster's settings.
+            always: Instead, require that it has always passed and continues to.
+            of: The ID of the step at which the check starts. The default is the last step with
+                `within`, and otherwise the start of the run.
+
+        Raises:
+            ExpectationFailed: If the check failed.
+        """
+        if not isinstance(check, CheckSpec):
+            raise TypeError(f"expected a check such as checks.converged(), got {check!r}")
+        script = self._script
+        if within is not None and not of and script.steps:
+            of = script.steps[-1].id
+        timing = given({"within": timed(within), "always": always, "of": of})
+        (expectation,) = parse({"expect": {check.name: given(check.arguments), **timing}}).expect
+        # In a scenario, a check at the time of a step is evaluated before the step.
+        end = self.now if script.has_waited or within else round(self.now + MOMENT, PLACES)
+        if within is None and not always:
+            expectation = replace(expectation, at=end)
+        before = script.scenario()
+        scenario = replace(before, expect=(*before.expect, expectation), duration=end)
+        validate(scenario, f"expect[{len(before.expect)}]")
+        if within is not None and expectation.args.KIND == "state":
+            for step in all_steps(scenario.steps):
+                if step.id == of and is_endless(step):
+                    text = f"{step.word} recurs without end, and `within` counts from its end"
+                    raise ConfigError(f"within: {text}; pass `times` to the step")
+        self._playback, start = None, perf_counter()
+        playback = Playback(scenario, self._seed)
+        playback.wait_for_checks()
+        script.add_check(expectation, playback.now)
+        self._playback = playback
+        self._wall_seconds += perf_counter() - start
+        result = playback.result().checks[-1]
+        if not result.passed:
+            self._reported = len(playback.failures)
+            raise ExpectationFailed(result)
+        self._raise_failures()
+        return result
+
+    def members(self, node: str) -> list[MemberView]:
+        """Return a node's member list, including the node itself, in order of first start.
+
+        Raises:
+            UsageError: If the node does not exist or its process has ended.
+        """
+        playback = self._current()
+        lives, cluster = playback.facts.lives, playback.backend.cluster
+        if node not in lives:
+            raise UsageError(f"unknown node {node!r}{did_you_mean(node, lives)}")
+        core = cluster.core(node)
+        if core is None or lives[node] not in ("running", "paused"):
+            raise UsageError(f"{node} has no member list, because it is not running")
+        names = {cluster.specs[name].member_name: name for name in lives}
+        listed = core.serf.members
+        views = []
+        for name in {**names, **listed}:
+            if member := listed.get(name):
+                entry = core.serf.swim.table.get(name)
+                views.append(
+                    MemberView(
+                        name=names.get(name, name),
+                        address=str(address_at(member.ip, member.port)),
+                        status=member.status.text,
+                        suspected=entry is not None and entry.suspicion is not None,
+                        tags=dict(member.tags),
+                    )
+                )
+        return views
+
+    def events(self, *kinds: EventKind) -> list[EventRecord]:
+        """Return the events so far in chronological order, or only those of some kinds.
+
+        `pandas.DataFrame` accepts the list.
+        """
+        known = get_args(EventKind)
+        for kind in kinds:
+            if kind not in known:
+                raise UsageError(f"unknown kind {kind!r}; expected one of {choices(kind, known)}")
+        events = event_records(self._current().lines)
+        return [event for event in events if event["kind"] in kinds] if kinds else events
+
+    def logs(self) -> dict[str, str]:
+        """Simulate the run again, and return what each node would log, in Serf's wording."""
+        lines: dict[str, list[str]] = {}
+        logs = NodeLogs(lambda node, line: lines.setdefault(node, []).append(f"{line}\n"))
+        Playback(self._script.scenario(), self._seed, logs)
+        return {node: "".join(its) for node, its in lines.items()}
+
+    def result(self) -> Result:
+        """Return the result so far, with the fields that `swimnomad run --json` writes."""
+        return replace(self._current().result(), wall_seconds=round(self._wall_seconds, 3))
+
+    def report(self, path: str | os.PathLike[str]) -> None:
+        """Write the report, a single HTML file that works offline. A notebook shows it inline."""
+        self._write(path, self._page())
+
+    def scenario(self) -> str:
+        """Return the calls so far as the text of a scenario file.
+
+        With the same seed, the file gives the same events. If a fault with a duration is still
+        active, the file runs until it has ended.
+        """
+        comment = f"Saved from Python. To replay: swimnomad run FILE --seed {self._seed}"
+        return to_yaml(self._script.finished(), comment)
+
+    def save(self, path: str | os.PathLike[str]) -> None:
+        """Write `scenario()` to a file."""
+        self._write(path, self.scenario())
+
+    def __repr__(self) -> str:
+        nodes, steps = plural(len(self.nodes), "node"), plural(len(self._script.steps), "step")
+        return f"<Simulation of {nodes}, seed {self._seed}: {steps} in {show_seconds(self.now)}>"
+
+    def _repr_html_(self) -> str:
+        # The frame isolates the report's styles and script from the notebook.
+        style = f"width: 100%; height: {FRAME_HEIGHT}px; border: 0"
+        page = html.escape(self._page())
+        return f'<iframe title="Report" sandbox="allow-scripts" style="{style}" srcdoc="{page}"></iframe>'  # noqa: E501
+
+    def _step(self, spec: StepSpec) -> StepResult:
+        script = self._script
+        steps = script.steps
+        (step,) = parse({"steps": [spec]}).steps
+        step = replace(step, id=step.id or f"step-{len(steps) + 1}")
+        self._validate(step)
+        if isinstance(step.after, Condition):
+            self._wait_for(step.after, step.timeout)
+        elif step.at is not None or step.after:
+            self._wait_until(script.now + step.after if step.after else step.at or 0.0)
+        self._raise_failures()
+        step, start = replace(step, at=None, after=None), self.now
+        with self._advancing() as playback:
+            nodes = playback.do(step, len(steps) + 1)
+            if nodes is None and playback.now == script.now:
+                raise UsageError(f"{python_name(step.word)}: {playback.failures[-1].measured}")
+            script.add_step(step, playback.now)
+        self._raise_failures()
+        return StepResult(step.id, start, nodes or ())
+
+    def _condition(self, check: CheckSpec) -> Condition:
+        try:
+            (step,) = parse({"steps": [{"heal": {}, "after": check}]}).steps
+            self._validate(step)
+        except ConfigError as error:
+            raise ConfigError(f"until{str(error).removeprefix('after')}") from None
+        assert isinstance(step.after, Condition)
+        return step.after
+
+    def _validate(self, step: TimedStep) -> None:
+        before = self._script.scenario()
+        scenario = replace(before, steps=(*before.steps, step), expect=())
+        validate(scenario, f"steps[{len(before.steps)}]")
+
+    def _wait_until(self, time: float) -> None:
+        if not self._script.now - EPSILON <= time <= DURATION_MAX:
+            now, wanted = show_seconds(self.now), show_seconds(time)
+            raise ConfigError(f"expected a time between now ({now}) and one week, got {wanted}")
+        with self._advancing() as playback:
+            playback.wait_until(time)
+            self._script.waited(playback.now)
+
+    def _wait_for(self, condition: Condition, timeout: float) -> None:
+        if timeout <= 0:
+            raise ConfigError("timeout: must be greater than 0 s")
+        with self._advancing() as playback:
+            failure = playback.wait_for(condition, timeout)
+            self._script.waited(playback.now, None if failure else (condition, timeout))
+            if failure:  # This discards the playback, which has recorded a failed step.
+                expected = f"the condition holds within {show_seconds(timeout)}"
+                raise ExpectationFailed(replace(failure, name=condition.word, expected=expected))
+
+    def _poll(self, condition: Callable[[], object], timeout: float) -> None:
+        limit = self._script.now + timeout
+        while not (answer := condition()):
+            if self._script.now >= limit - EPSILON:
+                expected = f"a true value, within {show_seconds(timeout)}"
+                measured = f"the function returned {answer!r}"
+                raise ExpectationFailed(CheckResult("until", False, expected, measured))
+            self._wait_until(min(self._script.now + POLL, limit))
+        if isinstance(answer, CheckSpec):
+            raise TypeError(f"call the check: until=checks.{python_name(answer.name)}()")
+
+    def _current(self) -> Playback:
+        if self._playback is None:
+            self._playback = Playback(self._script.scenario(), self._seed)
+        return self._playback
+
+    @contextmanager
+    def _advancing(self) -> Iterator[Playback]:
+        """Yield the playback, and discard it if the block raises, since it may be ahead."""
+        start = perf_counter()
+        playback, self._playback = self._current(), None
+        yield playback
+        self._playback = playback
+        self._wall_seconds += perf_counter() - start
+
+    def _raise_failures(self) -> None:
+        failures = self._current().failures
+        new, self._reported = failures[self._reported :], len(failures)
+        if new:
+            raise ExpectationFailed(new[0])
+
+    def _page(self) -> str:
+        ending = Ending(self.now, msgspec.to_builtins(self.result()))
+        header = header_of(self._script.setup, "sim", self._seed)
+        return make_page(RunRecord(header, tuple(self._current().lines), ending))
+
+    def _write(self, path: str | os.PathLike[str], text: str) -> None:
+        check_outputs(self._inputs, {"path": Path(path)})
+        Path(path).write_text(text, encoding="utf-8", newline="\n")
+
+
+def _seconds(name: str, value: object) -> float:
+    try:
+        return parse_duration(scalar_text(timed(value)))
+    except UsageError as error:
+        raise ConfigError(f"{name}: {error}") from None

@@ -1,0 +1,45 @@
+"""`sweep`, `tune` and `diagnose` as functions."""
+
+from __future__ import annotations
+
+import pytest
+
+import swimnomad
+from swimnomad.errors import UsageError
+
+
+def crash(nodes, seed):
+    sim = swimnomad.Simulation(nodes, start="converged", seed=seed)
+    sim.kill("node-1")
+    sim.run(10)
+    return sim
+
+
+def test_sweep_repeats_a_simulation_and_returns_the_values_as_given(tmp_path):
+    settings = {"cluster.nodes": [3, 4], "network.latency": [{"uniform": ("1ms", "1ms")}]}
+    found = swimnomad.sweep(crash(3, 1), settings, seeds=range(5, 7), cache_dir=tmp_path)
+    assert [(row["cluster.nodes"], row["runs"]) for row in found.summary] == [(3, 2), (4, 2)]
+    assert found.runs[0]["network.latency"] == {"uniform": ("1ms", "1ms")}
+    last = swimnomad.sweep(crash(3, 1), {"cluster.nodes": [4]}, seeds=range(6, 7)).runs[0]
+    assert last["detection_p99_s"] == crash(4, 6).result().detection.p99_s
+    assert "4 runs" in found.conclusion[0]
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error", "message"),
+    [
+        ({"scenario": "kill-on"}, UsageError, "did you mean 'kill-one'"),
+        ({"settings": {"nodes": [3]}}, UsageError, "^nodes: .*did you mean 'cluster.nodes'"),
+        ({"settings": {"cluster.nodes": ["x"]}}, UsageError, "^cluster.nodes: expected a number"),
+        ({"settings": {"network.loss": "1%"}}, TypeError, "expected a list"),
+        ({"settings": {"network.loss": []}}, UsageError, "at least one value"),
+        ({"settings": {"cluster.nodes": [3, "3"]}}, UsageError, "duplicate"),
+        ({"settings": {}}, UsageError, "at least one key"),
+        ({"seeds": 0}, UsageError, "seeds"),
+        ({"seeds": range(1, 9, 2)}, UsageError, "consecutive"),
+        ({"jobs": 0}, UsageError, "jobs"),
+    ],
+)
+def test_sweep_rejects_invalid_arguments(arguments, error, message):
+    with pytest.raises(error, match=message):
+        swimnomad.sweep(**{"scenario": "kill-one", "settings": {"cluster.nodes": [4]}, **arguments})

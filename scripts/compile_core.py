@@ -40,6 +40,8 @@ def compile_native(folder: Path) -> None:
     Raises:
         CompileError: If that is not possible here.
     """
+    if sys.platform == "win32":
+        raise CompileError("building them on Windows is not supported")
     sources = sorted(ROOT.glob("swimnomad/**/_*.c"))
     targets = [source.relative_to(ROOT).with_suffix(".abi3.so") for source in sources]
     for target in targets:  # all of them first: none that is outdated may stay
@@ -47,6 +49,8 @@ def compile_native(folder: Path) -> None:
         (folder / target).unlink(missing_ok=True)
     compiler = shlex.split(os.environ.get("CC") or "cc")
     flags = ["-O2", "-shared", "-fPIC", "-I", sysconfig.get_path("include")]
+    if sys.platform == "darwin":  # Python's symbols are resolved when the module is loaded.
+        flags += ["-undefined", "dynamic_lookup"]
     for source, target in zip(sources, targets, strict=True):
         _run([*compiler, *flags, str(source), "-o", str(target)], folder)
 
@@ -74,6 +78,12 @@ def compile_copy(folder: Path) -> None:
         shutil.rmtree(folder / leftover, ignore_errors=True)
 
 
+def warn_unbuilt(error: CompileError) -> None:
+    """Report that the optional C modules are missing, with the compiler's output."""
+    text = f"warning: the C modules were not built, so simulations are slower: {error}"
+    print(text, file=sys.stderr)
+
+
 def _run(command: list[str], folder: Path) -> None:
     environment = {"MYPYC_DEBUG_LEVEL": "0", **os.environ}
     try:
@@ -91,8 +101,7 @@ def main() -> None:
             try:
                 compile_native(ROOT)
             except CompileError as error:
-                reason = str(error).splitlines()[0]
-                print(f"== the modules in C were not built, so simulations are slower ({reason})")
+                warn_unbuilt(error)
         case [name] if not name.startswith("-"):
             if Path(name).exists():
                 sys.exit(f"{name} exists already: name a new folder")

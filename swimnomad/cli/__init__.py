@@ -6,12 +6,16 @@ and 2 for invalid usage or an invalid file. Errors go to standard error, one lin
 
 from __future__ import annotations
 
+import errno
+import glob
+import io
 import os
 import sys
 from collections.abc import Sequence
 
 import click
 
+from swimnomad.base.platforms import IS_WINDOWS
 from swimnomad.base.texts import printable
 from swimnomad.cli.common.failures import OPERATION_FAILED, describe, exit_status
 from swimnomad.errors import DISK_FULL
@@ -25,7 +29,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """
     from swimnomad.cli.root import root
 
-    words = sys.argv[1:] if arguments is None else list(arguments)
+    _accept_any_text()
+    words = _command_line() if arguments is None else list(arguments)
     try:
         outcome = root.main(args=words, prog_name="swimnomad", standalone_mode=False)
         sys.stdout.flush()
@@ -33,6 +38,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
         _drop_output()  # The reader, such as `| head`, closed the pipe.
         return OPERATION_FAILED
     except OSError as error:
+        if IS_WINDOWS and error.errno == errno.EINVAL and error.filename is None:
+            _drop_output()  # This is how Windows reports a broken pipe.
+            return OPERATION_FAILED
         if error.errno not in DISK_FULL:
             raise
         _drop_output()
@@ -45,6 +53,23 @@ def main(arguments: Sequence[str] | None = None) -> int:
         click.echo(printable(describe(error, words), keep="\n\t"), err=True)
         return status
     return outcome if isinstance(outcome, int) else 0
+
+
+def _command_line() -> list[str]:
+    """Return the arguments, with wildcards expanded on Windows, whose shells do not do that."""
+    words = []
+    for word in sys.argv[1:]:
+        is_pattern = IS_WINDOWS and ("*" in word or "?" in word)
+        words += (sorted(glob.glob(word)) if is_pattern else []) or [word]
+    return words
+
+
+def _accept_any_text() -> None:
+    """Keep output from failing on a character that the locale's encoding lacks."""
+    for stream in (sys.stdout, sys.stderr):
+        if isinstance(stream, io.TextIOWrapper) and stream.encoding.lower() != "utf-8":
+            # Windows gives redirected output a legacy code page, but JSON and YAML must be UTF-8.
+            stream.reconfigure(encoding="utf-8" if IS_WINDOWS else None, errors="backslashreplace")
 
 
 def _drop_output() -> None:

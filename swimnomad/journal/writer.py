@@ -13,6 +13,7 @@ from __future__ import annotations
 import hashlib
 import os
 import stat
+import sys
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from io import FileIO
@@ -179,7 +180,7 @@ def _open_private(path: Path) -> FileIO:
     """Create or truncate a file with mode 0600, since journals contain payloads and seeds."""
     descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, 0o600)
     mode = os.fstat(descriptor).st_mode
-    if stat.S_ISREG(mode) and mode & 0o077:
+    if sys.platform != "win32" and stat.S_ISREG(mode) and mode & 0o077:
         with suppress(OSError):  # the file may be writable but owned by another user
             os.fchmod(descriptor, 0o600)
     return FileIO(descriptor, "wb")

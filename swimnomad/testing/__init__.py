@@ -17,6 +17,8 @@ To read the code, start with `cluster.py`; `threaded.py` is its blocking wrapper
 from importlib import import_module
 from typing import TYPE_CHECKING
 
+from swimnomad.base.platforms import require_unix
+
 __all__ = ["InProcessCluster", "RunningCluster", "local_cluster", "running_cluster"]
 
 if TYPE_CHECKING:
@@ -28,5 +30,6 @@ else:
         # Imported on first use, because every pytest run loads this package for its plugin.
         if name not in __all__:
             raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
+        require_unix("swimnomad.testing")
         module = "threaded" if name.lower().startswith("running") else "cluster"
         return getattr(import_module(f"{__name__}.{module}"), name)

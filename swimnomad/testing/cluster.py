@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import random
 from collections.abc import AsyncIterator, Callable, Mapping, Sequence
 from contextlib import asynccontextmanager
@@ -15,7 +14,7 @@ import trio
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError, UsageError
 from swimnomad.live.agent.agent import LiveAgent, open_agent
-from swimnomad.live.cluster.agent_addresses import plan_places
+from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS, loopback_base, plan_places
 from swimnomad.live.logs.log import AgentLog, Level
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.nomad.config.agent import AgentConfig
@@ -217,7 +216,7 @@ class InProcessCluster:
         inside = {self[name].config.bind_addr for name in names}
         outside = {self[name].config.bind_addr for name in self._agents if name not in names}
         if inside & outside:
-            raise UsageError("agents that share an address cannot be partitioned from each other")
+            raise UsageError(SHARED_ADDRESS)
         for agent in map(self.__getitem__, self._servers):
             others = outside if agent.config.bind_addr in inside else inside
             fault = LinkFault(hosts=tuple(sorted(others)), blocked=True)
@@ -386,7 +385,5 @@ def _free_base() -> str:
     Ports are ephemeral, so a shared address is harmless. Distinct addresses keep fault rules, which
     match by host, from affecting other clusters.
     """
-    if os.uname().sysname != "Linux":
-        return "127.0.0.1"
     rng = random.Random()
-    return f"127.{rng.randrange(64, 100)}.{rng.randrange(256)}.1"
+    return loopback_base(f"127.{rng.randrange(64, 100)}.{rng.randrange(256)}.1")

@@ -168,8 +168,10 @@ def command(*, files: tuple[str, ...], dev: bool, **given: object) -> int:
     gracefully first.
     """
     from swimnomad.base.inputs import check_outputs
+    from swimnomad.base.platforms import require_unix
     from swimnomad.nomad.config.load import load_config
 
+    require_unix("the agent")
     flags = flag_settings(given)
     loaded = load_config(files, flags, dev=dev)
     if journal := loaded.config.gossip.journal:

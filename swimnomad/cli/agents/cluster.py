@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
+from swimnomad.base.platforms import require_unix
 from swimnomad.cli.agents import cluster_nodes
 from swimnomad.cli.agents.cluster_nodes import base_option
 from swimnomad.cli.common.failures import OPERATION_FAILED
@@ -31,6 +32,7 @@ def command() -> None:
 
     Several clusters can run at once. Use --base to select one by the address of its first agent.
     """
+    require_unix("a local cluster")
 
 
 for one in cluster_nodes.COMMANDS:

@@ -10,7 +10,11 @@ import trio
 
 from swimnomad.live.runtime.nurseries import plain_nursery
 
-ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
+# Windows has SIGBREAK, for Ctrl-Break, instead of SIGHUP.
+_OTHERS = [
+    getattr(signal, one) for one in ("SIGTERM", "SIGHUP", "SIGBREAK") if hasattr(signal, one)
+]
+ENDING = (signal.SIGINT, *_OTHERS)
 
 
 @asynccontextmanager
@@ -41,8 +45,7 @@ def endings_as_interrupts() -> Iterator[None]:
     def interrupt(*_: object) -> None:
         signal.raise_signal(signal.SIGINT)
 
-    others = (signal.SIGTERM, signal.SIGHUP)
-    previous = {number: signal.signal(number, interrupt) for number in others}
+    previous = {number: signal.signal(number, interrupt) for number in _OTHERS}
     # Background jobs of a shell script start with SIGINT ignored. Restore it, or the forwarded
     # signals would be ignored too and only SIGKILL could stop the command.
     if signal.getsignal(signal.SIGINT) is signal.SIG_IGN:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import click
 
+from swimnomad.base.platforms import require_unix
 from swimnomad.cli.common.options import option
 
 AGENTS = 5
@@ -32,6 +33,7 @@ def command(*, base: str | None) -> int:
     from swimnomad.cli.simulate.scenario_file import ScenarioFile
     from swimnomad.scenario.files.shipped import library_folder
 
+    require_unix("the demo on real agents")
     file = ScenarioFile("demo", library_folder() / "demo.yaml")
     runs = Runs([file], "live", narrate=True, base=_free_base(base))
     try:
@@ -51,10 +53,10 @@ def _free_base(wanted: str | None) -> str:
         OperationError: If no base is free. The message describes the first conflict.
     """
     from swimnomad.errors import OperationError, UsageError
-    from swimnomad.live.cluster.agent_addresses import check_free, plan_places
+    from swimnomad.live.cluster.agent_addresses import check_free, is_local, plan_places
 
     problems: list[str] = []
-    for base in (wanted,) if wanted else BASES:
+    for base in (wanted,) if wanted else filter(is_local, BASES):
         places = plan_places(base, AGENTS)
         try:
             for number, place in enumerate(places, 1):

@@ -16,6 +16,7 @@ from typing import Final
 
 import trio
 
+from swimnomad.base.platforms import IS_LINUX
 from swimnomad.live.logs.log import Level, LogWriter
 from swimnomad.live.storage.raft_directory import raft_directory
 from swimnomad.live.storage.sqlite_log import FILE
@@ -32,7 +33,7 @@ async def previous_process_ended(
     config: AgentConfig, write_log: LogWriter, patience: float = PATIENCE
 ) -> None:
     """Wait up to `patience` seconds until no other process uses the server's Raft log."""
-    if not (config.server.enabled and config.durable_dir):
+    if not (IS_LINUX and config.server.enabled and config.durable_dir):  # see `_LOCK`
         return
     path = raft_directory(config.durable_dir) / FILE
     has_logged = False

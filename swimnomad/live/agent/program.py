@@ -30,6 +30,7 @@ GC_THRESHOLDS = (20_000, 5, 2_500)
 SWITCH_INTERVAL = 0.001
 """The GIL switch interval in seconds; the event loop waits this long after each system call."""
 
+MACOS_OPEN_MAX = 10_240
 GO_NAMES = {
     signal.SIGINT: "interrupt",
     signal.SIGTERM: "terminated",
@@ -64,9 +65,11 @@ def lift_file_limit() -> None:
     Each client node keeps a connection to a server, so with the usual soft limit of 1,024, a
     thousand nodes would exhaust the server's file descriptors.
     """
-    _, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
-    with suppress(ValueError, OSError):  # some systems reject their own hard limit
-        resource.setrlimit(resource.RLIMIT_NOFILE, (hard, hard))
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    for limit in (hard, max(soft, MACOS_OPEN_MAX)):  # macOS rejects its own hard limit
+        with suppress(ValueError, OSError):
+            resource.setrlimit(resource.RLIMIT_NOFILE, (limit, hard))
+            return
 
 
 class _Program:

@@ -17,6 +17,11 @@ from swimnomad.nomad.config.blocks import SERF_RPC_PORT, Ports
 
 PORT_SHIFT = 10
 """Port offset between agents that share an address."""
+SHARED_ADDRESS = (
+    "link faults need a separate address for each agent; add loopback aliases, such as"
+    " `sudo ifconfig lo0 alias 127.0.0.2`"
+)
+"""The error for a fault between agents that share an address, since rules match by address."""
 _BROADCASTS = tuple(map(ipaddress.ip_address, ("255.255.255.255", "127.255.255.255")))
 
 
@@ -63,7 +68,7 @@ def plan_places(base: str, count: int, ports: Ports | None = None) -> list[Agent
         hosts = [str(first + number) for number in range(count)]
     except ipaddress.AddressValueError:
         raise UsageError(f"not enough addresses for {count} agents starting at {base}") from None
-    if all(map(_is_ours, hosts)):
+    if all(map(is_local, hosts)):
         return [AgentAddresses(host, standard) for host in hosts]
     places = [
         AgentAddresses(base, _shifted(standard, number * PORT_SHIFT)) for number in range(count)
@@ -72,6 +77,11 @@ def plan_places(base: str, count: int, ports: Ports | None = None) -> list[Agent
     if max(last.http, last.rpc, last.serf) > PORT_MAX:
         raise UsageError(f"not enough ports for {count} agents on {base}")
     return places
+
+
+def loopback_base(wanted: str) -> str:
+    """Return this loopback address if the machine has it, and otherwise 127.0.0.1."""
+    return wanted if is_local(wanted) else "127.0.0.1"
 
 
 def check_free(place: AgentAddresses, name: str) -> None:
@@ -117,7 +127,7 @@ def _check_ours(base: str, address: ipaddress.IPv4Address | ipaddress.IPv6Addres
     raise UsageError(f"agents cannot listen on {base}: {error_text(error)}")
 
 
-def _is_ours(host: str) -> bool:
+def is_local(host: str) -> bool:
     """Return whether an address belongs to this machine."""
     return _bind_error(host) is None
 
@@ -133,4 +143,5 @@ def _bind_error(host: str) -> OSError | None:
 
 
 def _shifted(ports: Ports, by: int) -> Ports:
-    return Ports(ports.http + by, ports.rpc + by, ports.serf + by)
+    """Offset each port except 0, which asks for any free port."""
+    return Ports(*(port and port + by for port in (ports.http, ports.rpc, ports.serf)))

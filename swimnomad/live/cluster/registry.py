@@ -15,7 +15,7 @@ from pathlib import Path
 
 from swimnomad.base.names import Address
 from swimnomad.errors import SwimnomadError, UsageError
-from swimnomad.live.cluster.agent_addresses import check_free
+from swimnomad.live.cluster.agent_addresses import check_free, is_local
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec, plan_nodes
 from swimnomad.live.cluster.state import (
@@ -148,10 +148,9 @@ def _refusal(wanted: Nodes, other: LocalCluster, clusters: list[LocalCluster]) -
     begin = f"{_range(wanted)} overlaps the cluster at {_range(other.nodes)}"
     if next(iter(wanted.values())).place.host == base:
         begin = f"a cluster is already up at {base}"
-    return (
-        f"{begin}: stop it with `swimnomad cluster down --base {base}`,"
-        f" or start another one with --base {_free_base(clusters)}"
-    )
+    free = _free_base(clusters)
+    another = f", or start another one with --base {free}" if is_local(free) else ""
+    return f"{begin}: stop it with `swimnomad cluster down --base {base}`{another}"
 
 
 def _free_base(clusters: list[LocalCluster]) -> str:

@@ -7,6 +7,7 @@ import socket
 from typing import NamedTuple
 
 from swimnomad.base.names import Address, address_of
+from swimnomad.base.platforms import IS_WINDOWS
 from swimnomad.errors import UsageError, error_text
 
 SOCKET_BUFFER_BYTES = 2 * 1024 * 1024
@@ -69,8 +70,9 @@ def _bind(kind: socket.SocketKind, wanted: Address) -> socket.socket:
     sock = socket.socket(family_of(wanted.host), kind)
     try:
         sock.setblocking(False)
-        if kind == socket.SOCK_STREAM:
-            # As Go does: a restart must not wait for connections in TIME_WAIT.
+        if kind == socket.SOCK_STREAM and not IS_WINDOWS:
+            # As Go does: a restart must not wait for connections in TIME_WAIT. On Windows, this
+            # option would let two listeners share a port.
             sock.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         sock.bind((wanted.host, wanted.port))
         if kind == socket.SOCK_STREAM:

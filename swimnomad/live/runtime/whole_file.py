@@ -30,8 +30,8 @@ def write_whole(path: Path, data: bytes, mode: int = 0o600) -> None:
 
 def _sync_names(directory: Path) -> None:
     """Sync a directory so that a rename is durable; a server must never lose its node ID."""
-    with suppress(OSError):  # not supported by every file system
-        descriptor = os.open(directory, os.O_RDONLY | os.O_DIRECTORY)
+    with suppress(OSError):  # not supported by every file system, nor on Windows
+        descriptor = os.open(directory, os.O_RDONLY)
         try:
             os.fsync(descriptor)
         finally:

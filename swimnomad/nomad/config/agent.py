@@ -9,7 +9,7 @@ so nothing listens on the network unless configured to.
 
 from __future__ import annotations
 
-import os
+import platform
 import re
 from collections.abc import Mapping
 from typing import Literal
@@ -107,7 +107,7 @@ class AgentConfig(Redacted, frozen=True):
     @property
     def node_name(self) -> str:
         """The node name without the region suffix."""
-        return self.name or os.uname().nodename
+        return self.name or platform.node()
 
     @property
     def member_name(self) -> str:

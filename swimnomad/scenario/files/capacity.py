@@ -10,7 +10,7 @@ The costs are measured with `python -m bench large`.
 
 from __future__ import annotations
 
-import resource
+import sys
 from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
@@ -98,10 +98,13 @@ def free_bytes() -> float:
     """Return the memory available to this process, given its container and `ulimit -v`."""
     held = psutil.Process().memory_info()
     limits: list[float] = [psutil.virtual_memory().available]
-    address_space, _ = resource.getrlimit(resource.RLIMIT_AS)
-    if address_space != resource.RLIM_INFINITY:
-        limits.append(address_space - held.vms)
-    for path in _GROUP_LIMITS:
-        with suppress(OSError, ValueError):  # The file is missing, or says `max`.
-            limits.append(int(Path(path).read_text()) - held.rss)
+    if sys.platform == "linux":
+        import resource
+
+        address_space, _ = resource.getrlimit(resource.RLIMIT_AS)
+        if address_space != resource.RLIM_INFINITY:
+            limits.append(address_space - held.vms)
+        for path in _GROUP_LIMITS:
+            with suppress(OSError, ValueError):  # The file is missing, or says `max`.
+                limits.append(int(Path(path).read_bytes()) - held.rss)
     return min(limits)

@@ -48,7 +48,8 @@ class LocalEngine:
     ) -> Generator[tuple[int, Answer]]:
         """Call `work` on each job; see `Engine.run`."""
         numbered = enumerate(jobs)
-        busy: dict[Connection, tuple[_Worker, int]] = {}
+        # On Windows, pipes are not instances of `Connection`.
+        busy: dict[Any, tuple[_Worker, int]] = {}
         ready: list[object] = []
         is_more = True
         try:
@@ -67,7 +68,6 @@ class LocalEngine:
                 ready = ready or list(wait(list(busy)))
                 # Yield one result at a time: the caller may need it to create the next job.
                 connection = ready.pop()
-                assert isinstance(connection, Connection)
                 worker, number = busy[connection]
                 answer = worker.receive(number)
                 del busy[connection]

@@ -9,12 +9,13 @@ from functools import partial
 import trio
 
 from swimnomad.base.names import Address
+from swimnomad.base.platforms import require_unix
 from swimnomad.live.http.serve import serve
 from swimnomad.live.runtime.nurseries import plain_nursery
 from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.tools.lab.guard import Guard
-from swimnomad.tools.lab.live_session import LiveSession
 from swimnomad.tools.lab.server import create_lab
+from swimnomad.tools.lab.session import LabSession
 from swimnomad.tools.lab.sim_session import SimSession
 
 
@@ -38,7 +39,7 @@ async def run_lab(
         UsageError: If the server cannot listen on the address.
         OperationError: If the agents could not be started.
     """
-    session = (LiveSession if on == "live" else SimSession)(scenario, seed)
+    session = _session(scenario, on, seed)
     guard = Guard(address.host)
     async with plain_nursery() as nursery:
         await nursery.start(session.run)
@@ -48,6 +49,15 @@ async def run_lab(
         bound: Address = await nursery.start(show)
         guard.listen_on(bound)
         await on_ready(f"http://{_reachable(bound)}/?token={guard.token}")
+
+
+def _session(scenario: Scenario, on: str, seed: int) -> LabSession:
+    if on != "live":
+        return SimSession(scenario, seed)
+    require_unix("the lab on real agents")
+    from swimnomad.tools.lab.live_session import LiveSession
+
+    return LiveSession(scenario, seed)
 
 
 def _reachable(bound: Address) -> Address:

@@ -44,7 +44,12 @@ PROFILES = ("lan", "wan", "local", "nomad", "paper")
     metavar="N",
     help="Random seed.",
 )
-@option("--profile", type=click.Choice(PROFILES), help="Gossip timing profile. [default: local]")
+@option("--product", metavar="NAME", help="Product whose gossip settings apply, such as consul.")
+@option(
+    "--profile",
+    type=click.Choice(PROFILES),
+    help="Gossip timing profile. [default: the product's, or local]",
+)
 @option(
     "--port",
     type=click.IntRange(0, PORT_MAX),
@@ -67,6 +72,7 @@ def command(
     nodes: int | None,
     backend: str,
     seed: int,
+    product: str | None,
     profile: str | None,
     port: int,
     bind: str,
@@ -87,7 +93,7 @@ def command(
     from swimnomad.tools.lab.run import run_lab
 
     ip_of_host(bind)
-    scenario = _scenario(file, nodes, profile, backend)
+    scenario = _scenario(file, nodes, product, profile, backend)
 
     async def show(url: str) -> None:
         click.echo(f"The lab is running at {url}\nPress Ctrl-C to stop it.")
@@ -104,20 +110,26 @@ def command(
 
 
 def _scenario(
-    file: ScenarioFile | None, nodes: int | None, profile: str | None, backend: str
+    file: ScenarioFile | None,
+    nodes: int | None,
+    product: str | None,
+    profile: str | None,
+    backend: str,
 ) -> Scenario:
     """Load the scenario file, or build a healthy cluster from the options if there is none.
 
     Raises:
         ConfigError: If the file is invalid or the backend does not support the cluster.
-        UsageError: If `nodes` or `profile` is combined with a file.
+        UsageError: If `nodes`, `product` or `profile` is combined with a file.
     """
     from swimnomad.errors import UsageError
     from swimnomad.scenario.files.loader import load_scenario
     from swimnomad.tools.lab.settings import plain_scenario
 
     if file is None:
-        return plain_scenario(nodes or NODES, profile, backend)
+        return plain_scenario(nodes or NODES, profile, backend, product or "")
+    if product is not None:
+        raise UsageError("--product cannot be combined with a scenario; set cluster.product in it")
     if nodes is not None or profile is not None:
         raise UsageError(
             "--nodes and --profile cannot be combined with a scenario, which sets both"

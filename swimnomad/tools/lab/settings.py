@@ -14,7 +14,9 @@ import msgspec
 from swimnomad.base.faults import Latency
 from swimnomad.base.suggestions import choices
 from swimnomad.errors import ConfigError
-from swimnomad.protocol.swim.config import PROFILES, SwimConfig, profile_settings
+from swimnomad.nomad.config.gossip_settings import gossip_settings
+from swimnomad.protocol.swim.config import PROFILES
+from swimnomad.scenario.products.catalog import PRODUCTS
 from swimnomad.scenario.runtime.kinds import NodeStep, Scenario, StepKind
 from swimnomad.scenario.spec.capabilities import capabilities
 from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
@@ -46,34 +48,37 @@ ADJUSTABLE: Mapping[str, str] = {
 """Settings that have a visible effect in a small cluster, with their descriptions."""
 
 
-def plain_scenario(nodes: int, profile: str | None, backend: str) -> Scenario:
+def plain_scenario(nodes: int, profile: str | None, backend: str, product: str = "") -> Scenario:
     """Return a scenario with a converged cluster and no steps.
 
     Raises:
-        ConfigError: If the backend does not support this many nodes.
+        UsageError: If the product is unknown, or the backend does not support the cluster.
     """
-    cluster = with_settings(ScenarioCluster(nodes=nodes, start="converged"), profile, {}, backend)
+    plain = ScenarioCluster(nodes=nodes, product=product, start="converged")
+    cluster = with_settings(plain, profile, {}, backend)
     return Scenario("lab", "", cluster, NetworkSpec(), steps=(), expect=())
 
 
 def describe_settings(cluster: ScenarioCluster, seed: int, *, can_go_back: bool) -> Json:
-    """Return a cluster's settings as JSON for the page."""
-    usual = SwimConfig(name="any")
-    profile = profile_settings(cluster.profile, cluster.scale)
-    now = {**{name: getattr(usual, name) for name in ADJUSTABLE}, **profile, **cluster.overrides}
+    """Return a cluster's settings as JSON for the page, limited to those its product has."""
+    product = cluster.definition
+    now = gossip_settings(cluster.profile, cluster.scale, cluster.settings)
     return {
+        "product": product.name,
+        "products": [one.name for one in PRODUCTS],
         "profile": cluster.profile,
-        "profiles": list(PROFILES),
+        "profiles": list(dict.fromkeys([*product.profiles, cluster.profile])),
         "seed": seed,
         "overrides": {name: _written(name, value) for name, value in cluster.overrides.items()},
         "adjustable": [
             {
                 "name": name,
-                "value": _written(name, now[name]),
+                "value": _written(name, getattr(now, name)),
                 "kind": _kind_of(SETTING_KINDS[name]),
                 "text": text,
             }
             for name, text in ADJUSTABLE.items()
+            if name in product.settings
         ],
         "can_go_back": can_go_back,
     }

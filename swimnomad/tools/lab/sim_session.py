@@ -41,6 +41,8 @@ class ChangedSettings(msgspec.Struct):
     overrides: dict[str, Any] = {}
     profile: str | None = None
     seed: int | None = None
+    product: str | None = None
+    """Another product, whose defaults replace the current profile and overrides."""
 
 
 class SimSession(LabSession):
@@ -251,7 +253,10 @@ class SimSession(LabSession):
     async def _play_changed(self, settings: ChangedSettings) -> SimStage:
         stage = self.stage
         overrides = read_overrides(msgspec.json.encode(settings.overrides).decode())
-        cluster = with_settings(stage.scenario.cluster, settings.profile, overrides)
+        cluster = stage.scenario.cluster
+        if settings.product is not None:
+            cluster = msgspec.structs.replace(cluster.with_product(settings.product), overrides={})
+        cluster = with_settings(cluster, settings.profile, overrides)
         scenario = msgspec.structs.replace(stage.scenario, cluster=cluster)
         seed = stage.seed if settings.seed is None else settings.seed
         return await self._play(scenario, seed, self._user_actions(), stage.now)

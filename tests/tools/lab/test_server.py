@@ -170,6 +170,22 @@ async def test_the_same_with_other_settings(lab: Lab, autojump_clock: MockClock)
     assert "expected lan" in await lab.refused("settings", profile="slow")
 
 
+async def test_a_product_limits_the_settings(lab: Lab, autojump_clock: MockClock) -> None:
+    await lab.post("settings", overrides={"probe_interval": "2s"})
+    await lab.post("settings", product="tempo")
+    settings = news(lab.tab())["begin"]["settings"]
+    assert (settings["product"], settings["profiles"]) == ("tempo", ["lan"])
+    assert settings["overrides"] == {}
+    assert {one["name"]: one["value"] for one in settings["adjustable"]} == {
+        "gossip_interval": "1s",
+        "gossip_nodes": 2,
+        "retransmit_mult": 2,
+        "push_pull_interval": "30s",
+    }
+    assert "Tempo has no setting" in await lab.refused("again", overrides={"suspicion_mult": 6})
+    assert "did you mean 'consul'" in await lab.refused("settings", product="counsul")
+
+
 async def test_reset_restores_the_initial_state(lab: Lab, autojump_clock: MockClock) -> None:
     initial = news(lab.tab())
     assert initial["actions"]["revision"] == 0

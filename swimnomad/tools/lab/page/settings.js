@@ -65,9 +65,11 @@ export class Settings {
   }
 
   showFields() {
-    const { profile, profiles, seed, adjustable, can_go_back: canReplay } = this.world.settings;
-    this.toggle.hidden = !canReplay;
+    const { product, products, profile, profiles, seed, adjustable } = this.world.settings;
+    this.toggle.hidden = !this.world.settings.can_go_back;
+    const note = "Changing it resets the other settings.";
     const settings = [
+      { name: "product", kind: "choice", value: product, choices: products, text: note },
       { name: "profile", kind: "choice", value: profile, choices: profiles, text: "Base timings." },
       { name: "seed", kind: "number", value: seed, text: "Random seed." },
       ...adjustable,
@@ -95,7 +97,8 @@ export class Settings {
       if (String(value) === String(setting.value ?? "") || value === "") continue;
       // Text that is not a number is sent as it is: JSON would turn NaN into null.
       const parsed = kind === "number" && Number.isFinite(Number(value)) ? Number(value) : value;
-      if (name === "profile" || name === "seed") changes[name] = parsed;
+      if (name === "product") Object.assign(changes, { product: parsed, overrides: {} });
+      else if (name === "profile" || name === "seed") changes[name] = parsed;
       else changes.overrides[name] = parsed;
     }
     return changes;

@@ -60,6 +60,7 @@ nav:
       - reference/commands.md
       - reference/python.md
       - reference/scenarios.md
+      - reference/products.md
       - reference/backends.md
       - reference/networks.md
       - reference/results.md

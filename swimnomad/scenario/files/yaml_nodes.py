@@ -8,6 +8,8 @@ it is composed, and an alias counts as much as its target.
 from __future__ import annotations
 
 import re
+from collections.abc import Iterator
+from contextlib import contextmanager
 
 import yaml
 
@@ -107,9 +109,30 @@ def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingN
         raise ConfigError(f"{source}: expected at most {TEXT_BYTES_MAX} bytes, got {len(data)}")
     try:
         document = decode_text(data, source)
-        root = _LimitedLoader(document).get_single_node()
     except UsageError as error:
         raise ConfigError(str(error)) from None
+    with _syntax_errors(document, source):
+        root = _LimitedLoader(document).get_single_node()
+    if not isinstance(root, yaml.MappingNode):
+        raise ConfigError(f"{source}:1: {what} must be a mapping of keys to values")
+    return root
+
+
+def compose_all(text: str, source: str) -> list[yaml.Node]:
+    """Return the root of each document in a YAML stream.
+
+    Raises:
+        ConfigError: If it is not YAML, or exceeds a limit.
+    """
+    with _syntax_errors(text, source):
+        return list(yaml.compose_all(text, _LimitedLoader))
+
+
+@contextmanager
+def _syntax_errors(document: str, source: str) -> Iterator[None]:
+    """Convert the parser's exceptions to `ConfigError`."""
+    try:
+        yield
     except _LimitReached as error:
         line, text = error.args
         raise ConfigError(f"{source}:{line + 1}: {text}") from None
@@ -119,6 +142,3 @@ def compose(data: bytes, source: str, what: str = "a scenario") -> yaml.MappingN
         raise ConfigError(f"{source}:{line}: not YAML: {problem}") from None
     except yaml.YAMLError as error:
         raise ConfigError(f"{source}: not YAML: {error}") from None
-    if not isinstance(root, yaml.MappingNode):
-        raise ConfigError(f"{source}:1: {what} must be a mapping of keys to values")
-    return root

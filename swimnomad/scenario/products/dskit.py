@@ -11,6 +11,7 @@ from collections.abc import Mapping
 import msgspec
 
 from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
+from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
 from swimnomad.scenario.products.syntax import bare
 
@@ -20,9 +21,28 @@ def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) 
     return "".join(["memberlist:\n", *lines]) if lines else ""
 
 
+_LAYOUT = ConfigLayout(
+    programs=("loki", "mimir"),
+    markers=r"^auth_enabled$|^(?:schema_config|blocks_storage|loki|mimir)\.",
+    blocks=("memberlist", "memberlistconfig", "extramemberlistconfig"),  # Two from Loki's chart.
+    flag_prefix="memberlist",
+    flags={
+        "gossip-interval": "gossip_interval",
+        "gossip-nodes": "gossip_nodes",
+        "retransmit-factor": "retransmit_mult",
+        "pullpush-interval": "push_pull_interval",
+        "stream-timeout": "tcp_timeout",
+        "gossip-to-dead-nodes-time": "gossip_to_the_dead_time",
+        "dead-node-reclaim-time": "dead_node_reclaim_time",
+        "compression-enabled": "compression",
+        "rejoin-interval": "reconnect_interval",
+    },
+    not_simulated=("packet_dial_timeout", "max_concurrent_writes", "acquire_writer_timeout"),
+)
+
 DSKIT = Product(
     name="dskit",
-    title="dskit (Loki, Mimir)",
+    title="Loki/Mimir",
     aliases=("loki", "mimir"),
     defaults={
         **WITHOUT_RECONNECT,
@@ -45,6 +65,7 @@ DSKIT = Product(
     },
     packets="tcp",
     syntax=_syntax,
+    layout=_LAYOUT,
 )
 
 TEMPO = msgspec.structs.replace(
@@ -59,4 +80,9 @@ TEMPO = msgspec.structs.replace(
         "retransmit_mult": 2,
         "compression": False,
     },
+    layout=msgspec.structs.replace(
+        _LAYOUT,
+        programs=("tempo",),
+        markers=r"^auth_enabled$|^(?:storage\.trace|distributor\.receivers|tempo)\.",
+    ),
 )

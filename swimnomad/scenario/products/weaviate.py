@@ -1,10 +1,24 @@
-"""Weaviate.
+"""Weaviate, which uses the WAN profile if it has an advertise address.
 
-Source: weaviate/weaviate, usecases/cluster/state.go.
+Source: weaviate/weaviate, usecases/cluster/state.go, selectMemberlistConfig and
+configureMemberlistSettings.
 """
 
 from __future__ import annotations
 
-from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product
+from collections.abc import Mapping
 
-WEAVIATE = Product(name="weaviate", title="Weaviate", defaults=WITHOUT_RECONNECT)
+from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
+
+
+def _syntax(_product: Product, _changed: Mapping[str, object], profile: Profile) -> str:
+    return "CLUSTER_ADVERTISE_ADDR=<the node's IP address>\n" if profile == "wan" else ""
+
+
+WEAVIATE = Product(
+    name="weaviate",
+    title="Weaviate",
+    profiles=("lan", "wan"),
+    defaults={**WITHOUT_RECONNECT, "dead_node_reclaim_time": 60.0},
+    syntax=_syntax,
+)

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from swimnomad.scenario.runtime.fault_log import Fault
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind, word_of
-from swimnomad.scenario.spec.cluster import NetworkSpec
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
 from swimnomad.scenario.spec.prose import all_of, listed, plural, times
 from swimnomad.scenario.spec.targets import some_names
 from swimnomad.scenario.spec.units import show_seconds, write_share
@@ -47,7 +47,8 @@ def describe_steps(
     scenario: Scenario, steps: Sequence[ExecutedStep], nodes: int, now: float
 ) -> str:
     """Summarize the steps executed up to `now` on a cluster of `nodes` nodes."""
-    cluster = f"cluster of {plural(nodes, 'node')}{_network(scenario.network)}"
+    cluster = f"cluster of {plural(nodes, 'node')}{_product(scenario.cluster)}"
+    cluster += _network(scenario.network)
     phrases = list(_phrases(scenario, steps, nodes, now))
     if not phrases:
         is_clean = not _network(scenario.network)
@@ -120,6 +121,14 @@ def _count(group: Sequence[ExecutedStep], nodes: int) -> str:
         return f" ({times(len(group))})" if is_same else f" (in {len(group):,} steps)"
     are_batches = all(len(step.nodes) <= len(group[0].nodes) for step in group)
     return " in turn" if are_batches else ""
+
+
+def _product(cluster: ScenarioCluster) -> str:
+    if not cluster.product:
+        return ""
+    count = len(cluster.overrides)
+    settings = plural(count, "custom setting") if count else "default settings"
+    return f" running {cluster.definition.title} ({settings})"
 
 
 def _network(network: NetworkSpec) -> str:

@@ -111,7 +111,7 @@ def test_the_loss_step_applies_to_tcp_by_default():
     assert lossy.steps[0].args.transport == "both"
     assert load_text(to_yaml(lossy)) == lossy
     assert scenario("consul", "{loss: 50%}").steps[0].args.transport == "udp"
-    with pytest.raises(ConfigError, match=r"loss\.transport: dskit .* sends no UDP packets"):
+    with pytest.raises(ConfigError, match=r"loss\.transport: Loki/Mimir sends no UDP packets"):
         scenario("loki", "{loss: {rate: 50%, transport: udp}}")
 
 

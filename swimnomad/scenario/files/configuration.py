@@ -1,0 +1,267 @@
+"""Reads the gossip settings from a product's own configuration, ignoring all other keys."""
+
+from __future__ import annotations
+
+import difflib
+import re
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+
+from swimnomad.base.durations import parse_duration
+from swimnomad.base.names import Value
+from swimnomad.base.texts import printable
+from swimnomad.errors import ConfigError, UsageError
+from swimnomad.nomad.config.gossip_settings import SHARES, check_for_agents
+from swimnomad.scenario.files.config_entries import ConfigDocument, read_document
+from swimnomad.scenario.products.catalog import PRODUCTS
+from swimnomad.scenario.products.layout import ConfigLayout
+from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.products.swimnomad_agent import SWIMNOMAD
+
+FILES_MAX = 1000
+"""Maximum number of files in a configuration directory."""
+TYPO_SIMILARITY = 0.85
+"""Similarity above which an unknown key is a misspelled setting. Real keys, such as `peer-timeout`
+and `probe-timeout`, reach 0.8."""
+
+_READABLE = [(product, product.layout) for product in PRODUCTS if product.layout is not None]
+_BLOCKS = sorted({block for _, layout in _READABLE for block in layout.blocks})
+_GOSSIP_NAMES = {
+    name.replace("-", "_")
+    for product in PRODUCTS
+    if product is not SWIMNOMAD  # Some of its names, such as `verify_incoming`, have other uses.
+    for name in (*product.settings, *product.synonyms)
+}
+_VARIABLE = re.compile(r"\$[({]?(\w+)(?::-?([^)}]*))?[)}]?")
+
+
+class Configuration(Value, frozen=True):
+    """The gossip settings of a product's configuration."""
+
+    product: Product
+    profile: Profile
+    settings: dict[str, object]
+    """The settings that the configuration contains, under swimnomad's names."""
+    notes: tuple[str, ...]
+    """Sentences for the user about what was assumed or ignored."""
+
+
+class _Found(Value, frozen=True):
+    """A key or flag in a place where the product has gossip settings."""
+
+    place: str
+    """The file and line."""
+    key: str
+    value: str
+    setting: str
+    """swimnomad's name of the setting, or an empty string if the product has no such setting."""
+    is_flag: bool = False
+
+
+def read_configuration(path: Path, product: Product | None = None) -> Configuration:
+    """Read a configuration file, or a directory of HCL and JSON files in which later ones win.
+
+    Args:
+        path: The file or directory.
+        product: The product, or None to detect it.
+
+    Raises:
+        UsageError: If the configuration is invalid or is for another product.
+    """
+    documents = [read_document(file, _BLOCKS) for file in _files(path)]
+    notes: list[str] = []
+    product = product or _detect(path, documents)
+    layout = product.layout
+    if layout is None:
+        raise ConfigError(f"{path}: the configuration of {product.title} cannot be read")
+    values: dict[str, object] = {}
+    for document in documents:
+        values |= _settings(product, layout, document, notes)
+    profile = values.pop("profile", layout.profile or product.profile)
+    notes += _other_products(product, layout, documents)
+    settings = {
+        name: value for name, value in values.items() if value or name not in layout.zero_is_default
+    }
+    if not settings and profile == (layout.profile or product.profile):
+        notes.insert(0, f"{path} has no gossip settings, so the defaults of {product.title} apply.")
+    selected = next(one for one in product.profiles if one == profile)
+    return Configuration(product, selected, settings, tuple(map(printable, dict.fromkeys(notes))))
+
+
+def _files(path: Path) -> list[Path]:
+    if not path.is_dir():
+        return [path]
+    try:
+        files = sorted(one for one in path.iterdir() if one.suffix in (".hcl", ".json"))
+    except OSError as error:
+        raise ConfigError(f"{path}: {error.strerror}") from None
+    if not 0 < len(files) <= FILES_MAX:
+        expected = f"1 to {FILES_MAX} .hcl or .json files"
+        raise ConfigError(f"{path}: expected {expected} in this directory, got {len(files)}")
+    return files
+
+
+def _detect(path: Path, documents: Sequence[ConfigDocument]) -> Product:
+    """Return the product with the most evidence; the catalog's order breaks ties."""
+    in_name = set(re.findall("[a-z]+", path.name.lower()))
+    in_text = {word for one in documents for word in re.findall("[a-z]+", one.text.lower())}
+    keys = "\n".join({".".join(entry.path) for one in documents for entry in one.entries})
+    scores = {}
+    for product, layout in _READABLE:
+        found = [one for document in documents for one in _find(product, layout, document)]
+        strong = len(set(re.findall(layout.markers, keys, re.MULTILINE)))
+        strong += any(one.setting for one in found) + bool(in_name & set(layout.programs))
+        scores[product] = 2 * strong + bool(found) + bool(in_text & set(layout.programs))
+    best = max(scores, key=scores.__getitem__)
+    if not scores[best]:
+        names = ", ".join(product.name for product in scores)
+        raise ConfigError(f"{path}: cannot detect the product; specify one of {names}")
+    return best
+
+
+def _find(product: Product, layout: ConfigLayout, document: ConfigDocument) -> Iterator[_Found]:
+    """Yield the keys, then the flags, that are in the product's places for gossip settings."""
+    in_blocks = {own: name for own, name in product.synonyms.items() if own not in layout.keys}
+    if layout.profile:
+        in_blocks["profile"] = "profile"
+    for entry in document.entries:
+        place = f"{document.path}:{entry.line}"
+        *above, key = entry.path or ("",)
+        if above and above[-1] in layout.blocks:
+            yield _Found(place, key, entry.value, in_blocks.get(key, ""))
+        elif key in layout.keys and (not above or key not in _GOSSIP_NAMES | {"profile"}):
+            yield _Found(place, key, entry.value, layout.keys[key])
+    defaults = product.values()
+    for flag in document.flags:
+        prefix, _, name = flag.name.partition(".")
+        if prefix == layout.flag_prefix:
+            setting = layout.flags.get(name, "")
+            is_switch = isinstance(defaults.get(setting), bool) and not flag.is_joined
+            value = "true" if is_switch else flag.value
+            yield _Found(f"{document.path}:{flag.line}", name, value, setting, is_flag=True)
+
+
+def _settings(
+    product: Product, layout: ConfigLayout, document: ConfigDocument, notes: list[str]
+) -> dict[str, object]:
+    """Return the settings and any `profile` of one file. Flags take precedence over keys."""
+    _check_misplaced(product, layout, document)
+    values: dict[str, object] = {}
+    places: dict[tuple[str, bool], str] = {}
+    for found in _find(product, layout, document):
+        if not found.setting:
+            _check_unknown(product, layout, found, notes)
+            continue
+        try:
+            value = _value(product, found, notes)
+        except UsageError as error:
+            raise ConfigError(printable(f"{found.place}: {found.key}: {error}")) from None
+        earlier = places.get((found.setting, found.is_flag))
+        if earlier and values[found.setting] != value:
+            problem = f"has a different value at {earlier}; keep only one"
+            raise ConfigError(f"{found.place}: {found.key} {problem}")
+        places[found.setting, found.is_flag] = found.place
+        values[found.setting] = value
+    notes += [
+        f"{document.path}:{line}: skipped a template that may hold settings; render it first."
+        for line in document.unread
+    ]
+    return values
+
+
+def _check_misplaced(product: Product, layout: ConfigLayout, document: ConfigDocument) -> None:
+    """Reject gossip settings at the top level, where this program does not have them."""
+    known = {key for _, one in _READABLE if one.programs == layout.programs for key in one.keys}
+    for entry in document.entries:
+        if len(entry.path) == 1 and (key := entry.path[0]) in _GOSSIP_NAMES - known:
+            problem = _lacks(product, key, list(product.synonyms))
+            if key in product.synonyms and layout.blocks:
+                problem = f"{key} must be inside {layout.blocks[0]}"
+            raise ConfigError(f"{document.path}:{entry.line}: {problem}")
+
+
+def _check_unknown(product: Product, layout: ConfigLayout, found: _Found, notes: list[str]) -> None:
+    """Reject another product's setting or a misspelled one, and allow anything else."""
+    key = found.key.replace("-", "_")
+    if key in layout.not_simulated:
+        notes.append(f"{found.place}: {found.key} is not simulated.")
+        return
+    known = list(layout.flags) if found.is_flag else list(product.synonyms)
+    known = [name for name in known if name not in layout.keys]
+    close = difflib.get_close_matches(found.key[:100], known, 1, TYPO_SIMILARITY)
+    if close or key in _GOSSIP_NAMES or layout.is_closed:
+        hint = f"; did you mean {close[0]!r}?" if close else ""
+        raise ConfigError(f"{found.place}: {_lacks(product, found.key, known)}{hint}")
+
+
+def _lacks(product: Product, key: str, known: Sequence[str]) -> str:
+    others = f"; it has {', '.join(known)}" if known else ", nor any other gossip setting"
+    return f"{product.title} has no setting {key[:100]!r}{others}"
+
+
+def _other_products(
+    product: Product, layout: ConfigLayout, documents: Sequence[ConfigDocument]
+) -> Iterator[str]:
+    """Yield a note for each other product or pool that has settings in these files.
+
+    Raises:
+        ConfigError: If only another program has settings here.
+    """
+    seen = set(_known(product, layout, documents))
+    has_own = bool(seen)
+    for other, its in _READABLE:
+        theirs = _known(other, its, documents)
+        if first := next((found for found in theirs if found not in seen), None):
+            seen.update(theirs)
+            whose = f"{first.place}: {first.key} is a setting of {other.title}"
+            if has_own or its.programs == layout.programs:
+                yield f"{whose} (product {other.name}), whose settings are ignored."
+            elif product.settings:
+                raise ConfigError(f"{whose}, not of {product.title}")
+            else:
+                raise ConfigError(f"{first.place}: {_lacks(product, first.key, ())}")
+
+
+def _known(
+    product: Product, layout: ConfigLayout, documents: Sequence[ConfigDocument]
+) -> list[_Found]:
+    """Return the keys and flags that are settings of the product."""
+    return [found for one in documents for found in _find(product, layout, one) if found.setting]
+
+
+def _value(product: Product, found: _Found, notes: list[str]) -> object:
+    """Parse and validate the value of a setting."""
+    text = found.value.strip()
+    if variable := _VARIABLE.fullmatch(text):
+        name, text = variable.groups()
+        if not text:
+            raise UsageError(f"the value of ${name} is unknown; write the value, or use envsubst")
+        notes.append(f"{found.place}: assumed that ${name} is unset, so {found.key} is {text}.")
+    if found.setting == "profile":
+        if text not in product.profiles:
+            raise UsageError(f"expected {' or '.join(product.profiles)}, got {text[:80]!r}")
+        return text
+    value = _parse(found.setting, product.values()[found.setting], text[:100])
+    check_for_agents({found.setting: value})
+    return value
+
+
+def _parse(name: str, default: object, text: str) -> object:
+    """Parse text as a value of the same type as `default`."""
+    if isinstance(default, bool):
+        if text.lower() not in _BOOLEANS:
+            raise UsageError(f"expected true or false, got {text!r}")
+        return _BOOLEANS[text.lower()]
+    if isinstance(default, int):
+        if not (text.isascii() and text.isdigit()):
+            raise UsageError(f"expected a whole number, got {text!r}")
+        return int(text)
+    if name in SHARES or not isinstance(default, float):
+        raise UsageError("cannot be read from a configuration file; use cluster.overrides")
+    return parse_duration(text)
+
+
+_BOOLEANS = {
+    **dict.fromkeys(("true", "yes", "on", "1"), True),
+    **dict.fromkeys(("false", "no", "off", "0"), False),
+}

@@ -1,0 +1,34 @@
+"""Where a product's configuration holds the gossip settings, and how to recognize it."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from swimnomad.base.names import Value
+
+
+class ConfigLayout(Value, frozen=True, kw_only=True):
+    """The gossip-related parts of a product's files and flags. Keys are in lower case."""
+
+    programs: tuple[str, ...]
+    """Program names that suggest the product in a file's name or text."""
+    markers: str
+    """A regular expression for dotted keys that are typical of the product; each match counts."""
+    blocks: tuple[str, ...] = ()
+    """The blocks, at any depth, that hold settings under the product's own names."""
+    is_closed: bool = False
+    """Whether the blocks can hold nothing but settings."""
+    keys: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """Keys outside the blocks, each with swimnomad's name for its setting."""
+    flag_prefix: str = ""
+    """The common prefix of the gossip flags, without dashes."""
+    flags: Mapping[str, str] = msgspec.field(default_factory=dict)
+    """The flags without their prefix, each with swimnomad's name for its setting."""
+    profile: str = ""
+    """The default of the `profile` key, if the product has that key."""
+    zero_is_default: tuple[str, ...] = ()
+    """The settings for which 0 selects the default."""
+    not_simulated: tuple[str, ...] = ()
+    """Keys that affect gossip but that the simulator does not apply."""

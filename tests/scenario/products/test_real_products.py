@@ -1,0 +1,111 @@
+"""Real programs start with the rendered settings, and have the defaults that we define.
+
+Each program runs in its own network and PID namespaces, with loopback only.
+"""
+
+from __future__ import annotations
+
+import json
+import re
+import subprocess
+
+import pytest
+
+from swimnomad.base.durations import parse_duration
+from swimnomad.live.hosts.isolation import sandboxed
+from swimnomad.scenario.products.catalog import product_named
+
+pytestmark = [pytest.mark.live, pytest.mark.needs("namespaces", "ip")]
+
+CONSUL, WAN = product_named("consul"), product_named("consul-wan")
+ALERTMANAGER, SERF = product_named("alertmanager"), product_named("serf")
+GET = "curl -fsS --noproxy 127.0.0.1 http://127.0.0.1:"
+
+
+def query(directory, program, client):
+    """Start a program, and return the output of `client` once it succeeds, and the log."""
+    script = f"""
+        ip link set lo up
+        {program} >log 2>&1 &
+        until {client} >answer; do kill -0 $! || exit 1; sleep 0.05; done
+    """
+    done = subprocess.run(
+        sandboxed("sh", "-c", script),
+        cwd=directory,
+        env={"CHECKPOINT_DISABLE": "1"},
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+    log = (directory / "log").read_text()
+    assert done.returncode == 0, log + done.stderr
+    return (directory / "answer").read_text(), log
+
+
+def changed(product, step):
+    """Return a value other than the default for each setting of a product."""
+    defaults = product.values()
+    return {name: defaults[name] + step for name in product.settings}
+
+
+def consul_settings(directory, config):
+    """Return the settings of both pools as a Consul server reports them."""
+    (directory / "gossip.hcl").write_text(f"disable_update_check = true\n{config}")
+    program = "consul agent -server -bind=127.0.0.1 -node=a -data-dir=data -config-file=gossip.hcl"
+    answer, _ = query(directory, program, f"{GET}8500/v1/agent/self")
+    shown = json.loads(answer)["DebugConfig"]
+
+    def value(pool, name):
+        field = name.title().replace("_", "")
+        found = shown[f"{field}{pool}" if name == "reconnect_timeout" else f"Gossip{pool}{field}"]
+        return parse_duration(found) if isinstance(found, str) else found
+
+    return [{name: value(pool, name) for name in CONSUL.settings} for pool in ("LAN", "WAN")]
+
+
+@pytest.mark.needs("consul", "curl")
+def test_consul_runs_with_the_settings_of_both_pools(tmp_path):
+    lan, wan = changed(CONSUL, 1), changed(WAN, 2)
+    assert consul_settings(tmp_path, CONSUL.render(lan) + WAN.render(wan)) == [lan, wan]
+
+
+@pytest.mark.needs("consul", "curl")
+def test_consul_has_our_defaults(tmp_path):
+    # Consul shows an unset reconnect timeout as 0.
+    expected = [{**changed(pool, 0), "reconnect_timeout": 0} for pool in (CONSUL, WAN)]
+    assert consul_settings(tmp_path, "") == expected
+
+
+@pytest.mark.needs("prometheus-alertmanager", "curl")
+def test_alertmanager_runs_with_the_flags(tmp_path):
+    (tmp_path / "alerts.yml").write_text("route: {receiver: a}\nreceivers: [{name: a}]\n")
+    (tmp_path / "flags").write_text(ALERTMANAGER.render(changed(ALERTMANAGER, 0.5)))
+    program = (
+        "prometheus-alertmanager --config.file=alerts.yml --storage.path=data"
+        " --web.listen-address=127.0.0.1:9093 --cluster.listen-address=127.0.0.1:9094"
+        " $(cat flags)"
+    )
+    answer, log = query(tmp_path, program, f"{GET}9093/api/v2/status")
+    assert [peer["address"] for peer in json.loads(answer)["cluster"]["peers"]] == [
+        "127.0.0.1:9094"
+    ]
+    # This is the only setting that it shows: it checks its peers every ten gossip intervals.
+    assert re.search(r'Waiting for gossip to settle\.\.\.".* interval=7s', log)
+
+
+@pytest.mark.needs("prometheus-alertmanager")
+def test_alertmanager_has_our_defaults(tmp_path):
+    text, _ = query(tmp_path, "true", "(prometheus-alertmanager --help 2>&1)")
+    shown = dict(re.findall(r"--cluster\.([\w-]+)=(\d\w+)", text))
+    defaults = {name: parse_duration(shown[own]) for name, own in ALERTMANAGER.settings.items()}
+    assert defaults == changed(ALERTMANAGER, 0)
+
+
+@pytest.mark.needs("serf")
+def test_the_serf_agent_runs_with_the_settings(tmp_path):
+    (tmp_path / "serf.json").write_text(SERF.render(changed(SERF, 1), "wan"))
+    program = "serf agent -node=a -bind=127.0.0.1 -config-file=serf.json"
+    members, log = query(tmp_path, program, "serf members -rpc-addr=127.0.0.1:7373")
+    assert "alive" in members
+    assert "Profile: wan" in log

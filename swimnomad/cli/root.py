@@ -22,6 +22,7 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "tune": "Find the best gossip settings for a network.",
         "compare": "Run a scenario on several backends and compare the results.",
         "explore": "Search random fault schedules for invariant violations.",
+        "diagnose": "Find the cause of gossip trouble in logs.",
         "measure": "Measure the latency and packet loss of a real network.",
         "record": "Record the events of a running cluster.",
         "report": "Generate an HTML report from a recorded run.",

@@ -128,7 +128,7 @@ def scenarios_page(sets: Sequence[RunSet], addresses: Sequence[str]) -> str:
     figures = ("Flaps", "False positives", "Slowest detection", "Closest call")
     headings = ("Scenario", "Outcome", *figures, "")
     return document(
-        f"{len(sets)} scenarios", overview_style(), tag("h1", headline), _table(headings, rows)
+        f"{len(sets)} scenarios", overview_style(), tag("h1", headline), table(headings, rows)
     )
 
 
@@ -174,7 +174,7 @@ def _flaps(results: Sequence[Result]) -> Iterator[Element]:
         return
     shown = [(node, str(count), *rest) for node, count, *rest in rows[:FLAP_ROWS_MAX]]
     yield tag("h2", "Flaps in all runs")
-    yield _table(("Node", "Flaps", "Longest", "Most common cause"), shown)
+    yield table(("Node", "Flaps", "Longest", "Most common cause"), shown)
     if len(rows) > len(shown):
         yield tag("p", f"{plural(len(rows) - len(shown), 'more node')} flapped.", class_="quiet")
 
@@ -254,7 +254,7 @@ def _worst(runs: RunSet) -> Element:
             )
         )
     figures = ("Flaps", "Detection", "Convergence", "Closest call")
-    return _table(("Run", "Reason", *figures, "Failed checks and command to reproduce"), rows)
+    return table(("Run", "Reason", *figures, "Failed checks and command to reproduce"), rows)
 
 
 def _what_failed(result: Result) -> str:
@@ -282,10 +282,10 @@ def _checks(results: Sequence[Result]) -> Element:
         passed = held[name, expected]
         kind = "passed" if passed == count else "failed"
         rows.append((name, expected, tag("span", f"{passed} of {count}", class_=kind)))
-    return _table(("Check", "Expected", "Passed"), rows)
+    return table(("Check", "Expected", "Passed"), rows)
 
 
-def _table(headings: Sequence[str], rows: Sequence[Sequence[Element | str]]) -> Element:
+def table(headings: Sequence[str], rows: Sequence[Sequence[Element | str]]) -> Element:
     """Return a table whose rows collapse into labelled blocks on narrow screens."""
     head = tag("tr", *(tag("th", text, scope="col") for text in headings))
     body = (

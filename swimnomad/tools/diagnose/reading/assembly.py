@@ -15,7 +15,7 @@ from swimnomad.tools.diagnose.reading import writers
 from swimnomad.tools.diagnose.reading.clocks import complete_times, remove_skew
 from swimnomad.tools.diagnose.reading.lives import Life, split_lives
 from swimnomad.tools.diagnose.reading.pools import separate_pools
-from swimnomad.tools.diagnose.reading.streams import Collector, Stream
+from swimnomad.tools.diagnose.reading.streams import Collector, LogStream
 
 GAP_SECONDS: Final = 2.0
 _WITH_OWN_ADDRESS: Final = frozenset(
@@ -29,7 +29,7 @@ _WITH_OWN_ADDRESS: Final = frozenset(
 """Messages whose addresses are those of their subject."""
 
 
-def assemble(product: str, streams: Sequence[Stream], collector: Collector) -> Logs:
+def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -> Logs:
     """Return the logs of one cluster."""
     notes = complete_times(streams)
     timed = any(r.precision is not None for s in streams if s.gossip_lines for r in s.records)
@@ -69,7 +69,7 @@ def assemble(product: str, streams: Sequence[Stream], collector: Collector) -> L
     )
 
 
-def _time_untimed(streams: Sequence[Stream], others_are_timed: bool) -> list[str]:
+def _time_untimed(streams: Sequence[LogStream], others_are_timed: bool) -> list[str]:
     """Space the lines of streams without timestamps one second apart."""
     untimed = [s for s in streams if all(record.precision is None for record in s.records)]
     start = min((s.records[0].time for s in streams if s.records and s.records[0].time), default=0)
@@ -80,7 +80,7 @@ def _time_untimed(streams: Sequence[Stream], others_are_timed: bool) -> list[str
     return [f"{file} has no timestamps, so durations in it are unknown." for file in files]
 
 
-def _members(streams: Sequence[Stream], listed: Mapping[str, str]) -> dict[str, list[str]]:
+def _members(streams: Sequence[LogStream], listed: Mapping[str, str]) -> dict[str, list[str]]:
     records = [record for stream in streams for record in stream.records if record.event]
     members: dict[str, list[str]] = {}
     for record in sorted(records, key=lambda record: record.time):
@@ -134,7 +134,7 @@ def _labels(groups: Sequence[Sequence[Life]]) -> list[str]:
 
 def _events(group: Sequence[Life], name: str, index: int) -> list[LogEvent]:
     """Return the events of one node, without those that overlapping files repeat."""
-    first_seen: dict[tuple[object, ...], Stream] = {}
+    first_seen: dict[tuple[object, ...], LogStream] = {}
     events = []
     for life in group:
         for event in life.events:

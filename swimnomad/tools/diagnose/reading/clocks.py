@@ -13,7 +13,7 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.lives import Life
-from swimnomad.tools.diagnose.reading.streams import Record, Stream
+from swimnomad.tools.diagnose.reading.streams import LogStream, Record
 
 _SPREAD: Final = 2.5
 """Seconds within which gossip reaches all nodes. Smaller skews cannot be measured."""
@@ -28,7 +28,7 @@ Anchors = dict[tuple[MessageKind, str, str], list[tuple[float, bool]]]
 """For each kind, subject and pool: the times, and whether the writer's own timer caused them."""
 
 
-def complete_times(streams: Sequence[Stream]) -> list[str]:
+def complete_times(streams: Sequence[LogStream]) -> list[str]:
     """Give every record a time in UTC, and return notes on what had to be assumed."""
     notes = []
     dated = next(filter(None, map(_first_dated, streams)), None)
@@ -50,7 +50,7 @@ def complete_times(streams: Sequence[Stream]) -> list[str]:
     return notes
 
 
-def _first_dated(stream: Stream) -> float | None:
+def _first_dated(stream: LogStream) -> float | None:
     return next((record.time for record in stream.records if record.precision), None)
 
 

@@ -11,7 +11,7 @@ import msgspec
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.scenario.logs.timestamps import Precision
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reading.streams import Record, Stream
+from swimnomad.tools.diagnose.reading.streams import LogStream, Record
 
 _START_SECONDS: Final = 2.0
 """How long before a `started` marker the process may have started."""
@@ -24,7 +24,7 @@ _MEMBERSHIP: Final = (MessageKind.JOINED, MessageKind.FAILED, MessageKind.GONE, 
 class Life(msgspec.Struct):
     """The lines that one process wrote to one stream."""
 
-    stream: Stream
+    stream: LogStream
     records: list[Record]
     events: list[LogEvent] = []
     start: LogEvent | None = None
@@ -49,7 +49,7 @@ class Life(msgspec.Struct):
                 record.event.time = record.time
 
 
-def split_lives(stream: Stream) -> list[Life]:
+def split_lives(stream: LogStream) -> list[Life]:
     """Return the lives in a stream whose records have their final times."""
     records = stream.records
     steps = [later.time - earlier.time for earlier, later in pairwise(records)]
@@ -65,7 +65,7 @@ def split_lives(stream: Stream) -> list[Life]:
     return [_life(stream, records[start:end]) for start, end in pairwise(cuts) if start < end]
 
 
-def _is_mixed(stream: Stream) -> bool:
+def _is_mixed(stream: LogStream) -> bool:
     """Return whether several nodes wrote the stream, which shows as repeated membership events."""
     latest: dict[tuple[str, str], LogEvent] = {}
     repeats = total = 0
@@ -106,7 +106,7 @@ def _is_same_start(earlier: Record, started: Record) -> bool:
     return earlier.marker is None and abs(started.time - earlier.time) <= _START_SECONDS
 
 
-def _life(stream: Stream, records: list[Record]) -> Life:
+def _life(stream: LogStream, records: list[Record]) -> Life:
     life = Life(stream, records)
     is_stopping = False
     for record in records:

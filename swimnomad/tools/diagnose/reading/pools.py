@@ -7,12 +7,12 @@ from collections.abc import Iterator, Sequence
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reading.streams import Stream
+from swimnomad.tools.diagnose.reading.streams import LogStream
 
 _WAN_PORT = ":8302"
 
 
-def separate_pools(streams: Sequence[Stream]) -> None:
+def separate_pools(streams: Sequence[LogStream]) -> None:
     """Set the pool where the lines do not name it, and remove `.DATACENTER` from WAN names.
 
     A name that is used in several datacenters keeps its suffix, and gets it in the LAN pool too.
@@ -42,11 +42,11 @@ def separate_pools(streams: Sequence[Stream]) -> None:
             event.other = _renamed(event.other, event.pool, reused, own)
 
 
-def _events(stream: Stream) -> Iterator[LogEvent]:
+def _events(stream: LogStream) -> Iterator[LogEvent]:
     return (record.event for record in stream.records if record.event is not None)
 
 
-def _own_datacenter(stream: Stream) -> str:
+def _own_datacenter(stream: LogStream) -> str:
     """Return the datacenter of a server that the stream shows at one address in both pools."""
     joins = [event for event in _events(stream) if event.kind is MessageKind.JOINED]
     local = {(event.subject, event.address) for event in joins if event.pool == "lan"}

@@ -14,7 +14,7 @@ from swimnomad.scenario.products.log_format import LOG_FORMATS
 from swimnomad.tools.diagnose.model import Logs
 from swimnomad.tools.diagnose.reading.assembly import assemble
 from swimnomad.tools.diagnose.reading.sources import STDIN, UnreadableFile, list_files, read_source
-from swimnomad.tools.diagnose.reading.streams import Collector, Stream
+from swimnomad.tools.diagnose.reading.streams import Collector, LogStream
 
 Progress = Callable[[int, int], None]
 """Receives the bytes read so far and the total, which is 0 if unknown."""
@@ -100,7 +100,7 @@ def _clusters(
     )
     default = product or _winner(votes) or ("serf" if has_serf else "memberlist")
     found = {_winner(stream.votes) for stream in gossip}
-    by_product: dict[str, list[Stream]] = defaultdict(list)
+    by_product: dict[str, list[LogStream]] = defaultdict(list)
     for stream in gossip:
         # A product that was asked for but not recognised replaces the guess.
         own = _winner(stream.votes) if product is None or product in found else ""

@@ -61,7 +61,7 @@ class Record(msgspec.Struct, gc=False):
     """The field of `LogFormat` that matched. For `name`, the event's subject is the name."""
 
 
-class Stream(msgspec.Struct):
+class LogStream(msgspec.Struct):
     """The lines of one file that share a prefix."""
 
     file: str
@@ -98,7 +98,7 @@ class Collector:
     """Accumulates the streams of all files, and what debug archives say about the cluster."""
 
     def __init__(self, total_bytes: int) -> None:
-        self.streams: list[Stream] = []
+        self.streams: list[LogStream] = []
         self.owners: dict[str, str] = {}
         """The agent whose logs are below a directory."""
         self.members: dict[str, str] = {}
@@ -108,7 +108,7 @@ class Collector:
         self._scanner = Scanner(total_bytes)
         self._events = self._plain = 0
         self._file = self._section = ""
-        self._open: dict[tuple[str, str], Stream] = {}
+        self._open: dict[tuple[str, str], LogStream] = {}
 
     def read(self, name: str, chunks: Iterator[bytes]) -> None:
         """Read one text file."""
@@ -175,11 +175,11 @@ class Collector:
                 stream.records.pop()
         stream.records.append(record)
 
-    def _stream(self, line: ParsedLine) -> Stream | None:
+    def _stream(self, line: ParsedLine) -> LogStream | None:
         key = (line.source or self._section, line.program)
         stream = self._open.get(key)
         if stream is None and len(self.streams) < _STREAMS_MAX:
-            stream = self._open[key] = Stream(self._file, *key, self.modified)
+            stream = self._open[key] = LogStream(self._file, *key, self.modified)
             self.streams.append(stream)
         elif stream is None and line.message():
             raise UsageError(f"the logs exceed the limit of {_STREAMS_MAX:,} files and hosts")

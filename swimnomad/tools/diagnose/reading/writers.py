@@ -14,7 +14,7 @@ from typing import Final
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.reading.lives import Life
-from swimnomad.tools.diagnose.reading.streams import Stream
+from swimnomad.tools.diagnose.reading.streams import LogStream
 
 _ABOUT_OTHERS: Final = frozenset(
     {
@@ -32,7 +32,7 @@ _REFUTED_WITHIN: Final = 30.0
 Members = Mapping[str, Sequence[str]]
 
 
-def label_of(stream: Stream) -> str:
+def label_of(stream: LogStream) -> str:
     """Return the prefix of the lines, or else the file's name without extensions."""
     return _stem(stream.source or stream.file)
 
@@ -79,7 +79,7 @@ def name_by_clues(
         )
 
 
-def _clues(stream: Stream) -> Iterator[str]:
+def _clues(stream: LogStream) -> Iterator[str]:
     if stream.source:
         yield _stem(stream.source)
         yield stream.source

@@ -1,0 +1,184 @@
+"""`swimnomad diagnose`: find the cause of gossip trouble in logs."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.failures import STDOUT, Unwritten, write_json
+from swimnomad.cli.common.options import option
+
+if TYPE_CHECKING:
+    from swimnomad.tools.diagnose.diagnosis import Diagnosis
+    from swimnomad.tools.diagnose.reading.reader import Progress
+    from swimnomad.tools.diagnose.reproduction import Reproduction
+
+PAGE_NAME, JSON_NAME = "report.html", "diagnosis.json"
+_PATH = click.Path(path_type=Path, readable=False)
+
+
+@click.command("diagnose")
+@click.argument("paths", metavar="PATH...", type=_PATH, nargs=-1)
+@option(
+    "--product",
+    metavar="NAME",
+    help="Product that wrote the logs, such as consul or loki. [default: detected]",
+)
+@option(
+    "--json",
+    "json_path",
+    type=_PATH,
+    metavar="FILE",
+    help="Write the findings to FILE as JSON; use - for standard output.",
+)
+@option(
+    "--report",
+    type=_PATH,
+    metavar="DIR",
+    help=f"Write {PAGE_NAME}, with a timeline and who suspects whom, and {JSON_NAME} to DIR.",
+)
+@option(
+    "--scenario",
+    type=_PATH,
+    metavar="FILE",
+    help="Write the incident to FILE as a scenario, simulate it and compare the symptoms.",
+)
+@option(
+    "--members",
+    type=click.IntRange(3, 1000),
+    metavar="N",
+    help="Cluster size for --scenario. [default: the members named in the logs]",
+)
+def command(
+    *,
+    paths: tuple[Path, ...],
+    product: str | None,
+    json_path: Path | None,
+    report: Path | None,
+    scenario: Path | None,
+    members: int | None,
+) -> None:
+    """Find the cause of gossip trouble in logs.
+
+    Reads the logs of Consul, Nomad, Serf, Loki, Mimir, Tempo, Alertmanager, Weaviate, Docker Swarm,
+    MetalLB or swimnomad, and says which node is at fault, why, and what to do. The more nodes'
+    logs it gets, the more certain the answer. Nothing is sent anywhere.
+
+    PATH is a log file, a directory, a compressed file, an archive such as those of `consul debug`
+    and `nomad operator debug`, or - for standard input. An archive or compressed file may hold up
+    to 4 GiB.
+
+    Exit status: 0 if the logs were analysed, with or without findings, 1 if an output file could
+    not be written, 2 for invalid usage or if no file has a gossip message.
+    """
+    from swimnomad.base.inputs import check_outputs, files_read
+    from swimnomad.cli.simulate.diagnose_output import echo_diagnosis, echo_reproduction
+    from swimnomad.tools.diagnose.diagnosis import diagnose
+
+    if not paths and sys.stdin.isatty():
+        raise click.UsageError("PATH is missing; pass log files, a directory, or - to paste lines")
+    if members is not None and scenario is None:
+        raise click.UsageError("--members requires --scenario")
+    _check_targets(json_path, scenario, report)
+    with files_read() as inputs, _progress(paths) as progress:
+        diagnosis = diagnose(paths or "-", product=product, progress=progress)
+    outputs = {"--json": json_path, "--scenario": scenario}
+    if report is not None:
+        outputs |= {"--report": report / PAGE_NAME, f"--report ({JSON_NAME})": report / JSON_NAME}
+    check_outputs(_protected(inputs, paths, diagnosis), outputs)
+
+    unwritten, is_quiet = Unwritten(), json_path == STDOUT
+    if not is_quiet:
+        echo_diagnosis(diagnosis, suggests_scenario=scenario is None)
+    if json_path is not None:
+        with unwritten.deferred(json_path):
+            write_json(_json(diagnosis), json_path)
+    reproduction = None if scenario is None else _reproduce(diagnosis, members)
+    if scenario is not None and reproduction is not None:
+        with unwritten.deferred(scenario):
+            scenario.write_text(reproduction.yaml, encoding="utf-8")
+        if not is_quiet:
+            echo_reproduction(reproduction, scenario)
+    if report is not None:
+        with unwritten.deferred(report):
+            _write_report(report, diagnosis, reproduction, is_quiet=is_quiet)
+    unwritten.raise_any()
+
+
+def _check_targets(json_path: Path | None, scenario: Path | None, report: Path | None) -> None:
+    """Validate the output paths before a long read."""
+    if scenario == STDOUT:
+        raise click.BadParameter("expected a file, got -", param_hint="--scenario")
+    for name, path in (("--json", json_path), ("--scenario", scenario)):
+        if path is not None and path != STDOUT and path.is_dir():
+            raise click.BadParameter(f"{path} is a directory; expected a file", param_hint=name)
+        if path is not None and not path.parent.is_dir():
+            raise click.BadParameter(f"directory {path.parent} does not exist", param_hint=name)
+    if report is not None and report.exists() and not report.is_dir():
+        raise click.BadParameter(f"{report} is not a directory", param_hint="--report")
+
+
+def _protected(inputs: set[Path], paths: tuple[Path, ...], diagnosis: Diagnosis) -> list[Path]:
+    """Return the inputs that are logs. A directory may also hold the output of an earlier run."""
+    logs = [file for each in diagnosis.clusters for log in each.logs.logs for file in log.files]
+    used = {path for file in logs for path in (Path(file), *Path(file).parents)}
+    return [path for path in inputs if path in paths or path in used]
+
+
+def _json(diagnosis: Diagnosis) -> bytes:
+    from swimnomad.cli.common.output import escape_json
+
+    return escape_json(diagnosis.to_json().decode()).encode()
+
+
+def _reproduce(diagnosis: Diagnosis, members: int | None) -> Reproduction | None:
+    from swimnomad.cli.common.output import echo_line
+    from swimnomad.cli.common.progress import run_progress
+    from swimnomad.errors import UsageError
+    from swimnomad.tools.diagnose.reproduction import reproduce
+
+    cluster, problem = diagnosis.clusters[0], "there is no finding to reproduce"
+    if cluster.findings:
+        try:
+            with run_progress(1) as progress:
+                progress.set_status("simulating the incident")
+                return reproduce(cluster.logs, cluster.findings, members)
+        except UsageError as error:
+            problem = str(error)
+    echo_line(f"swimnomad: no scenario was written: {problem}", err=True)
+    return None
+
+
+def _write_report(
+    directory: Path, diagnosis: Diagnosis, reproduction: Reproduction | None, *, is_quiet: bool
+) -> None:
+    from swimnomad.cli.common.output import echo_line
+    from swimnomad.tools.diagnose.page import diagnosis_page
+
+    directory.mkdir(parents=True, exist_ok=True)
+    page = diagnosis_page(diagnosis, reproduction)
+    (directory / PAGE_NAME).write_text(page, encoding="utf-8", newline="\n")
+    write_json(_json(diagnosis), directory / JSON_NAME)
+    if not is_quiet:
+        echo_line(f"written: {directory / PAGE_NAME}")
+
+
+@contextmanager
+def _progress(paths: tuple[Path, ...]) -> Iterator[Progress | None]:
+    """Yield a callback that draws a progress bar, or None if it would not be seen or disturb."""
+    if not sys.stderr.isatty() or (STDOUT in paths and sys.stdin.isatty()):
+        yield None
+        return
+    from rich.progress import BarColumn, DownloadColumn, TextColumn, TimeRemainingColumn
+
+    from swimnomad.cli.common.progress import progress_bar
+
+    columns = (TextColumn("reading"), BarColumn(), DownloadColumn(), TimeRemainingColumn())
+    with progress_bar(*columns) as bar:
+        task = bar.add_task("", total=None)
+        yield lambda done, total: bar.update(task, completed=done, total=total or None)

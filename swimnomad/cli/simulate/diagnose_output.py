@@ -1,0 +1,89 @@
+"""Terminal output of `swimnomad diagnose`. All text from the logs is escaped."""
+
+from __future__ import annotations
+
+import os
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+import click
+
+from swimnomad.cli.common.output import echo_line, echo_table, echo_wrapped
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.tools.diagnose import descriptions
+from swimnomad.tools.diagnose.diagnosis import Diagnosis
+from swimnomad.tools.diagnose.findings import Finding
+
+if TYPE_CHECKING:
+    from swimnomad.tools.diagnose.reproduction import Reproduction
+
+FINDINGS_MAX = 10
+_MESSAGE_MAX = 200
+
+
+def echo_diagnosis(diagnosis: Diagnosis, *, suggests_scenario: bool) -> None:
+    """Print what was read, then each finding."""
+    for sentence in descriptions.coverage(diagnosis):
+        echo_wrapped(sentence)
+    for note in diagnosis.notes:
+        echo_wrapped(f"Note: {note}")
+    click.echo()
+    if not diagnosis.findings:
+        echo_wrapped(descriptions.without_findings(diagnosis))
+        return
+    for number, finding in enumerate(diagnosis.findings[:FINDINGS_MAX], 1):
+        _echo_finding(finding, f"{number}. " if len(diagnosis.findings) > 1 else "")
+        click.echo()
+    if (more := len(diagnosis.findings) - FINDINGS_MAX) > 0:
+        echo_wrapped(f"{plural(more, 'more finding')} not shown; --json lists all.")
+    if suggests_scenario:
+        echo_wrapped("To reproduce the incident in the simulator, add --scenario incident.yaml.")
+
+
+def _echo_finding(finding: Finding, number: str) -> None:
+    echo_wrapped(number + finding.summary)
+    click.echo()
+    cause = descriptions.blame(finding.cause, finding.nodes)
+    echo_wrapped(f"Cause: {', '.join([cause, *descriptions.facts(finding)])}", indent="  ")
+    if finding.alternatives:
+        others = (descriptions.blame(other.cause, other.nodes) for other in finding.alternatives)
+        echo_wrapped(f"Also possible: {', '.join(others)}", indent="  ")
+    if finding.decide:
+        echo_wrapped(f"To decide: {finding.decide}", indent="  ")
+    directory = _long_directory([event.file for event in finding.evidence])
+    echo_line(f"  Evidence{f' in {directory}' if directory else ''}:")
+    places = [f"{event.file.removeprefix(directory)}:{event.line}" for event in finding.evidence]
+    for place, event in zip(places, finding.evidence, strict=True):
+        message = descriptions.message_of(event)
+        cut = message if len(message) <= _MESSAGE_MAX else f"{message[:_MESSAGE_MAX]}..."
+        writer = "" if event.writer in place else f"[{event.writer}] "
+        echo_line(f"    {place.ljust(max(map(len, places)))}  {writer}{cut}")
+    click.echo("  What to do:")
+    for advice in finding.advice:
+        echo_wrapped(f"- {advice}", indent="    ")
+
+
+def _long_directory(files: list[str]) -> str:
+    """Return the files' common directory if it would push the messages off the screen."""
+    for parent in Path(files[0]).parents if files else ():
+        prefix = f"{parent}{os.sep}"
+        if all(file.startswith(prefix) for file in files):
+            return prefix if len(prefix) > 20 else ""
+    return ""
+
+
+def echo_reproduction(reproduction: Reproduction, path: Path) -> None:
+    """Print the logged and simulated symptoms side by side, and whether settings can help."""
+    incident = reproduction.incident
+    size = plural(len(incident.names), "node")
+    echo_wrapped(f"Scenario {path}: {size}, default settings of {incident.product.title}.")
+    for note in incident.notes:
+        echo_wrapped(f"Note: {note}")
+    click.echo()
+    rows = [(one.name, f"{one.logged:,}", one.simulated_range) for one in reproduction.symptoms]
+    if rows:
+        echo_table(("Symptom", "Logged", f"Simulated ({plural(reproduction.runs, 'run')})"), rows)
+        click.echo()
+    echo_wrapped(reproduction.remedy)
+    if reproduction.tune_command:
+        echo_line(f"  {reproduction.tune_command}")

@@ -1,0 +1,174 @@
+"""Draw the timeline and the suspicion matrix of the diagnosis report."""
+
+from __future__ import annotations
+
+from collections import Counter, defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from typing import Final
+from xml.etree.ElementTree import Element
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.logs.timestamps import rfc3339
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.tools.diagnose.descriptions import message_of, natural_order, period
+from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.model import LogEvent, Logs
+from swimnomad.tools.report.markup import tag
+
+NODES_MAX: Final = 40
+"""Nodes in a chart; those at fault and those with the most symptoms are shown."""
+_WIDTH, _LANE, _TOP, _NAME_CHARS = 1100, 34, 22, 30
+_STEPS: Final = (1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1800, 3600, 10800, 21600, 86400)
+_K: Final = MessageKind
+MARKS: Final = {
+    "seen-suspect": ("suspected", (_K.SUSPECT,)),
+    "seen-failed": ("marked failed", (_K.MARKED_FAILED, _K.FAILED, _K.GONE)),
+    "is-paused": ("reached only over TCP", (_K.TCP_ONLY,)),
+    "is-running": ("joined", (_K.JOINED,)),
+    "seen-left": ("left or stopped", (_K.LEFT, _K.STOPPING)),
+    "refutation": ("refuted a claim", (_K.REFUTED,)),
+    "is-cut": (
+        "conflict or rejected packet",
+        (_K.ADDRESS_CONFLICT, _K.NAME_CONFLICT, _K.WRONG_KEY, _K.WRONG_LABEL, _K.UNEXPECTED_PING),
+    ),
+}
+"""The CSS class of each timeline mark, with its legend and its messages."""
+_CLASSES: Final = {kind: name for name, (_, kinds) in MARKS.items() for kind in kinds}
+_ROWS: Final = {"seen-suspect": 0, "is-paused": 0, "seen-failed": 1, "is-cut": 1}
+_ACCUSATIONS: Final = (_K.SUSPECT, _K.TCP_ONLY, _K.MARKED_FAILED)
+
+
+def _lane_of(event: LogEvent) -> str:
+    return event.writer if event.kind is _K.UNEXPECTED_PING else event.subject or event.writer
+
+
+def shown_nodes(logs: Logs, findings: Sequence[Finding]) -> list[str]:
+    """Return the nodes to draw, in order."""
+    symptoms = Counter(_lane_of(event) for event in logs.events if event.kind in _CLASSES)
+    faulty = [node for finding in findings for node in finding.nodes]
+    names = [*faulty, *(name for name, _ in symptoms.most_common())]
+    names += [*(log.name for log in logs.logs), *logs.members]
+    return sorted(list(dict.fromkeys(names))[:NODES_MAX], key=natural_order)
+
+
+def _label(name: str) -> str:
+    half = _NAME_CHARS // 2
+    return name if len(name) <= _NAME_CHARS else f"{name[: half - 1]}…{name[-half:]}"
+
+
+def timeline(logs: Logs, findings: Sequence[Finding], pool: str) -> Element:
+    """Draw a lane for each node: logged messages as marks, inferred faults as dashed boxes."""
+    nodes = shown_nodes(logs, findings)
+    start, end = _window(logs, findings)
+    left = 16 + 8 * max(len(_label(name)) for name in nodes)
+    height = _TOP + _LANE * len(nodes)
+
+    def x(time: float) -> float:
+        return left + (_WIDTH - 30 - left) * min(max((time - start) / (end - start), 0), 1)
+
+    parts = list(_axis(start, end, x, height, timed=logs.timed))
+    by_lane = defaultdict(list)
+    for event in logs.events:
+        if event.kind in _CLASSES and event.pool == pool and start <= event.time <= end:
+            by_lane[_lane_of(event)].append(event)
+    for row, name in enumerate(nodes):
+        top = _TOP + row * _LANE
+        label = tag("text", _label(name), tag("title", name), x=left - 8, y=top + 20, class_="name")
+        parts.append(label)
+        for log in logs.logs_of(name):
+            title = f"log of {name}: {period(log.first, log.last)}"
+            parts.append(_box("has-log", x(log.first), x(log.last), top + 26, 3, title))
+        for finding in (one for one in findings if name in one.nodes or not one.nodes):
+            for since, until in finding.fault.intervals[:200]:
+                title = f"inferred: {finding.cause}, {period(since, until or end)}"
+                parts.append(_box("inferred", x(since), x(until or end), top + 1, 30, title))
+        parts += _marks(by_lane[name], x, top)
+    size = f"0 0 {_WIDTH} {height}"
+    return tag("svg", *parts, viewBox=size, role="img", aria_label="Timeline", class_="lanes")
+
+
+def _window(logs: Logs, findings: Sequence[Finding]) -> tuple[float, float]:
+    """Return the period to draw: the findings with a margin, or else all logs."""
+    first, last = min(log.first for log in logs.logs), max(log.last for log in logs.logs)
+    times = [time for one in findings for time in (one.start, one.end) if time is not None]
+    starts = [start for one in findings for start, _ in one.fault.intervals]
+    if times:
+        margin = max(60.0, (max(times) - min(times)) / 5)
+        first, last = max(first, min(times) - margin), min(last, max(times) + margin)
+    return min([first, *starts]) - 1, last + 1
+
+
+def _axis(
+    start: float, end: float, x: Callable[[float], float], height: int, *, timed: bool
+) -> Iterator[Element]:
+    wanted = (end - start) / 10
+    step = next((step for step in _STEPS if step >= wanted), 86400 * (int(wanted / 86400) + 1))
+    for time in range(int(start // step + 1) * step, int(end) + 1, step) if timed else ():
+        stamp = rfc3339(time)
+        text = stamp[11:19] if end - start < 86400 else f"{stamp[5:10]} {stamp[11:16]}"
+        yield tag("line", x1=x(time), x2=x(time), y1=_TOP - 4, y2=height, class_="grid")
+        yield tag("text", text, x=x(time), y=12, class_="tick")
+
+
+def _box(kind: str, left: float, right: float, top: float, height: float, title: str) -> Element:
+    width = max(right - left, 3)
+    return tag("rect", tag("title", title), x=left, y=top, width=width, height=height, class_=kind)
+
+
+def _marks(events: Sequence[LogEvent], x: Callable[[float], float], top: int) -> Iterator[Element]:
+    """Yield one mark for the messages of one kind that fall on the same few pixels."""
+    groups = defaultdict(list)
+    for event in events:
+        groups[_CLASSES[event.kind], int(x(event.time) // 4)].append(event)
+    for (kind, _), (first, *more) in groups.items():
+        title = f"{first.file}:{first.line}: {message_of(first)}"
+        title += f" (and {plural(len(more), 'similar line')})" if more else ""
+        at = x(first.time)
+        yield _box(kind, at - 2, at + 2, top + 3 + 7.5 * _ROWS.get(kind, 2), 7, title)
+
+
+def matrix(logs: Logs, findings: Sequence[Finding], pool: str) -> Element | None:
+    """Return a table of how often each node accused each other node, or None if none did."""
+    logged: dict[tuple[str, str], Counter[MessageKind]] = defaultdict(Counter)
+    reported: Counter[tuple[str, str]] = Counter()
+    for event in (event for event in logs.events if event.pool == pool and not event.startup):
+        if event.kind in _ACCUSATIONS:
+            logged[event.writer, event.subject][event.kind] += 1
+        elif event.kind is _K.REFUTED and event.other not in ("", event.writer):
+            reported[event.other, event.writer] += 1
+    if not logged and not reported:
+        return None
+    nodes = shown_nodes(logs, findings)
+    faulty = {node for finding in findings for node in finding.nodes}
+    writers = {log.name for log in logs.logs}
+
+    def heading(name: str, scope: str) -> Element:
+        note = " (no log)" if scope == "row" and name not in writers else ""
+        text = tag("span", _label(name) + note, class_="bad" if name in faulty else None)
+        return tag("th", text, scope=scope, title=name)
+
+    head = tag("tr", tag("td"), *(heading(name, "col") for name in nodes))
+    rows = [
+        tag(
+            "tr",
+            heading(by, "row"),
+            *(_cell(by, of, logged.get((by, of)), reported[by, of]) for of in nodes),
+        )
+        for by in nodes
+    ]
+    return tag("table", tag("thead", head), tag("tbody", *rows), class_="matrix")
+
+
+def _cell(by: str, of: str, counts: Counter[MessageKind] | None, refuted: int) -> Element:
+    if not counts:
+        if not refuted:
+            return tag("td", class_="seen-self" if by == of else None)
+        title = f"inferred from {plural(refuted, 'refutation')} by {of} that name {by}"
+        return tag("td", str(refuted), class_="inferred", title=title)
+    failed, tcp_only, expired = (counts[kind] for kind in _ACCUSATIONS)
+    kind = "seen-failed" if expired else "seen-suspect" if failed else "is-paused"
+    title = (
+        f"{by} about {of}: {plural(failed, 'failed probe')}, {tcp_only} answered only over TCP, "
+        f"{plural(expired, 'expired suspicion')}"
+    )
+    return tag("td", str(failed + tcp_only or expired), class_=kind, title=title)

@@ -1,0 +1,99 @@
+"""Sentences about a diagnosis that the terminal and the report share."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import Final
+
+from swimnomad.scenario.logs.lines import parse_line
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.logs.timestamps import rfc3339
+from swimnomad.scenario.products.catalog import product_named
+from swimnomad.scenario.spec.prose import listed, plural
+from swimnomad.tools.diagnose.diagnosis import Diagnosis
+from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.model import LogEvent
+
+NAMES_MAX: Final = 10
+_WARNINGS: Final = (
+    *(MessageKind.SUSPECT, MessageKind.FAILED, MessageKind.MARKED_FAILED),
+    *(MessageKind.REFUTED, MessageKind.TCP_ONLY),
+)
+
+
+def name_list(names: Sequence[str]) -> str:
+    """Join names for a sentence, abbreviating a long list."""
+    if len(names) <= NAMES_MAX:
+        return listed(names)
+    return f"{', '.join(names[: NAMES_MAX - 1])} and {len(names) - NAMES_MAX + 1:,} more"
+
+
+def period(start: float, end: float) -> str:
+    """Format a period in UTC, such as `2024-03-01 10:00:01 to 10:00:09 UTC`."""
+    first, last = (rfc3339(time)[:19].replace("T", " ") for time in (start, end))
+    if first == last:
+        return f"{first} UTC"
+    return f"{first} to {last[11:] if first[:10] == last[:10] else last} UTC"
+
+
+def coverage(diagnosis: Diagnosis) -> list[str]:
+    """Return sentences that say how much was understood, and from which nodes."""
+    lines = plural(diagnosis.lines, "line")
+    sentences = [f"Read {lines} and understood {diagnosis.gossip_lines:,} as gossip messages."]
+    for each in diagnosis.clusters:
+        logs = each.logs
+        names = sorted({log.name for log in logs.logs if log.named}, key=natural_order)
+        writers = [f"{plural(len(names), 'node')} ({name_list(names)})"] if names else []
+        if unnamed := sum(not log.named and not log.mixed for log in logs.logs):
+            writers.append(plural(unnamed, "unidentified node"))
+        if any(log.mixed for log in logs.logs):
+            writers.append("several unidentified nodes")
+        title = product_named(logs.product).title
+        span = min(log.first for log in logs.logs), max(log.last for log in logs.logs)
+        when = f", {period(*span)}" if logs.timed else ""
+        sentences.append(f"Logs of {title} from {listed(writers)}{when}.")
+        missing = sorted(logs.members.keys() - set(names), key=natural_order)
+        if missing and all(log.named for log in logs.logs):
+            sentences.append(f"No log from {name_list(missing)}.")
+    return sentences
+
+
+def natural_order(name: str) -> tuple[int, str]:
+    """Return a sort key that puts `node-9` before `node-10`."""
+    return len(name), name
+
+
+def without_findings(diagnosis: Diagnosis) -> str:
+    """Say what the absence of findings means."""
+    events = (event for each in diagnosis.clusters for event in each.logs.events)
+    if count := sum(event.kind in _WARNINGS and not event.startup for event in events):
+        return (
+            f"No evidence of a fault. The logs have {plural(count, 'gossip warning')}, but none "
+            "that planned restarts or an occasional lost packet would not explain."
+        )
+    return (
+        "No evidence of a fault: no node was suspected or marked failed. If there was an "
+        "incident, add the logs of other nodes or of a longer period."
+    )
+
+
+def facts(finding: Finding) -> list[str]:
+    """Return the confidence, time and pool of a finding, as short phrases."""
+    phrases = [f"{finding.confidence} confidence"]
+    if finding.start is not None and finding.end is not None:
+        phrases.append(period(finding.start, finding.end))
+    if finding.pool == "wan":
+        phrases.append("WAN pool")
+    return phrases
+
+
+def blame(cause: str, nodes: Sequence[str]) -> str:
+    """Format a cause with its nodes, such as `pause (n4)`."""
+    return f"{cause} ({name_list(nodes)})" if nodes else cause
+
+
+def message_of(event: LogEvent) -> str:
+    """Return the message of a log line, without its prefixes, level and logger."""
+    text = parse_line(event.text).text
+    starts = [at for prefix in ("memberlist: ", "serf: ") if (at := text.rfind(prefix)) >= 0]
+    return text[min(starts, default=0) :]

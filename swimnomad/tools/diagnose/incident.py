@@ -1,0 +1,236 @@
+"""Turn findings into a scenario that reproduces them."""
+
+from __future__ import annotations
+
+import json
+import math
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from typing import Final
+
+from swimnomad.base.names import Value
+from swimnomad.errors import UsageError
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.products.catalog import product_named
+from swimnomad.scenario.products.product import Product
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.targets import is_name, is_random
+from swimnomad.tools.diagnose.descriptions import blame, natural_order
+from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.model import Logs
+
+MEMBERS_MIN, MEMBERS_MAX = 3, 1000
+_LEAD: Final = 5.0
+"""Healthy seconds before a fault."""
+_PROBES_MAX: Final = 600
+"""Length of the longest scenario in probe intervals; large clusters get less."""
+_NODE_PROBES_MAX: Final = 30_000
+_DEFAULT_LOSS: Final = 0.3
+_OTHER_CLUSTER: Final = "The node restarts with another cluster label"
+_APPROXIMATIONS: Final = {
+    "wrong-key": f"{_OTHER_CLUSTER}, which makes it reject packets as a wrong key does.",
+    "foreign-cluster": f"{_OTHER_CLUSTER}, as if the other cluster had reused its address.",
+    "bad-advertise-address": "Traffic to the node is blocked, as if sent to a wrong address.",
+}
+
+Span = tuple[float, float]
+Step = dict[str, object]
+
+
+class Incident(Value, frozen=True):
+    """A scenario, and how it corresponds to the logs."""
+
+    scenario: Scenario
+    findings: tuple[Finding, ...]
+    """The findings that it reproduces."""
+    names: Mapping[str, str]
+    """The scenario's name for each member."""
+    spans: tuple[Span, ...]
+    """The periods of the logs that it covers, back to back; quiet periods are left out."""
+    notes: tuple[str, ...]
+
+    @property
+    def product(self) -> Product:
+        """The product, or for Consul's WAN pool that pool."""
+        return self.scenario.cluster.definition
+
+
+def incident_of(logs: Logs, findings: Sequence[Finding], members: int | None = None) -> Incident:
+    """Return a scenario for the first finding, and for later ones that are independent of it.
+
+    Args:
+        logs: The logs in which the findings were made.
+        findings: At least one finding, most important first.
+        members: The cluster size. By default, the members that the logs mention.
+
+    Raises:
+        UsageError: If no scenario step can inject the cause.
+    """
+    chosen = _independent(findings)
+    product = product_named("consul-wan" if chosen[0].pool == "wan" else logs.product)
+    names = _scenario_names(_members(logs, chosen, members))
+    cluster = ScenarioCluster(product=product.name)
+    interval = float(str(product.values()["probe_interval"]))
+    longest = interval * max(120, min(_PROBES_MAX, _NODE_PROBES_MAX // len(names)))
+    spans, is_cut = _spans(logs, chosen, cluster.bound(len(names)).suspicion_max, longest)
+    duration = max(math.ceil(sum(end - start for start, end in spans)), 2 * _LEAD)
+    timed = [step for finding in chosen for step in _steps(finding, names, spans, duration)]
+    chosen = [one for one in chosen if _elapsed(_intervals(one)[0][0], spans) < duration]
+    document = {
+        "name": "incident",
+        "description": "Inferred from logs: "
+        + ", ".join(blame(one.cause, [names[node] for node in one.nodes]) for one in chosen),
+        "cluster": {"nodes": list(names.values()), "product": product.name, "start": "converged"},
+        "duration": f"{duration:g}s",
+        "steps": [{"at": f"{at:.1f}s", **step} for at, step in sorted(timed, key=lambda s: s[0])],
+    }
+    notes = [_APPROXIMATIONS[one.cause] for one in chosen if one.cause in _APPROXIMATIONS]
+    if is_cut:
+        notes.append("The scenario covers only the start of the incident.")
+    if len(chosen) < len(findings):
+        notes.append(f"It reproduces {len(chosen)} of {len(findings)} findings.")
+    if members is None and not any(log.starts for log in logs.logs):
+        notes.append("The logs may not name every member; set the cluster size with --members.")
+    scenario = load_text(json.dumps(document), source="the inferred scenario")
+    return Incident(scenario, tuple(chosen), names, tuple(spans), tuple(dict.fromkeys(notes)))
+
+
+def _independent(findings: Sequence[Finding]) -> list[Finding]:
+    """Return the first finding, and the confident ones in its pool that affect other nodes."""
+    chosen = [findings[0]]
+    for finding in findings[1:]:
+        taken = {node for other in chosen for node in other.nodes}
+        if finding.pool == chosen[0].pool and finding.confidence != "low":
+            chosen += [finding] if taken.isdisjoint(finding.nodes) else []
+    return chosen
+
+
+def _intervals(finding: Finding) -> Sequence[tuple[float, float | None]]:
+    times = [event.time for event in finding.evidence] or [0.0]
+    return sorted(finding.fault.intervals, key=lambda one: one[0]) or [(min(times), max(times))]
+
+
+def _members(logs: Logs, findings: Sequence[Finding], size: int | None) -> list[str]:
+    """Return the members at the time of the incident, padded or cut to `size`."""
+    start, pool = min(_intervals(finding)[0][0] for finding in findings), findings[0].pool
+    present = set(logs.members) if pool == "lan" else set()
+    for event in (event for event in logs.events if event.pool == pool):
+        is_gone = event.kind in (MessageKind.LEFT, MessageKind.GONE, MessageKind.REAPED)
+        if is_gone and event.time < start:
+            present.discard(event.subject)
+        elif event.subject and (event.kind is MessageKind.JOINED or pool == "wan"):
+            present.add(event.subject)
+    needed = [name for one in findings for side in (one.nodes, *one.fault.sides) for name in side]
+    writers = [log.name for log in logs.logs if log.name in present]
+    others = sorted(present, key=natural_order)
+    names = list(dict.fromkeys([*needed, *writers, *others]))
+    unnamed = [log.name for log in logs.logs if not log.named and not log.mixed]
+    # An unidentified writer is a further member only if no other log is missing.
+    count = size or len(names) + (len(unnamed) if present <= {*writers, *needed} else 0)
+    count = max(min(count, MEMBERS_MAX), MEMBERS_MIN, len(set(needed)))
+    names = sorted(names[:count], key=natural_order)
+    spare = (name for number in range(1, 2 * count) if (name := f"peer-{number}") not in names)
+    return names + [next(spare) for _ in range(count - len(names))]
+
+
+def _scenario_names(members: Sequence[str]) -> dict[str, str]:
+    """Map member names, which are untrusted, to distinct names that are valid in a scenario."""
+    names: dict[str, str] = {}
+    for member in members:
+        plain = member if member[:1].isdigit() else member.partition(".")[0]
+        base = re.sub(r"[^A-Za-z0-9_-]+", "-", plain).strip("-")[:63]
+        is_keyword = base in ("leader", "each", "global") or is_random(base)
+        if is_keyword or not is_name(base) or not re.search("[A-Za-z]", base):
+            base = f"node-{base}".rstrip("-")
+        name, number = base, 1
+        while name in names.values():
+            number += 1
+            name = f"{base}-{number}"
+        names[member] = name
+    return names
+
+
+def _spans(
+    logs: Logs, findings: Sequence[Finding], tail: float, longest: float
+) -> tuple[list[Span], bool]:
+    """Return the periods around the faults, and whether they were cut to `longest` seconds."""
+    last = max(log.last for log in logs.logs)
+    first = _intervals(findings[0])[0][0]
+    merged: list[Span] = []
+    for start, end in sorted((s, e or last) for one in findings for s, e in _intervals(one)):
+        until = max(min(end + tail, last + 1), start + _LEAD)
+        if merged and start - _LEAD <= merged[-1][1]:
+            merged[-1] = merged[-1][0], max(merged[-1][1], until)
+        else:
+            merged.append((start - _LEAD, until))
+    total = sum(end - start for start, end in merged)
+    if total > longest:  # The most important finding must be among those kept.
+        merged = [(max(start, first - _LEAD), end) for start, end in merged if end > first]
+    spans, left = [], longest
+    for start, end in merged:
+        if left > 2 * _LEAD:
+            spans.append((start, min(end, start + left)))
+            left -= end - start
+    return spans, total > longest
+
+
+def _elapsed(time: float, spans: Sequence[Span]) -> float:
+    """Return the scenario's time for a time in the logs; infinity after the last span."""
+    if time >= spans[-1][1]:
+        return math.inf
+    return round(sum(max(0.0, min(time, end) - start) for start, end in spans), 1)
+
+
+def _steps(
+    finding: Finding, names: Mapping[str, str], spans: Sequence[Span], duration: float
+) -> Iterator[tuple[float, Step]]:
+    free = 0.0
+    for start, end in _intervals(finding):
+        at = max(_elapsed(start, spans), free)
+        until = math.inf if end is None else max(_elapsed(end, spans), at + 1)
+        if at >= duration - 1 or (end is not None and end < spans[0][0]):
+            continue
+        seconds = until - at if until < duration else None
+        for delay, step in _fault(finding, names, seconds, duration - at):
+            yield at + delay, step
+        free = until + 0.1
+
+
+def _fault(
+    finding: Finding, names: Mapping[str, str], seconds: float | None, left: float
+) -> list[tuple[float, Step]]:
+    """Return the steps of one occurrence, each with its delay. `seconds` is None if it lasts."""
+    fault = finding.fault
+    nodes = [names[node] for node in finding.nodes]
+    sides = [[names[node] for node in side] for side in fault.sides]
+    target = {"target": nodes} if nodes else {}
+    lasting = {} if seconds is None else {"for": f"{seconds:.1f}s"}
+    step: Step
+    match finding.cause:
+        case "crash" | "pause" if nodes:
+            step = {"kill" if finding.cause == "crash" else "pause": {**target, **lasting}}
+        case "udp-blocked":
+            paths = {"target": sides[0], "peers": sides[1]} if len(sides) > 1 else target
+            step = {"block": {**paths, "transport": "udp", **lasting}}
+        case "inbound-blocked" | "bad-advertise-address" if nodes:
+            step = {"block": {**target, "direction": "in", **lasting}}
+        case "partition" if nodes or sides:
+            step = {"partition": {"side": sides[0] if sides else nodes, **lasting}}
+        case "cluster-wide" if fault.loss in (None, 1.0):
+            step = {"stall": {"for": f"{seconds or left:.1f}s"}}
+        case "packet-loss" | "cluster-wide":
+            rate = f"{min(max(round(100 * (fault.loss or _DEFAULT_LOSS)), 1), 99)}%"
+            step = {"loss": {"rate": rate, "transport": "both", **target, **lasting}}
+        case "name-conflict" if nodes:
+            step = {"conflict": {"target": nodes[0], **lasting}}
+        case "address-change" if nodes:
+            restart: Step = {"restart": {**target, "address": "new"}}
+            return [(0.0, {"kill": target}), (min(seconds or 1.0, left - 1), restart)]
+        case "wrong-key" | "foreign-cluster" if nodes:
+            restart = {"restart": {**target, "data": "empty", "label": "other", "join": False}}
+            return [(0.0, {"kill": target}), (0.5, restart)]
+        case _:
+            raise UsageError(f"no scenario step can inject {blame(finding.cause, finding.nodes)}")
+    return [(0.0, step)]

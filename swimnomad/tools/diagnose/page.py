@@ -1,0 +1,125 @@
+"""Render a diagnosis as a self-contained HTML report that needs no JavaScript."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from pathlib import Path
+from xml.etree.ElementTree import Element
+
+from swimnomad.scenario.logs.timestamps import rfc3339
+from swimnomad.scenario.products.catalog import product_named
+from swimnomad.scenario.spec.prose import plural
+from swimnomad.tools.diagnose import charts, descriptions
+from swimnomad.tools.diagnose.diagnosis import DiagnosedLogs, Diagnosis
+from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.model import Logs
+from swimnomad.tools.diagnose.reproduction import Reproduction
+from swimnomad.tools.report.markup import document, tag
+from swimnomad.tools.report.overview import overview_style, table
+
+_FINDINGS_MAX = 100
+_LOGS_MAX = 200
+
+
+def diagnosis_page(diagnosis: Diagnosis, reproduction: Reproduction | None = None) -> str:
+    """Return the report. All text from the logs is escaped."""
+    findings = diagnosis.findings
+    count = plural(len(findings), "finding") if findings else "no findings"
+    css = overview_style() + Path(__file__).with_name("page.css").read_text(encoding="utf-8")
+    return document(
+        f"Diagnosis: {count}",
+        css,
+        tag("h1", f"Diagnosis: {count}"),
+        tag("p", " ".join(descriptions.coverage(diagnosis)), class_="about"),
+        *(tag("p", note, class_="about") for note in diagnosis.notes),
+        None if findings else tag("p", descriptions.without_findings(diagnosis), id="summary"),
+        *(_finding(one, diagnosis.logs_of(one)) for one in findings[:_FINDINGS_MAX]),
+        *(part for each in diagnosis.clusters for part in _charts(each, len(diagnosis.clusters))),
+        *(_reproduction(reproduction) if reproduction else ()),
+        tag("h2", "Logs"),
+        _logs(diagnosis),
+    )
+
+
+def _finding(finding: Finding, logs: Logs) -> Element:
+    facts = [f"Inferred cause: {descriptions.blame(finding.cause, finding.nodes)}"]
+    others = [descriptions.blame(other.cause, other.nodes) for other in finding.alternatives]
+    evidence = [
+        (
+            rfc3339(event.time)[11:23] if logs.timed else "",
+            event.writer,
+            tag("span", f"{Path(event.file).name}:{event.line}", title=event.file),
+            tag("code", descriptions.message_of(event), title=event.text),
+        )
+        for event in finding.evidence
+    ]
+    return tag(
+        "section",
+        tag("h3", finding.summary),
+        tag("p", " · ".join([*facts, *descriptions.facts(finding)]), class_="quiet"),
+        tag("p", tag("b", "Also possible: "), ", ".join(others)) if others else None,
+        tag("p", tag("b", "To decide: "), finding.decide) if finding.decide else None,
+        tag("h4", "Logged evidence"),
+        table(("Time (UTC)", "Writer", "Line", "Message"), evidence),
+        tag("h4", "What to do"),
+        tag("ul", *(tag("li", advice) for advice in finding.advice)),
+        class_=f"finding {finding.confidence}",
+    )
+
+
+def _key(heading: str, *entries: tuple[str, str]) -> Element:
+    marks = (tag("span", tag("i", class_=kind), text) for kind, text in entries)
+    return tag("p", tag("b", heading), *marks, class_="key")
+
+
+def _charts(cluster: DiagnosedLogs, clusters: int) -> Iterator[Element]:
+    logs = cluster.logs
+    for pool in sorted({"lan", *(finding.pool for finding in cluster.findings)}):
+        findings = [finding for finding in cluster.findings if finding.pool == pool]
+        product = product_named("consul-wan" if pool == "wan" else logs.product)
+        of = f": {product.title}" if clusters > 1 or pool == "wan" else ""
+        yield tag("h2", f"Timeline{of}")
+        hint = "A lane shows what any log says about its node. Times are UTC."
+        if len(logs.members) > charts.NODES_MAX:
+            hint += f" Only the {charts.NODES_MAX} most affected nodes are shown."
+        yield tag("p", hint, class_="quiet")
+        marks = [(kind, text) for kind, (text, _) in charts.MARKS.items()]
+        yield _key("Logged:", *marks, ("has-log", "period of its own log"))
+        yield _key("Inferred:", ("inferred", "duration of the fault"))
+        yield tag("div", charts.timeline(logs, findings, pool), class_="wide")
+        if (matrix := charts.matrix(logs, findings, pool)) is not None:
+            yield tag("h2", f"Who suspects whom{of}")
+            hint = (
+                "Each row counts one node's failed probes of the node in each column. A full "
+                "column is a node that its peers cannot reach; a full row is one that reaches none."
+            )
+            yield tag("p", hint, class_="quiet")
+            yield _key("Logged:", *marks[:3])
+            yield _key("Inferred:", ("inferred", "named as the accuser in a refutation"))
+            yield tag("div", matrix, class_="wide")
+
+
+def _reproduction(reproduction: Reproduction) -> Iterator[Element]:
+    rows = [(one.name, f"{one.logged:,}", one.simulated_range) for one in reproduction.symptoms]
+    yield tag("h2", "Reproduction")
+    yield table(("Symptom", "Logged", f"Simulated ({plural(reproduction.runs, 'run')})"), rows)
+    yield tag("pre", reproduction.yaml)
+    yield tag("p", reproduction.remedy)
+    if reproduction.tune_command:
+        yield tag("pre", reproduction.tune_command)
+
+
+def _logs(diagnosis: Diagnosis) -> Element:
+    rows = [
+        (
+            log.name if log.named else "unidentified",
+            log.address or "–",
+            descriptions.period(log.first, log.last) if each.logs.timed else "–",
+            f"{log.gossip_lines:,}",
+            f"{log.skew:+g} s" if log.skew else "–",
+            descriptions.name_list(log.files),
+        )
+        for each in diagnosis.clusters
+        for log in each.logs.logs[:_LOGS_MAX]
+    ]
+    return table(("Node", "Address", "Period", "Gossip lines", "Inferred skew", "Files"), rows)

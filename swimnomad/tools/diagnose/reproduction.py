@@ -1,0 +1,191 @@
+"""Simulate an incident's scenario, compare its symptoms with the logs, and suggest how to tune."""
+
+from __future__ import annotations
+
+import math
+import shlex
+from collections import Counter
+from collections.abc import Iterable, Sequence
+from typing import Final
+
+from swimnomad.base.names import Value
+from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.logs.lines import parse_line
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.scenario.run import run_scenario
+from swimnomad.scenario.spec.prose import listed
+from swimnomad.tools.diagnose.descriptions import name_list, period
+from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.incident import Incident, incident_of
+from swimnomad.tools.diagnose.model import Logs
+
+RUNS_MAX: Final = 5
+_NODE_SECONDS: Final = 20_000
+"""Simulated node-seconds for all runs together; there is always one run."""
+_K: Final = MessageKind
+_SYMPTOMS: Final = {
+    _K.SUSPECT: "failed probes of {}",
+    _K.TCP_ONLY: "probes that reached {} only over TCP",
+    _K.FAILED: "failure events for {}",
+    _K.MARKED_FAILED: "expired suspicions of {}",
+    _K.REFUTED: "refutations by {}",
+    _K.ADDRESS_CONFLICT: "address conflicts for {}",
+    _K.ADDRESS_UPDATED: "address updates for {}",
+    _K.WRONG_LABEL: "packets rejected by {}",
+}
+_SAME: Final = {_K.GONE: _K.FAILED, _K.WRONG_KEY: _K.WRONG_LABEL}
+_ABOUT_WRITER: Final = (_K.REFUTED, _K.WRONG_LABEL)
+
+Sighting = tuple[MessageKind, str, str]
+"""A message's kind, writer and subject, in the scenario's names."""
+
+
+class Symptom(Value, frozen=True):
+    """How often a kind of message appears in the logs, and in the same nodes' simulated logs."""
+
+    name: str
+    logged: int
+    simulated: tuple[int, ...]
+    """The count in each run."""
+
+    @property
+    def simulated_range(self) -> str:
+        """The simulated counts, such as `4` or `2 to 7`."""
+        low, high = min(self.simulated), max(self.simulated)
+        return f"{low:,}" if low == high else f"{low:,} to {high:,}"
+
+
+class Reproduction(Value, frozen=True):
+    """An incident's scenario, and how well it matches the logs."""
+
+    incident: Incident
+    yaml: str
+    runs: int
+    symptoms: tuple[Symptom, ...]
+    remedy: str
+    """Whether gossip settings can help."""
+    tune_command: str
+    """The command that searches for such settings, or empty if they cannot help."""
+
+
+def reproduce(logs: Logs, findings: Sequence[Finding], members: int | None = None) -> Reproduction:
+    """Write the findings as a scenario and simulate it; see `incident_of` for the arguments."""
+    incident = incident_of(logs, findings, members)
+    scenario = incident.scenario
+    cost = len(incident.names) * scenario.duration
+    runs = max(1, min(RUNS_MAX, int(_NODE_SECONDS / cost)))
+    writers = _writers(logs, incident)
+    observed = set(incident.names.values() if None in writers.values() else writers.values())
+    logged = _count(_logged(logs, incident, writers), incident)
+    simulated = [
+        _count((one for one in _simulated(incident, seed) if one[1] in observed), incident)
+        for seed in range(1, runs + 1)
+    ]
+    # Without Serf, most products log a failure only on the node whose own timer expired.
+    has_failures = incident.product.serf or any(event.kind is _K.GONE for event in logs.events)
+    faulty = name_list(names) if (names := _faulty(incident)) else ""
+    symptoms = [
+        Symptom(
+            text.format(faulty if is_faulty else "other nodes" if faulty else "any node"),
+            logged[kind, is_faulty],
+            tuple(run[kind, is_faulty] for run in simulated),
+        )
+        for is_faulty in (True, False)
+        for kind, text in _SYMPTOMS.items()
+        if kind is not (_K.MARKED_FAILED if has_failures else _K.FAILED)
+        and any(counts[kind, is_faulty] for counts in (logged, *simulated))
+    ]
+    when = f" of {period(incident.spans[0][0], incident.spans[-1][1])}" if logs.timed else ""
+    comment = [f"Written by `swimnomad diagnose` from the logs{when}."]
+    comment += ["The faults and their times are estimates. The gossip settings are the defaults."]
+    yaml = to_yaml(scenario, "\n".join([*comment, *incident.notes]))
+    return Reproduction(incident, yaml, runs, tuple(symptoms), *_remedy(incident))
+
+
+def _faulty(incident: Incident) -> list[str]:
+    return [incident.names[node] for finding in incident.findings for node in finding.nodes]
+
+
+def _writers(logs: Logs, incident: Incident) -> dict[str, str | None]:
+    """Map each log to the simulated node that stands for its writer; None stands for all."""
+    taken = {*_faulty(incident), *(incident.names.get(log.name) for log in logs.logs)}
+    spare = [name for name in incident.names.values() if name not in taken]
+    writers: dict[str, str | None] = {}
+    for log in logs.logs:
+        if log.mixed:
+            writers[log.name] = None
+        elif log.name in incident.names:
+            writers[log.name] = incident.names[log.name]
+        elif not log.named and spare:
+            writers[log.name] = spare.pop()
+    return writers
+
+
+def _logged(logs: Logs, incident: Incident, writers: dict[str, str | None]) -> Iterable[Sighting]:
+    for event in logs.events:
+        is_covered = any(start <= event.time <= end for start, end in incident.spans)
+        if is_covered and event.pool == incident.findings[0].pool and event.writer in writers:
+            yield event.kind, writers[event.writer] or "", incident.names.get(event.subject, "")
+
+
+def _simulated(incident: Incident, seed: int) -> list[Sighting]:
+    sightings = []
+
+    def note(node: str, line: str) -> None:
+        if message := parse_line(line).message():
+            # The second node of a `conflict` step is called NAME+N.
+            writer, subject = (name.partition(".")[0] for name in (node, message.subject))
+            sightings.append((message.kind, writer.partition("+")[0], subject))
+
+    run_scenario(incident.scenario, seed, has_journal=False, logs=NodeLogs(note))
+    return sightings
+
+
+def _count(sightings: Iterable[Sighting], incident: Incident) -> Counter[tuple[MessageKind, bool]]:
+    """Count messages by kind, and by whether they concern a node at fault."""
+    faulty = set(_faulty(incident))
+    counts: Counter[tuple[MessageKind, bool]] = Counter()
+    for logged_kind, writer, subject in sightings:
+        kind = _SAME.get(logged_kind, logged_kind)
+        counts[kind, (writer if kind in _ABOUT_WRITER else subject) in faulty] += 1
+    return counts
+
+
+def _remedy(incident: Incident) -> tuple[str, str]:
+    """Return a sentence on whether settings can help, and the `tune` command if they can."""
+    product = incident.product
+    tunable = [finding for finding in incident.findings if finding.is_tunable]
+    fixed = list(dict.fromkeys(one.cause for one in incident.findings if not one.is_tunable))
+    cannot = f"No gossip setting can fix this ({listed(fixed)}). " if fixed else ""
+    if not tunable:
+        return cannot.strip(), ""
+    if not product.settings.keys() & {"probe_interval", "suspicion_mult"}:
+        title = product.title[0].upper() + product.title[1:]
+        slower = "wan" in product.profiles[1:]
+        choice = ": fix the cause, or use its wan profile." if slower else ", so fix the cause."
+        return f"{cannot}{title} has no settings for failure detection{choice}", ""
+    cluster, size = incident.scenario.cluster, len(incident.names)
+    words = ["swimnomad", "tune", "--product", product.name, "--members", str(size)]
+    detection = 2 * cluster.bound(size).suspicion_max
+    if losses := [one.fault.loss for one in tunable if one.fault.loss not in (None, 1.0)]:
+        words += ["--loss", f"{max(1, round(100 * max(filter(None, losses), default=0)))}%"]
+    last = incident.spans[-1][1]
+    stalls = sorted(
+        (start, (end or last) - start)
+        for finding in tunable
+        if finding.fault.loss in (None, 1.0)
+        for start, end in finding.fault.intervals
+    )
+    if stalls:
+        longest = max(1, math.ceil(max(length for _, length in stalls)))
+        every = (stalls[-1][0] - stalls[0][0]) / (len(stalls) - 1) if stalls[1:] else 3600
+        words += ["--stalls", f"{longest}s/{max(math.ceil(every / 60), longest // 6 + 1)}m"]
+        detection = max(detection, 4 * longest)
+    words += ["--detect-within", f"{math.ceil(detection / 10) * 10}s"]
+    words += ["--false-positives", "1/month"]
+    return (
+        f"{cannot}Other gossip settings can tolerate this, but detect real crashes later. "
+        "To find them, adjust the two targets and run:",
+        shlex.join(words),
+    )

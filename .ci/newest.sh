@@ -1,0 +1,18 @@
+# Sourced by `run`: the quick tests on the newest Python.
+
+NEWEST_PYTHON=3.15
+
+test_on_newest_python() {
+  local work
+  work=$(mktemp -d)
+  if command -v "python$NEWEST_PYTHON" >/dev/null; then
+    local python="python$NEWEST_PYTHON"
+  else
+    micromamba create --yes --quiet --prefix "$work/python" --channel conda-forge "python=$NEWEST_PYTHON"
+    local python="$work/python/bin/python"
+  fi
+  git clone --quiet . "$work/swimnomad"
+  PYTEST_ADDOPTS="-m 'not needs and not containers and not nomad_api'" \
+    make -C "$work/swimnomad" test PYTHON="$python"
+  rm -rf "$work"
+}

@@ -21,7 +21,6 @@ from swimnomad.base.names import Value
 from swimnomad.scenario.files.loader import check_scenario
 from swimnomad.scenario.run import run_scenario
 from swimnomad.scenario.runtime.result import Result
-from swimnomad.scenario.spec.cluster import Kinds
 from swimnomad.scenario.steps.nodes import KillStep
 from swimnomad.tools.batch.compare import aged, standing
 from swimnomad.tools.batch.many import Job
@@ -151,7 +150,7 @@ def on_hosts(
 ) -> str:
     """What one run on real agents measured, and what the simulator has for the same scenario.
 
-    Real Serf agents know nothing but their profile. One agent is ours, as a scenario needs.
+    Real Serf agents know nothing but their profile. One agent is ours.
     """
     scenario = demonstration(option.name, targets, option.timings)
     if is_serf:
@@ -170,7 +169,7 @@ def on_hosts(
     ]
     simulated = [time for _, result in run_all(engine, requests, store) for time in times(result)]
     if is_serf:
-        cluster = msgspec.structs.replace(scenario.cluster, kind=Kinds(serf=names))
+        cluster = msgspec.structs.replace(scenario.cluster, kind={"serf": names})
         scenario = msgspec.structs.replace(scenario, cluster=cluster)
     scenario = standing(scenario)
     check_scenario(scenario, "hosts")

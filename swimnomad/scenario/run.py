@@ -13,6 +13,7 @@ import msgspec
 
 from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.programs import as_configured, check_commands_allowed, program_notes
 from swimnomad.scenario.runner import Runner
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
@@ -35,7 +36,13 @@ if TYPE_CHECKING:
 
 
 def run_file(
-    path: Path, on: str = "sim", seed: int = 1, journal_path: Path | None = None
+    path: Path,
+    on: str = "sim",
+    seed: int = 1,
+    journal_path: Path | None = None,
+    *,
+    program: str = "",
+    allow_commands: bool = False,
 ) -> Result:
     """Run a scenario file on a backend.
 
@@ -44,13 +51,18 @@ def run_file(
         on: `sim`, `model`, `live`, `hosts` or `compose`.
         seed: Random seed. On real agents it determines only the random choices of steps.
         journal_path: File for the journal on `sim`; None writes no file.
+        program: On `hosts`, the built-in product or the program file that the nodes run.
+        allow_commands: Whether to run commands that the scenario or the program file names.
 
     Raises:
+        UsageError: If it names a command and `allow_commands` is false.
         ConfigError: If the file is invalid, or needs something that the backend lacks.
         OperationError: If the cluster could not be started.
     """
-    scenario = load_scenario(path, on)
-    return run_scenario(scenario, seed, on=on, journal_path=journal_path)
+    scenario = load_scenario(path, on, program=program)
+    return run_scenario(
+        scenario, seed, on=on, journal_path=journal_path, allow_commands=allow_commands
+    )
 
 
 def run_scenario(
@@ -67,6 +79,7 @@ def run_scenario(
     base: str | None = None,
     on_unwritten: Callable[[str], None] | None = None,
     logs: NodeLogs | None = None,
+    allow_commands: bool = False,
 ) -> Result:
     """Run a scenario that has been validated for this backend.
 
@@ -84,11 +97,17 @@ def run_scenario(
         on_unwritten: Called with a message if the journal fills the disk. The run then continues
             without the journal; with None it raises.
         logs: On `sim`, receives each node's log lines.
+        allow_commands: See `run_file`.
 
     Raises:
+        UsageError: If the scenario names a command and `allow_commands` is false.
         OperationError: If the cluster could not be started, or the journal could not be written.
     """
     start = perf_counter()
+    if not allow_commands:
+        check_commands_allowed(scenario, "pass allow_commands=True")
+    notes = program_notes(scenario)
+    scenario = as_configured(scenario)
     facts = Facts(excuse_grace(scenario))
     facts.observer = watched_by
     facts.on_progress = on_progress or ignore
@@ -103,7 +122,11 @@ def run_scenario(
             result = _run_modelled(scenario, seed)
         else:
             result = _runner_on(on, base)(scenario, facts, seed, keep_in)
-        result = msgspec.structs.replace(result, wall_seconds=round(perf_counter() - start, 3))
+        result = msgspec.structs.replace(
+            result,
+            wall_seconds=round(perf_counter() - start, 3),
+            summary=(*result.summary, *notes),
+        )
         watched_by(RunEnded(scenario.settle + result.cluster_seconds, result))
     finally:
         watched_by(RunClosed())

@@ -12,6 +12,7 @@ import click
 from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, write_json
 from swimnomad.cli.common.options import option, option_reader
+from swimnomad.cli.simulate.program_options import ProgramChoice, program_options
 from swimnomad.cli.simulate.run import FILE, SEED_MAX, check_parent
 from swimnomad.cli.simulate.scenario_file import ScenarioFile, ScenarioType
 
@@ -22,6 +23,7 @@ if TYPE_CHECKING:
 
 SIM_RUNS_MAX = 100_000
 RUNS_MAX = 1000
+_OWN_AGENT = ProgramChoice()
 
 
 @option_reader
@@ -40,6 +42,7 @@ def _listed(text: str) -> tuple[str, ...]:
     metavar="BACKEND,...",
     help="Backends to compare. Must include sim.",
 )
+@program_options
 @option(
     "--runs",
     type=click.IntRange(1, RUNS_MAX),
@@ -81,6 +84,9 @@ def command(
     *,
     file: ScenarioFile,
     backends: tuple[str, ...],
+    program: str,
+    binary: str,
+    allow_commands: bool,
     runs: int,
     sim_runs: int,
     seed: int,
@@ -91,7 +97,7 @@ def command(
 
     The simulator runs the scenario with many seeds. Each measurement from a real run must fall
     within the simulated range, with a tolerance for real-machine overhead of 0.5 s for times and
-    5% for traffic.
+    5% for traffic. With --program, the simulator uses the settings that the product gets.
 
     Exit status: 0 if the backends agree and every real run passes its checks, 1 otherwise, 2 for
     invalid usage, an invalid file, or a backend that cannot run the scenario.
@@ -100,8 +106,10 @@ def command(
 
     from swimnomad.tools.batch.compare import YARDSTICK
 
+    programs = ProgramChoice(program, binary, allow_commands)
+    programs.check_backends(*backends)
     with files_read(file.path) as inputs:
-        scenario, left_out = load(file.path, backends)
+        scenario, left_out = load(file.path, backends, programs)
     check_outputs(inputs, {"--json": json_path})
     for why in left_out.values():
         if not where_possible:
@@ -119,13 +127,15 @@ def command(
     return OPERATION_FAILED if has_failed or comparison.differences else 0
 
 
-def compare_file(path: Path, backend: str, sim_runs: int, seed: int) -> bool:
+def compare_file(
+    path: Path, backend: str, sim_runs: int, seed: int, programs: ProgramChoice = _OWN_AGENT
+) -> bool:
     """Compare one run on real agents with `sim_runs` simulated runs, and print the table.
 
     Return whether any measurement differs. A failed check does not count as a difference if the
     simulator predicts it.
     """
-    scenario, left_out = load(path, ("sim", backend))
+    scenario, left_out = load(path, ("sim", backend), programs)
     for why in left_out.values():
         raise click.UsageError(why)
     seeds = range(seed, seed + 1)
@@ -152,10 +162,13 @@ def _measure(
     return compare(scenario, results, left_out), results
 
 
-def load(path: Path, backends: Sequence[str]) -> tuple[Scenario, dict[str, str]]:
+def load(
+    path: Path, backends: Sequence[str], programs: ProgramChoice = _OWN_AGENT
+) -> tuple[Scenario, dict[str, str]]:
     """Return the scenario and, for each backend that cannot run it, the reason."""
     from swimnomad.errors import ConfigError, UsageError
-    from swimnomad.scenario.files.loader import check_backend, load_scenario
+    from swimnomad.scenario.files.loader import check_backend, check_scenario
+    from swimnomad.scenario.programs import for_simulator
     from swimnomad.scenario.run import check_machine
     from swimnomad.tools.batch.compare import YARDSTICK
 
@@ -166,27 +179,45 @@ def load(path: Path, backends: Sequence[str]) -> tuple[Scenario, dict[str, str]]
         )
     for backend in backends:
         check_backend(backend)
-    scenario = load_scenario(path, YARDSTICK)  # Errors in the file itself are always fatal.
+    # Errors in the file itself are always fatal.
+    if "hosts" in backends and (programs.program or _names_programs(path)):
+        scenario = programs.load(path, "hosts")
+        check_scenario(for_simulator(scenario), YARDSTICK)
+    else:
+        scenario = programs.load(path, YARDSTICK)
     left_out: dict[str, str] = {}
     for backend in backends:
         if backend == YARDSTICK:
             continue
         try:
-            check_machine(backend, load_scenario(path, backend))
+            check_machine(backend, programs.load(path, backend))
         except (ConfigError, UsageError) as error:
             left_out[backend] = str(error)
     return scenario, left_out
 
 
+def _names_programs(path: Path) -> bool:
+    from swimnomad.errors import ConfigError
+    from swimnomad.scenario.files.loader import load_tree, read_tree
+    from swimnomad.scenario.programs import without_programs
+
+    try:
+        scenario = load_tree(read_tree(path), path, None)
+    except ConfigError:  # The caller loads it again, and reports all errors together.
+        return False
+    return scenario != without_programs(scenario)
+
+
 def simulate(scenario: Scenario, seeds: range) -> list[Result]:
     """Run every seed in the simulator, using all cores."""
     from swimnomad.cli.common.progress import run_progress
+    from swimnomad.scenario.programs import for_simulator
     from swimnomad.tools.batch.compare import aged
     from swimnomad.tools.batch.many import Job, run_jobs
     from swimnomad.tools.engines import open_engine
 
     results: dict[int, Result] = {}
-
+    scenario = for_simulator(scenario)
     jobs = (Job(aged(scenario, seed), seed, has_journal=False) for seed in seeds)
     with (
         open_engine() as engine,
@@ -207,10 +238,12 @@ def _run(scenario: Scenario, backend: str, seeds: range) -> list[Result]:
     results = []
     with endings_as_interrupts(), run_progress(len(seeds)) as progress:
         for seed in seeds:
-            results.append(
-                run_scenario(scenario, seed, on=backend, on_progress=progress.set_status)
+            # `load` has checked that the scenario's commands are allowed.
+            result = run_scenario(
+                scenario, seed, on=backend, on_progress=progress.set_status, allow_commands=True
             )
-            progress.finish(results[-1].passed)
+            results.append(result)
+            progress.finish(result.passed)
     return results
 
 

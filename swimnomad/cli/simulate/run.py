@@ -17,6 +17,7 @@ from swimnomad.base.inputs import check_outputs, files_read
 from swimnomad.cli.common.failures import OPERATION_FAILED, STDOUT, Unwritten, write_json
 from swimnomad.cli.common.options import option, option_reader
 from swimnomad.cli.simulate.engine_options import engine_options, opened_engine
+from swimnomad.cli.simulate.program_options import ProgramChoice, program_options
 from swimnomad.cli.simulate.recording import PAGE_NAME, RECORD_NAME, recorded, write_page_in
 from swimnomad.cli.simulate.report_directory import (
     AGENTS,
@@ -106,6 +107,7 @@ FILE = click.Path(path_type=Path)
     help="Backend: sim (simulated time), model (approximate, up to a million nodes), live"
     " (processes), hosts (network namespaces) or compose (containers).",
 )
+@program_options
 @option(
     "--seed",
     type=click.IntRange(0, SEED_MAX),
@@ -163,6 +165,9 @@ def command(
     *,
     files: tuple[ScenarioFile, ...],
     backend: str,
+    program: str,
+    binary: str,
+    allow_commands: bool,
     seed: int | None,
     seeds: range | None,
     jobs: int | None,
@@ -185,6 +190,8 @@ def command(
     """
     from swimnomad.scenario.spec.capabilities import capabilities
 
+    programs = ProgramChoice(program, binary, allow_commands)
+    programs.check_backends(backend)
     if seed is not None and seeds is not None:
         raise click.UsageError("--seed and --seeds cannot be combined")
     for flag, value in (("--journal", journal), ("--report", report), ("--narrate", narrate)):
@@ -226,6 +233,7 @@ def command(
         has_journals=not no_journal,
         verbose=verbose,
         logs=logs,
+        programs=programs,
     )
     status = runs.run_many(seeds or range(one, one + 1), jobs) if is_many else runs.run_one(one)
     if open_browser and report is not None:
@@ -249,6 +257,7 @@ class Runs:
     base: str | None = None
     verbose: bool = False
     logs: Path | None = None
+    programs: ProgramChoice = field(default_factory=ProgramChoice)
     has_journals: bool = True
     """Whether to save journals in the report directory."""
     reports: RunReports | None = field(default=None, init=False)
@@ -256,11 +265,12 @@ class Runs:
 
     def __post_init__(self) -> None:
         """Load every scenario up front, so that an invalid file is reported before any run."""
-        from swimnomad.scenario.files.loader import load_scenario
         from swimnomad.scenario.spec.capabilities import capabilities
 
         with files_read(*(file.path for file in self.files)) as self._inputs:
-            self.scenarios = {file: load_scenario(file.path, self.backend) for file in self.files}
+            self.scenarios = {
+                file: self.programs.load(file.path, self.backend) for file in self.files
+            }
         check_outputs(self._inputs, {"--json": self.json_path, "--journal": self.journal})
         self._capabilities = capabilities(self.backend)
         self.is_quiet = self.json_path == STDOUT
@@ -432,6 +442,7 @@ class Runs:
                     base=self.base,
                     on_unwritten=self._unwritten.add,
                     logs=logs,
+                    allow_commands=True,  # Checked when the scenario was loaded.
                 )
         except AssertionError:
             self._report_bug(file, seed)
@@ -514,7 +525,7 @@ class Runs:
 
     def _repeat(self, file: ScenarioFile, seed: int) -> str:
         """Return the command that reproduces a run."""
-        words = ["swimnomad", "run", file.word, "--on", self.backend]
+        words = ["swimnomad", "run", file.word, "--on", self.backend, *self.programs.arguments]
         return shlex.join([*words, "--seed", str(seed)])
 
 

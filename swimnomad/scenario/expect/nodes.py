@@ -25,7 +25,6 @@ class LoadCheck(CheckKind, tag="load", rename="kebab"):
 
     IS_COSTLY: ClassVar[bool] = True
     NEEDS_TIME: ClassVar[bool] = True
-    SERF_TELLS: ClassVar[bool] = False
     messages_per_second: float | None = None
     bytes_per_second: float | None = None
 
@@ -211,7 +210,6 @@ class HealthScoreCheck(CheckKind, tag="health-score"):
     KIND: ClassVar = "state"
     SHORT: ClassVar[str] = "max"
     IS_COSTLY: ClassVar[bool] = True
-    SERF_TELLS: ClassVar[bool] = False
     EXPECTED: ClassVar[str] = "no local health score is above {check.max}"
     max: int = 0
 

@@ -22,6 +22,7 @@ from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.files.cluster_section import read_cluster
 from swimnomad.scenario.files.errors import Errors, read_each
 from swimnomad.scenario.files.network_file import read_named
+from swimnomad.scenario.files.program_file import find_program, with_files
 from swimnomad.scenario.files.reading import Reader, is_empty, parse_or
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.files.validate_form import (
@@ -63,14 +64,17 @@ _Entry = TypeVar("_Entry", TimedStep, Expectation)
 _ENTRY_KEY = re.compile(r"(steps|expect)\[(\d+)\]")
 
 
-def load_scenario(path: Path, on: str = "sim") -> Scenario:
+def load_scenario(path: Path, on: str = "sim", *, program: str = "") -> Scenario:
     """Load a scenario file and validate it for a backend.
+
+    `program` replaces `cluster.program`: a built-in product, one of the scenario's own programs,
+    or a program file.
 
     Raises:
         ConfigError: If the file is invalid. The message has the file, line and key of each error.
     """
     check_backend(on)
-    return load_tree(read_tree(path), path, on)
+    return load_tree(read_tree(path), path, on, program=program)
 
 
 def read_tree(path: Path) -> yaml.MappingNode:
@@ -89,7 +93,9 @@ def read_tree(path: Path) -> yaml.MappingNode:
     return compose(data, str(path))
 
 
-def load_tree(root: yaml.MappingNode, path: Path, on: str | None = "sim") -> Scenario:
+def load_tree(
+    root: yaml.MappingNode, path: Path, on: str | None = "sim", *, program: str = ""
+) -> Scenario:
     """Load a scenario from YAML nodes, which may have been edited since they were read.
 
     If `on` is None, the scenario is parsed but not validated.
@@ -97,7 +103,7 @@ def load_tree(root: yaml.MappingNode, path: Path, on: str | None = "sim") -> Sce
     Raises:
         ConfigError: See `load_scenario`.
     """
-    return _load(root, str(path), path.stem, on, path.parent)
+    return _load(root, str(path), path.stem, on, path.parent, program)
 
 
 def load_text(text: str, on: str = "sim", *, source: str = "scenario") -> Scenario:
@@ -181,11 +187,20 @@ def check_backend(on: str) -> None:
 
 
 def _load(
-    root: yaml.MappingNode, source: str, name: str, on: str | None, folder: Path | None
+    root: yaml.MappingNode,
+    source: str,
+    name: str,
+    on: str | None,
+    folder: Path | None,
+    program: str = "",
 ) -> Scenario:
     reader = Reader(source, folder)
     parser = _Parser(reader, folder)
     scenario = parser.scenario(root, name)
+    if program:
+        chosen = find_program(program, scenario.cluster)
+        cluster = msgspec.structs.replace(scenario.cluster, program=chosen)
+        scenario = msgspec.structs.replace(scenario, cluster=cluster)
     with parser.errors.collect():
         for places in ("regions", "zones"):
             if getattr(scenario.cluster, places) and "cluster.nodes" in reader.lines:
@@ -251,7 +266,7 @@ class _Parser:
                 node, key, f"unknown key; expected one of {why_not_on_top(key, node)}"
             )
         if key == "cluster":
-            return read_cluster(self._reader, node)
+            return with_files(read_cluster(self._reader, node), self._folder, self._reader)
         if key == "network":
             return self._network(found)
         if key == "steps":

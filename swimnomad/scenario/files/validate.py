@@ -21,6 +21,13 @@ from swimnomad.scenario.expect import CHECKS, CONDITIONS
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.capacity import capacity_problems
 from swimnomad.scenario.files.model_vocabulary import model_problems
+from swimnomad.scenario.files.validate_programs import (
+    name_problems,
+    pool_problems,
+    program_problems,
+    unsupported,
+)
+from swimnomad.scenario.programs import programs_of
 from swimnomad.scenario.runtime.kinds import (
     STEP_TIMEOUT,
     CheckKind,
@@ -53,7 +60,7 @@ from swimnomad.scenario.steps.loops import (
     RollingStep,
     all_steps,
 )
-from swimnomad.scenario.steps.nodes import StartStep
+from swimnomad.scenario.steps.nodes import RestartStep, StartStep
 
 STEPS_MAX = 100_000
 """Maximum number of executed steps; a few nested repeats would otherwise never end."""
@@ -80,6 +87,8 @@ class _Validator(Survey):
 
     def __init__(self, scenario: Scenario, on: str) -> None:
         super().__init__(scenario, on)
+        self._programs = [one for one in programs_of(scenario) if one.launcher or one.command]
+        """The programs that nodes run, without the unknown ones."""
         self._begins: dict[str, float] = {}
         """The earliest possible start of each step that has an ID."""
         self._earliest = 0.0
@@ -92,6 +101,8 @@ class _Validator(Survey):
         ]
         later = [name for args in started for name in args.target]
         yield from _local(cluster_problems(scenario.cluster, self.on, later))
+        yield from _local(program_problems(scenario.cluster, self.on))
+        yield from pool_problems(scenario.cluster, self._programs)
         yield from _local(network_problems(scenario.network, self.places, self.on))
         for place, step in enumerate(scenario.steps):
             yield from self._step(step, f"steps[{place}]", is_repeated=False)
@@ -134,7 +145,9 @@ class _Validator(Survey):
         """Yield the errors in a step's arguments."""
         yield from _local(self._arguments(args, word, key))
         yield from args.problems(self, key)
-        if isinstance(args, RepeatStep):
+        if isinstance(args, RestartStep):
+            yield from self._restart(args, key)
+        elif isinstance(args, RepeatStep):
             yield from self._repeated(args, key)
         elif isinstance(args, RollingStep):
             yield from self._rolling(args, key)
@@ -144,6 +157,7 @@ class _Validator(Survey):
         """Yield the problems of a step that do not depend on other steps."""
         if not (args.LIVE or capabilities(self.on).has_all_steps):
             yield Problem(key, f"not supported on {self.on}")
+        yield from unsupported(self._programs, word, key)
         if args.NEEDS_RAFT:
             yield from self._raft(word, key)
         for field, (least, most) in args.RANGES.items():
@@ -164,6 +178,12 @@ class _Validator(Survey):
         """Yield an error saying that `word` requires Raft, unless Raft is enabled."""
         if not self.cluster.raft:
             yield Problem(key, f"{word} requires Raft; set cluster.raft: true")
+
+    def _restart(self, args: RestartStep, key: str) -> Problems:
+        if args.label:
+            yield from unsupported(self._programs, "labels", f"{key}.label")
+        if args.program:
+            yield from name_problems(self.cluster, args.program, f"{key}.program", self.on)
 
     def _repeated(self, args: RepeatStep, key: str) -> Problems:
         length = _round_length(args)
@@ -219,8 +239,7 @@ class _Validator(Survey):
             yield Problem(key, f"not supported on {self.on}")
         if args.NEEDS_RAFT:
             yield from self._raft(word, key)
-        if self.cluster.kind.serf and not args.SERF_TELLS:
-            yield Problem(key, f"real Serf agents do not report their {word}")
+        yield from unsupported(self._programs, word, key)
         yield from self._targets(args, key)
         for field in ("of", "by", "to"):
             targets = getattr(args, field, None)

@@ -7,6 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from swimnomad.scenario.products.launch import (
+    Launch,
+    Launcher,
+    MemberSource,
+    NodeSetup,
+)
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import bare
 
@@ -15,6 +21,31 @@ def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) 
     own = product.own_names(changed)
     return "".join(f"--cluster.{name}={bare(value)}\n" for name, value in own.items())
 
+
+def _launch(node: NodeSetup) -> Launch:
+    config = node.directory / "alertmanager.yml"
+    arguments = [
+        f"--config.file={config}",
+        f"--storage.path={node.data}",
+        f"--web.listen-address={node.host}:9093",
+        f"--cluster.listen-address={node.host}:9094",
+        *(f"--cluster.peer={seed}" for seed in node.seeds),
+        "--log.level=debug",  # Changes of membership are logged only at this level.
+        *node.gossip.split(),
+    ]
+    return Launch(arguments, {config: "route: {receiver: none}\nreceivers: [{name: none}]\n"})
+
+
+_LAUNCHER = Launcher(
+    binaries=("alertmanager", "prometheus-alertmanager"),
+    launch=_launch,
+    port=9094,
+    pool="alertmanager",
+    # Its member names are random, so members are identified by address.
+    members=MemberSource(
+        url="http://{address}:9093/api/v2/status", path="cluster.peers", name="address"
+    ),
+)
 
 ALERTMANAGER = Product(
     name="alertmanager",
@@ -35,4 +66,5 @@ ALERTMANAGER = Product(
         "reconnect_timeout": "reconnect-timeout",
     },
     syntax=_syntax,
+    launcher=_LAUNCHER,
 )

@@ -5,8 +5,17 @@ Source: hashicorp/consul, agent/config/default.go and agent/consul/config.go, De
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping
 
+from swimnomad.scenario.products.launch import (
+    Launch,
+    Launcher,
+    LeaderSource,
+    MemberSource,
+    NodeRequest,
+    NodeSetup,
+)
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_block, hcl_lines
 
@@ -27,6 +36,58 @@ def _syntax(product: Product, changed: Mapping[str, object], profile: Profile) -
     return hcl_block(f"gossip_{profile}", inside) + hcl_lines(own)
 
 
+def _launch(node: NodeSetup) -> Launch:
+    """Start a client agent, or a server if the cluster runs Raft."""
+    config: dict[str, object] = {
+        "node_name": node.name,
+        "bind_addr": node.host,
+        "client_addr": node.host,
+        "data_dir": str(node.data),
+        "retry_join": node.seeds,
+        "retry_interval": "1s",
+        "leave_on_terminate": True,
+        "disable_update_check": True,
+        "encrypt": node.key,
+        "autopilot": {"cleanup_dead_servers": node.cleanup},
+    }
+    if node.servers:
+        # The multiplier 1 gives the Raft timings of Nomad and of the simulator.
+        config |= {"server": True, "bootstrap_expect": node.servers}
+        config["performance"] = {"raft_multiplier": 1}
+    files = {node.directory / "agent.json": json.dumps(config)}
+    if node.gossip:
+        files[node.directory / "gossip.hcl"] = node.gossip
+    return Launch(["agent", *(f"-config-file={path}" for path in files)], files)
+
+
+_API = "http://{address}:8500/v1/agent"
+_LAUNCHER = Launcher(
+    binaries=("consul",),
+    launch=_launch,
+    port=8301,
+    pool="consul",
+    members=MemberSource(
+        url=f"{_API}/members",
+        name="Name",
+        status="Status",
+        alive=("1", "2"),
+        left=("3",),
+        failed=("4",),
+    ),
+    leader=LeaderSource(
+        url=f"{_API}/self",
+        path="Stats.consul.leader_addr",
+        term="Stats.raft.term",
+        peers="Stats.raft.latest_configuration",
+    ),
+    requests={
+        "join": NodeRequest(url=_API + "/join/{target}"),
+        "force-leave": NodeRequest(url=_API + "/force-leave/{member}"),
+        "prune": NodeRequest(url=_API + "/force-leave/{member}?prune=1"),
+    },
+    features=frozenset({"encrypt"}),
+)
+
 CONSUL = Product(
     name="consul",
     title="Consul",
@@ -35,6 +96,7 @@ CONSUL = Product(
     settings={**{name: name for name in _IN_BLOCK}, "reconnect_timeout": "reconnect_timeout"},
     serf=True,
     syntax=_syntax,
+    launcher=_LAUNCHER,
 )
 
 CONSUL_WAN = Product(

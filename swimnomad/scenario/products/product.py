@@ -18,6 +18,7 @@ from swimnomad.nomad.config.gossip_settings import (
 )
 from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
+from swimnomad.scenario.products.launch import Launcher
 from swimnomad.scenario.products.layout import ConfigLayout
 
 Profile = Literal["lan", "wan", "local", "nomad", "paper"]
@@ -49,6 +50,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Formats settings and a profile as configuration; None if nothing can be configured."""
     layout: ConfigLayout | None = None
     """Where the settings are in the product's configuration; None if that cannot be read."""
+    launcher: Launcher | None = None
+    """How to run the product on the `hosts` backend; None if that is not supported."""
 
     @property
     def profile(self) -> Profile:

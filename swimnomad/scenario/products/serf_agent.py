@@ -8,15 +8,69 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
+from swimnomad.nomad.config.tags import NOMAD_VERSION
+from swimnomad.scenario.products.launch import (
+    Launch,
+    Launcher,
+    MemberSource,
+    NodeRequest,
+    NodeSetup,
+)
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import plain
 
+_PORT = 7946
 _SETTINGS = ("reconnect_interval", "reconnect_timeout", "tombstone_timeout", "broadcast_timeout")
 
 
 def _syntax(product: Product, changed: Mapping[str, object], profile: Profile) -> str:
     return json.dumps({"profile": profile, **plain(product.own_names(changed))}, indent=2) + "\n"
 
+
+def _launch(node: NodeSetup) -> Launch:
+    config, keyring = node.directory / "gossip.json", node.data / "keyring"
+    files = {config: node.gossip}
+    arguments = ["agent", f"-config-file={config}", f"-bind={node.host}:{_PORT}"]
+    arguments += [f"-snapshot={node.data / 'snapshot'}", "-rejoin", "-retry-interval=1s"]
+    arguments += [f"-retry-join={seed}" for seed in node.seeds]
+    if node.region:  # Nomad's servers admit only members that are named and tagged like them.
+        tags = {"role": "nomad", "region": node.region, "dc": "dc1", "port": "4647", "vsn": "1"}
+        arguments += [f"-tag={key}={value}" for key, value in tags.items()]
+        arguments += [f"-tag=build={NOMAD_VERSION}", f"-node={node.name}.{node.region}"]
+    else:
+        arguments.append(f"-node={node.name}")
+    if node.key:
+        arguments.append(f"-keyring-file={keyring}")
+        if not keyring.exists():  # Keep the result of a key rotation across restarts.
+            files[keyring] = json.dumps([node.key])
+    return Launch(arguments, files)
+
+
+def _command(*arguments: str) -> NodeRequest:
+    return NodeRequest(command=("{binary}", *arguments))
+
+
+_LAUNCHER = Launcher(
+    binaries=("serf",),
+    launch=_launch,
+    port=_PORT,
+    pool="nomad",
+    members=MemberSource(
+        command=("{binary}", "members", "-format=json"), path="members", status="status"
+    ),
+    requests={
+        "leave": _command("leave"),
+        "join": _command("join", "{target}"),
+        "force-leave": _command("force-leave", "--", "{member}"),
+        "prune": _command("force-leave", "-prune", "--", "{member}"),
+        "event": _command("event", "-coalesce=false", "--", "{event}", "{payload}"),
+        "query": _command(
+            "query", "-format=json", "-relay-factor={relay}", "--", "{query}", "{payload}"
+        ),
+        "key-rotate": _command("keys", "-{action}={key}"),
+    },
+    features=frozenset({"encrypt", "event-delivered", "query-answered"}),
+)
 
 SERF_AGENT = Product(
     name="serf",
@@ -26,4 +80,5 @@ SERF_AGENT = Product(
     settings={name: name for name in _SETTINGS},
     serf=True,
     syntax=_syntax,
+    launcher=_LAUNCHER,
 )

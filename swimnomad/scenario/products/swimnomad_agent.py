@@ -4,7 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
 from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
+from swimnomad.scenario.products.launch import (
+    Launch,
+    NodeRequest,
+    NodeSetup,
+)
+from swimnomad.scenario.products.nomad import NOMAD_LAUNCHER
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_block
 
@@ -12,6 +20,28 @@ from swimnomad.scenario.products.syntax import hcl_block
 def _syntax(_product: Product, changed: Mapping[str, object], profile: Profile) -> str:
     return hcl_block("gossip", {"profile": profile, **changed})
 
+
+def _launch(node: NodeSetup) -> Launch:
+    config = node.directory / "agent.json"
+    arguments = ["agent", "--server", f"--node={node.name}", f"--bind={node.host}"]
+    arguments += [f"--data-dir={node.data}", f"--profile={node.profile}", f"--config={config}"]
+    arguments += [f"--retry-join={seed}" for seed in node.seeds]
+    if node.seeds:
+        arguments.append("--retry-interval=1s")
+    if node.servers:
+        arguments.append(f"--bootstrap-expect={node.servers}")
+    if node.journal:
+        arguments.append(f"--journal={node.journal}")
+    return Launch(arguments, {config: node.gossip})
+
+
+_LEAVE = NodeRequest(url="http://{address}:4646/v1/swimnomad/leave")
+_LAUNCHER = replace(
+    NOMAD_LAUNCHER,
+    binaries=(),
+    launch=_launch,
+    requests={**NOMAD_LAUNCHER.requests, "leave": _LEAVE},
+)
 
 SWIMNOMAD = Product(
     name="swimnomad",
@@ -21,4 +51,5 @@ SWIMNOMAD = Product(
     serf=True,
     compat="safe",
     syntax=_syntax,
+    launcher=_LAUNCHER,
 )

@@ -12,9 +12,11 @@ from typing import Any, Protocol, TypeVar
 
 from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.base.names import Value
+from swimnomad.errors import UsageError
 from swimnomad.protocol.serf.inputs import KeyAction
 from swimnomad.scenario.runtime.tokens import Then, TokenRequest
 from swimnomad.scenario.spec.cluster import DiskCrash, NetworkSpec, ScenarioCluster
+from swimnomad.scenario.spec.programs import Program
 
 T = TypeVar("T")
 
@@ -95,6 +97,10 @@ class Backend(Protocol):
     ) -> None:
         """Restart a dead node, with a new label if one is given."""
         ...
+
+    def set_program(self, name: str, program: Program) -> None:
+        """Select the program that a dead node runs after its restart."""
+        raise UsageError(f"other programs are not supported on {self.name}")
 
     async def join(self, names: Sequence[str], to: Sequence[str]) -> None:
         """Join nodes to others, and wait for the result."""

@@ -152,8 +152,6 @@ class CheckKind(msgspec.Struct, dict=True, rename={"seen": "as", "by": "seen-by"
     """Whether the check supports `within: bound`."""
     RECOVERS: ClassVar[bool] = False
     """Whether the check passes until a fault is detected, and again after recovery."""
-    SERF_TELLS: ClassVar[bool] = True
-    """Whether real Serf agents report the data that the check needs."""
     EXPECTED: ClassVar[str] = ""
     """A description of the expected outcome. Arguments are `{check.name}`."""
 

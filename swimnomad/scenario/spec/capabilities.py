@@ -32,8 +32,8 @@ class Capabilities(Value, frozen=True, kw_only=True):
     """Whether packet loss can be applied to TCP only."""
     has_cpu_limits: bool = False
     """Whether a node can be limited to a fraction of a CPU."""
-    has_real_serf: bool = False
-    """Whether HashiCorp's Serf agents can take part."""
+    runs_programs: bool = False
+    """Whether nodes can run programs other than swimnomad's agent."""
     exposes_api: bool = True
     """Whether other programs on this machine can reach the agents' HTTP APIs."""
 
@@ -49,7 +49,7 @@ CAPABILITIES: Mapping[str, Capabilities] = {
     ),
     "live": Capabilities(nodes_max=LOCAL_NODES_MAX, has_tcp_loss=False),
     "hosts": Capabilities(
-        nodes_max=LOCAL_NODES_MAX, has_cpu_limits=True, has_real_serf=True, exposes_api=False
+        nodes_max=LOCAL_NODES_MAX, has_cpu_limits=True, runs_programs=True, exposes_api=False
     ),
     "compose": Capabilities(),
     "model": Capabilities(

@@ -12,6 +12,7 @@ from swimnomad.base.names import Value
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
+from swimnomad.scenario.spec.programs import OWN_AGENT, Program
 from swimnomad.scenario.spec.quantities import Duration, Nodes, Period, ProductName, Settings, Share
 from swimnomad.scenario.spec.targets import matching
 from swimnomad.sim.cluster import node_names
@@ -22,13 +23,6 @@ DiskCrash = Literal["keep", "lose", "tear"]
 """What a crash does to the latest disk write: it may complete, is lost, or is half written."""
 _IMPLIED: Any = ""
 """Placeholder for a default that depends on the product; `__post_init__` replaces it."""
-
-
-class Kinds(Value, frozen=True):
-    """The nodes that run a program other than the swimnomad agent."""
-
-    serf: Targets = ()
-    """The nodes that run the real Serf agent."""
 
 
 class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protocol"}):
@@ -53,8 +47,12 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
     labels: dict[str, Targets] = msgspec.field(default_factory=dict)
     """The nodes that have each label, including nodes started later. Nodes with different labels
     reject each other's packets, and so form separate clusters."""
-    kind: Kinds = Kinds()
-    """The nodes that run another program, on `hosts`."""
+    program: Program | None = None
+    """The program that the nodes run on `hosts`; None for swimnomad's agent."""
+    programs: dict[str, Program] = msgspec.field(default_factory=dict)
+    """Further programs, by the names that `program`, `kind` and `restart` can use."""
+    kind: dict[str, Targets] = msgspec.field(default_factory=dict)
+    """The nodes that run each program other than `program`."""
     raft: bool = False
     """Whether the servers of each region elect a leader and replicate state."""
     raft_protocol: Literal["2", "3"] = "2"
@@ -129,11 +127,23 @@ class ScenarioCluster(Value, frozen=True, rename={"raft_protocol": "raft-protoco
         return sum(self.label_of(one) == label for one in others)
 
     @property
-    def real_serf(self) -> tuple[str, ...]:
-        """The nodes that are real Serf agents."""
+    def main_program(self) -> Program:
+        """The program of the nodes that `kind` does not select."""
+        return self.programs.get(self.program.product, self.program) if self.program else OWN_AGENT
+
+    @property
+    def node_programs(self) -> dict[str, Program]:
+        """The initial program of each node, in boot order."""
         places = self.node_places
-        meant = [one for target in self.kind.serf for one in matching(target, places, places)]
-        return tuple(dict.fromkeys(meant))
+        found = dict.fromkeys(places, self.main_program)
+        for program, targets in self.kind.items():
+            names = (name for target in targets for name in matching(target, places, places))
+            found.update(dict.fromkeys(names, self.program_named(program)))
+        return found
+
+    def program_named(self, name: str) -> Program:
+        """Return the entry of `programs` with this name, or else the built-in product."""
+        return self.programs.get(name) or Program(product=name)
 
     def bound(self, nodes: int) -> ConvergenceBound:
         """Return the convergence bound of this cluster at a size of `nodes`."""

@@ -67,8 +67,6 @@ def override_problems(cluster: ScenarioCluster) -> Problems:
         check_for_agents({k: v for k, v in cluster.overrides.items() if v is not None})
     except UsageError as error:
         yield Problem("cluster.overrides", str(error))
-    if cluster.overrides and cluster.kind.serf:
-        yield Problem("cluster.overrides", "real Serf agents support only profiles, not overrides")
     for name, value in cluster.overrides.items():
         usual = PROFILES[cluster.profile].get(name)
         if value is None and usual is not None:

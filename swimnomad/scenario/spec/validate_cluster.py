@@ -1,10 +1,7 @@
-"""Validation of the `cluster` section: size, names, settings, labels, Raft and real Serf agents.
+"""Validation of the `cluster` section: size, names, settings, labels and Raft.
 
 A label (memberlist's packet label) separates clusters that can reach each other: a node rejects
 every packet and connection whose label differs from its own.
-
-Real Serf agents have no HTTP API, no Raft and only Serf's own settings. Link faults still affect
-them, because on `hosts` the network injects those.
 """
 
 from __future__ import annotations
@@ -26,8 +23,6 @@ from swimnomad.sim.model.limits import MEMBERS_MAX
 
 SERVERS_MAX = RaftConfig(id="any", address="any").servers_max
 """Maximum number of servers in a region."""
-SERF_PROFILES = ("lan", "wan", "local")
-"""The only timing profiles that the Serf agent accepts."""
 
 
 def size_problems(cluster: ScenarioCluster, on: str) -> Problems:
@@ -64,8 +59,6 @@ def cluster_problems(cluster: ScenarioCluster, on: str, later: Sequence[str]) ->
     yield from _settings(cluster, on)
     if cluster.labels:
         yield from _labels(cluster, dict.fromkeys([*cluster.node_regions, *later]))
-    if cluster.kind.serf:
-        yield from _real_serf(cluster, on, tuple(cluster.node_regions))
 
 
 def _raft(cluster: ScenarioCluster) -> Problems:
@@ -167,24 +160,3 @@ def text_problems(label: str, key: str) -> Problems:
 
 
 _ALLOWED = f"1 to {LABEL_BYTES_MAX} bytes of UTF-8 text"
-
-
-def _real_serf(cluster: ScenarioCluster, on: str, names: Sequence[str]) -> Problems:
-    """Yield errors for options that real Serf agents do not support."""
-    key = "cluster.kind.serf"
-    for target in cluster.kind.serf:
-        if not matching(target, names, cluster.node_places):
-            yield Problem(key, f"{target!r} matches no node; expected node names or globs")
-    if not capabilities(on).has_real_serf:
-        yield Problem(key, f"real Serf agents are not supported on {on}; use --on hosts")
-    if len(cluster.real_serf) == len(names):
-        yield Problem(key, "selects all nodes; at least one must be a swimnomad agent")
-    if cluster.profile not in SERF_PROFILES:
-        text = f"real Serf agents support {', '.join(SERF_PROFILES)}, got {cluster.profile}"
-        yield Problem("cluster.profile", text)
-    if cluster.scale != 1:
-        yield Problem("cluster.scale", f"must be 1 with real Serf agents, got {cluster.scale:g}")
-    if cluster.raft:
-        yield Problem("cluster.raft", "real Serf agents do not support Raft")
-    if any(map(cluster.label_of, cluster.real_serf)):
-        yield Problem("cluster.labels", "real Serf agents do not support labels")

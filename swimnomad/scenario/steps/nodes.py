@@ -179,7 +179,7 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
 
     `data` is `same` or `empty`, and `address` is `same` or `new`. With `join: false` a node joins
     no others, and `label` moves it to another cluster (`''` for no label). Real agents keep their
-    address, and join automatically.
+    address, and join automatically. On `hosts`, `program` switches to another program or version.
     """
 
     LIVE: ClassVar[str] = "same address only"
@@ -189,6 +189,8 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
     join: bool = True
     label: str | None = None
     """The new label, empty for none; None keeps the current one."""
+    program: str = ""
+    """A built-in product or a name from `cluster.programs`; empty keeps the current one."""
 
     def problems(self, survey: Survey, key: str) -> Problems:
         if not capabilities(survey.on).has_all_steps and self.address == "new":
@@ -196,8 +198,6 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
         if not capabilities(survey.on).has_all_steps and not self.join:
             text = f"join: false is not supported on {survey.on}, where agents join automatically"
             yield Problem(key, text)
-        if survey.cluster.kind.serf and self.label:
-            yield Problem(f"{key}.label", "real Serf agents do not support labels")
         yield from text_problems(self.label or "", f"{key}.label")
 
     async def act(self, run: StepContext, name: str, place: str) -> None:
@@ -205,6 +205,8 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
         run.lasting.forget(name)
         if self.label is not None:
             run.facts.set_label(name, self.label)
+        if self.program:
+            run.backend.set_program(name, run.cluster.program_named(self.program))
         seeds = run.seeds(name) if self.join else []
         if self.address == "new":
             run.facts.moves(name)
@@ -221,6 +223,7 @@ class RestartStep(NodeStep, frozen=True, tag="restart"):
     def text(self, who: str) -> str:
         changes = [f"{self.data} data"] if self.data != "same" else []
         changes += ["a new address"] if self.address != "same" else []
+        changes += [f"the program {self.program}"] if self.program else []
         return f"restart {who}" + (f" with {' and '.join(changes)}" if changes else "")
 
 

@@ -58,7 +58,7 @@ SEEN_BY_STATUS: dict[str, Seen] = {
 }
 
 
-MakeFleet = Callable[[AgentApi], Fleet]
+MakeFleet = Callable[[AgentApi, trio.Nursery], Fleet]
 MakeBackend = Callable[[Facts, Fleet, AgentApi, trio.Nursery], "AgentsBackend"]
 
 
@@ -75,7 +75,7 @@ def run_on_fleet(
         scenario: What to run.
         facts: Receives what the nodes observe.
         seed: Random seed for the choices that steps make.
-        make_fleet: Creates the fleet from the agents' API client.
+        make_fleet: Creates the fleet from the agents' API client and the run's nursery.
         make_backend: Creates the backend, for fleets that include other kinds of agents.
 
     Raises:
@@ -101,7 +101,7 @@ async def agents_backend(
         plain_nursery() as nursery,
     ):
         api = AgentApi(client)
-        yield (make_backend or AgentsBackend)(facts, make_fleet(api), api, nursery)
+        yield (make_backend or AgentsBackend)(facts, make_fleet(api, nursery), api, nursery)
         nursery.cancel_scope.cancel()
 
 
@@ -121,8 +121,6 @@ class AgentsBackend(Backend):
         """Cancel scopes of the scheduled actions that have not finished."""
         self._members: dict[str, str] = {}
         """Scenario node names, by member name."""
-        self._real_serf: frozenset[str] = frozenset()
-        """The real Serf agents, which do not report their traffic."""
         self._has_raft = False
         self._watcher: AgentsWatch | None = None
         """Publishes events to the run's observer; None if there is no observer."""
@@ -139,9 +137,8 @@ class AgentsBackend(Backend):
         self._members = {self._fleet.member_name(name): name for name in names}
         self._zero = time.time()
         self._nursery.start_soon(self._busy.run)
-        self._real_serf = frozenset(cluster.real_serf)
         self._has_raft = cluster.raft
-        self._facts.close_calls.is_followed = not self._real_serf  # Serf does not report them.
+        self._facts.close_calls.is_followed = True
         if self._facts.observer is not ignore:
             places = {name: self._fleet.place(name) for name in names}
             self._watcher = AgentsWatch(self._facts, self._members, places, self.gossip)
@@ -313,17 +310,17 @@ class AgentsBackend(Backend):
 
         async def ask(name: str) -> None:
             with trio.move_on_after(RAFT_TIMEOUT), suppress(OperationError):
-                answer = await self._request("GET", name, "/v1/agent/self")
-                found[name] = self._raft_view(answer["stats"])
+                found[name] = await self._raft_info(name)
 
         async with plain_nursery() as nursery:
             for name in names:
                 nursery.start_soon(ask, name)
         return {name: found[name] for name in names if name in found}
 
-    def _raft_view(self, stats: Mapping[str, Mapping[str, str]]) -> RaftInfo:
+    async def _raft_info(self, name: str) -> RaftInfo:
+        stats = (await self._request("GET", name, "/v1/agent/self"))["stats"]
         raft, leader = stats["raft"], stats["nomad"]["leader_addr"]
-        by_address = {str(self._fleet.place(name).rpc): name for name in self._members.values()}
+        by_address = {str(self._fleet.place(one).rpc): one for one in self._members.values()}
         peers = re.findall(r"Address:(\S+)}", raft["latest_configuration"])
         return RaftInfo(
             leader=by_address.get(leader, leader) or None,
@@ -342,7 +339,7 @@ class AgentsBackend(Backend):
         """Return the traffic that each running swimnomad agent has sent since it started."""
         found: dict[str, Usage] = {}
         for name in self._facts.running:
-            if name in self._real_serf:
+            if not self._is_own(name):
                 continue
             counters = (await self.gossip(name))["Counters"]
             sent = counters.get("udp.sent", 0) + counters.get("tcp.sent", 0)
@@ -360,7 +357,7 @@ class AgentsBackend(Backend):
 
         async with plain_nursery() as nursery:
             for name in self._facts.running:
-                if name not in self._real_serf:
+                if self._is_own(name):
                     nursery.start_soon(ask, name)
 
     def busy_seconds(self) -> float:
@@ -374,6 +371,10 @@ class AgentsBackend(Backend):
     async def gossip(self, name: str) -> Any:  # noqa: ANN401 - JSON
         """Return the agent's response to `GET /v1/swimnomad/gossip`."""
         return await self._request("GET", name, "/v1/swimnomad/gossip")
+
+    def _is_own(self, name: str) -> bool:
+        """Return whether a node runs swimnomad's agent, which reports its traffic and warnings."""
+        return True
 
     def _gone(self, name: str) -> None:
         if self._facts.lives[name] != "paused":

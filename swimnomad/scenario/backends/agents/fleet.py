@@ -101,10 +101,10 @@ def can_replay(cluster: ScenarioCluster) -> bool:
     return not cluster.encrypt
 
 
-def agent_settings(cluster: ScenarioCluster) -> Mapping[str, object]:
-    """Return the JSON configuration that all agents share, in addition to their flags."""
+def agent_settings(cluster: ScenarioCluster, label: str = "") -> Mapping[str, object]:
+    """Return the JSON configuration of agents with this label, in addition to their flags."""
     gossip = {"scale": cluster.scale, "compat": cluster.compat, **agent_keys(cluster.settings)}
-    settings: dict[str, object] = {"gossip": gossip}
+    settings: dict[str, object] = {"gossip": {**gossip, "label": label} if label else gossip}
     server: dict[str, object] = {}
     if cluster.encrypt:
         server["encrypt"] = encode_key(FIRST_KEY)

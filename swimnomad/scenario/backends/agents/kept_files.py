@@ -14,6 +14,11 @@ from swimnomad.live.cluster.spec import JOURNAL
 logger = logging.getLogger(__name__)
 
 
+def node_folder(directory: Path, number: int) -> Path:
+    """Return the directory of a run's node, numbered from 0."""
+    return directory / "nodes" / f"s{number + 1}"
+
+
 def number_journal(folder: Path) -> None:
     """Add a numeric suffix to a dead agent's journal, so that a restart does not overwrite it."""
     journal = folder / JOURNAL
@@ -29,7 +34,7 @@ def journals_in(folder: Path) -> list[Path]:
 
 @contextmanager
 def run_folder(names: Sequence[str], keep_in: Path | None) -> Iterator[Path]:
-    """Yield a temporary directory for a `LocalCluster`. Stop all agents before exiting it.
+    """Yield a temporary directory for the nodes' files. Stop all agents before exiting it.
 
     Args:
         names: Scenario node names, in the order of the cluster's agents.
@@ -47,8 +52,8 @@ def run_folder(names: Sequence[str], keep_in: Path | None) -> Iterator[Path]:
 def _keep(directory: Path, names: Sequence[str], keep_in: Path) -> None:
     try:
         keep_in.mkdir(parents=True, exist_ok=True)
-        for number, name in enumerate(names, 1):
-            node = directory / "nodes" / f"s{number}"
+        for number, name in enumerate(names):
+            node = node_folder(directory, number)
             for path in (*node.glob("log"), *journals_in(node)):
                 # `copy` preserves the mode, which keeps a journal private to its owner.
                 shutil.copy(path, keep_in / f"{name}.{path.name}")

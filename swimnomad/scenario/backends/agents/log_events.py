@@ -31,11 +31,17 @@ _MEMBER_EVENTS: Final = {
 }
 
 
+def user_event_in(line: str) -> str | None:
+    """Return the name of the user event that a line of a Serf agent's log reports, if any."""
+    found = _USER_EVENT.search(line)
+    return found[1] if found else None
+
+
 def read_line(line: str, agent: str) -> AgentEvent | None:
     """Return the event described by a line of `agent`'s log, or None."""
     # Match user events first: their names are free text and may look like any other line.
-    if found := _USER_EVENT.search(line):
-        return AgentEvent("user-event", name=found[1])
+    if name := user_event_in(line):
+        return AgentEvent("user-event", name=name)
     message = parse_message(line)
     if message is None:
         return None

@@ -34,7 +34,7 @@ def run_live(
     """Run a scenario on local agent processes. See `run_on_fleet` and `run_folder`."""
     with run_folder(list(scenario.cluster.node_regions), keep_in) as folder:
 
-        def make_fleet(api: AgentApi) -> ProcessFleet:
+        def make_fleet(api: AgentApi, _nursery: object) -> ProcessFleet:
             return ProcessFleet(api, folder, base, has_journals=keep_in is not None)
 
         return run_on_fleet(scenario, facts, seed, make_fleet)
@@ -44,7 +44,7 @@ def run_live(
 async def live_agents(scenario: Scenario, facts: Facts) -> AsyncIterator[AgentsBackend]:
     """Yield a backend of local processes. A caller that opens it must also close it."""
     with run_folder(list(scenario.cluster.node_regions), None) as folder:
-        async with agents_backend(facts, lambda api: ProcessFleet(api, folder)) as backend:
+        async with agents_backend(facts, lambda api, _: ProcessFleet(api, folder)) as backend:
             yield backend
 
 
@@ -74,18 +74,13 @@ class ProcessFleet:
         """Start all agents, and wait until they see each other."""
         # Pick a random loopback subnet, to avoid any cluster that the user is running.
         one, two = random.SystemRandom().sample(range(64, 250), 2)
-        spec = self._plan(cluster, list(cluster.node_regions))
-        base = self._base or f"127.{one}.{two}.1"
-        spec = msgspec.structs.replace(spec, base=base, allow_faults=True)
-        self._cluster = await LocalCluster.up(spec, self._directory)
-
-    def _plan(self, cluster: ScenarioCluster, names: Sequence[str]) -> LocalSpec:
-        """Assign agent names to these nodes, and return the spec of their local cluster."""
-        self._regions = cluster.node_regions
+        self._regions = names = cluster.node_regions
         self._agents = {name: f"s{number}" for number, name in enumerate(names, 1)}
         config = self._directory / "scenario.json"
         config.write_bytes(msgspec.json.encode(agent_settings(cluster)))
-        return LocalSpec(
+        spec = LocalSpec(
+            base=self._base or f"127.{one}.{two}.1",
+            allow_faults=True,
             count=len(names),
             profile=cluster.profile,
             flags=("--config", str(config)),
@@ -93,6 +88,7 @@ class ProcessFleet:
             elects=cluster.raft,
             has_journals=self._has_journals and can_replay(cluster),
         )
+        self._cluster = await LocalCluster.up(spec, self._directory)
 
     async def down(self) -> None:
         if self._cluster is not None:
@@ -117,8 +113,8 @@ class ProcessFleet:
         self._up.resume(self._agents[name])
 
     def member_name(self, name: str) -> str:
-        """Return `AGENT.REGION`. Nodes outside the local cluster keep their scenario name."""
-        return f"{self._agents.get(name, name)}.{self._regions[name]}"
+        """Return `AGENT.REGION`."""
+        return f"{self._agents[name]}.{self._regions[name]}"
 
     def place(self, name: str) -> AgentAddresses:
         return self._up.nodes[self._agents[name]].place
@@ -127,8 +123,8 @@ class ProcessFleet:
         return f"http://{self.place(name).http}"
 
     def journals(self, name: str) -> Sequence[Path]:
-        """Return a node's journals from the run directory. Real Serf agents have none."""
-        return journals_in(self._directory / "nodes" / self._agents.get(name, name))
+        """Return a node's journals from the run directory."""
+        return journals_in(self._directory / "nodes" / self._agents[name])
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Add a fault to the agent's fault injection shim."""

@@ -54,7 +54,7 @@ def run_compose(scenario: Scenario, facts: Facts, seed: int, keep_in: Path | Non
     engine = ContainerEngine.find()
     with TemporaryDirectory(prefix="swimnomad-") as folder:
 
-        def make_fleet(api: AgentApi) -> ComposeFleet:
+        def make_fleet(api: AgentApi, _nursery: object) -> ComposeFleet:
             return ComposeFleet(engine, api, Path(folder), keep_in)
 
         return run_on_fleet(scenario, facts, seed, make_fleet)

@@ -1,7 +1,10 @@
-"""A fleet of swimnomad agents and real Serf agents, each in its own network namespace."""
+"""A fleet of programs, each in its own network namespace."""
 
 from __future__ import annotations
 
+import shutil
+import signal
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 
@@ -11,155 +14,250 @@ import trio  # noqa: TID251 - real agents run in real time
 from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
 from swimnomad.live.cluster.agent_addresses import AgentAddresses
-from swimnomad.live.cluster.http_probe import alive_members, introduce
-from swimnomad.live.cluster.local import JOIN_TARGETS_MAX, LocalCluster
-from swimnomad.live.cluster.spec import NodeHost
+from swimnomad.live.cluster.local import JOIN_TARGETS_MAX
+from swimnomad.live.cluster.spec import JOURNAL
 from swimnomad.live.cluster.starting import wait_until_complete
 from swimnomad.live.hosts.cpu_groups import CpuGroup
-from swimnomad.live.hosts.network import HostNetwork, address_of, inside
-from swimnomad.live.hosts.real_serf import RealSerf
+from swimnomad.live.hosts.network import HostNetwork, processes_on
+from swimnomad.live.runtime.nurseries import plain_nursery
+from swimnomad.nomad.config.blocks import Ports
 from swimnomad.nomad.config.gossip_keys import encode_key
-from swimnomad.nomad.config.tags import NOMAD_VERSION
 from swimnomad.scenario.backends.agents.api import AgentApi
-from swimnomad.scenario.backends.agents.processes import ProcessFleet
+from swimnomad.scenario.backends.agents.fleet import agent_settings, can_replay
+from swimnomad.scenario.backends.agents.kept_files import journals_in, node_folder, number_journal
+from swimnomad.scenario.backends.hosts.listings import Listed, ListedMember
+from swimnomad.scenario.backends.hosts.node import HostNode, ProgramFailed
+from swimnomad.scenario.logs.messages import host_of
+from swimnomad.scenario.products.launch import NodeSetup
+from swimnomad.scenario.programs import programs_of
 from swimnomad.scenario.runtime.backend import FIRST_KEY
+from swimnomad.scenario.runtime.kinds import Scenario
 from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.targets import some_names
 
 START_TIME, START_TIME_EACH = 60.0, 3.0
-"""Seconds to wait for all agents to see each other: a base value, plus an amount per node."""
-_SERVER_TAGS = {
-    **{"role": "nomad", "region": "global", "dc": "dc1"},
-    **{"port": "4647", "vsn": "1", "build": NOMAD_VERSION},
-}
-"""Tags of a real Serf agent: Nomad's servers admit only members tagged as servers."""
+"""Default seconds to wait for nodes to start: a base value, plus an amount per node."""
 
 
-class HostsFleet(ProcessFleet):
-    """A fleet with one network namespace per node. It runs inside `live.hosts.isolation`."""
+class HostsFleet:
+    """A fleet with one network namespace per node. It runs inside `live.hosts.isolation`.
+
+    Args:
+        api: The HTTP client.
+        nursery: The nursery in which logs are read.
+        scenario: The scenario.
+        directory: The directory for all files.
+        has_journals: Whether swimnomad's agents write journals.
+        groups: The parent directory for cgroups, or None if no step needs them.
+    """
 
     backend = "hosts"
 
     def __init__(
         self,
         api: AgentApi,
+        nursery: trio.Nursery,
+        scenario: Scenario,
         directory: Path,
         *,
         has_journals: bool = False,
         groups: Path | None = None,
     ) -> None:
-        super().__init__(api, directory, has_journals=has_journals)
+        self._nursery = nursery
+        self._cluster = cluster = scenario.cluster
+        self._has_journals = has_journals and can_replay(cluster)
         self._groups = groups
-        """Parent directory for cgroups, or None if no step needs them."""
         self._network: HostNetwork | None = None
-        self._places: dict[str, AgentAddresses] = {}
-        self.real: dict[str, RealSerf] = {}
-        """The real Serf agents."""
+        self.nodes = {
+            name: HostNode(name, number, program, node_folder(directory, number), api.client)
+            for number, (name, program) in enumerate(cluster.node_programs.items())
+        }
+        self._labels = {name: cluster.label_of(name) for name in self.nodes}
+        products = [one.definition.name for one in programs_of(scenario) if one.definition]
+        self._region = "global" if {"nomad", "swimnomad"} & set(products) else ""
+        self._known_as = {
+            alias: name
+            for name, node in self.nodes.items()
+            for alias in (name, self.member_name(name), node.host)
+        }
 
     async def up(self, cluster: ScenarioCluster) -> None:
-        """Create the network, start all agents, and wait until they see each other."""
-        names = list(cluster.node_regions)
-        self._places = {
-            name: AgentAddresses(address_of(number)) for number, name in enumerate(names)
-        }
-        self._network = await trio.to_thread.run_sync(HostNetwork, len(names))
-        real = cluster.real_serf
-        ours = {name: number for number, name in enumerate(names) if name not in real}
-        hosts = tuple(NodeHost(self._places[name], inside(number)) for name, number in ours.items())
-        spec = msgspec.structs.replace(self._plan(cluster, list(ours)), hosts=hosts)
-        timeout = START_TIME + START_TIME_EACH * len(names)
-        self._cluster = await LocalCluster.up(spec, self._directory, timeout=timeout)
-        for number, name in enumerate(names):
-            if name in real:
-                self.real[name] = self._real_agent(cluster, number, name)
-                await self.real[name].start()
-        if real:
-            labels = {name: cluster.label_of(name) for name in names}
-            await wait_until_complete(labels, self._count_alive, self._introduce, timeout)
+        """Create the network, start all nodes, and wait until they see each other."""
+        self._network = await trio.to_thread.run_sync(HostNetwork, len(self.nodes))
+        # A program that cannot be told to join starts alone, when its seeds are already up.
+        starting: list[HostNode] = []
+        for node in self.nodes.values():
+            await self._spawn(node)
+            starting.append(node)
+            if "join" not in node.program.features:
+                await self._wait_ready(starting)
+                starting = []
+        await self._wait_ready(starting)
+        await self._wait_complete()
 
-    def _real_agent(self, cluster: ScenarioCluster, number: int, name: str) -> RealSerf:
-        seeds = list(self._agents)[:JOIN_TARGETS_MAX]
-        flags = [f"-profile={cluster.profile}", "-retry-interval=1s"]
-        flags += [f"-retry-join={self._places[seed].serf}" for seed in seeds]
-        flags += [f"-tag={key}={value}" for key, value in _SERVER_TAGS.items()]
-        key = encode_key(FIRST_KEY) if cluster.encrypt else ""
-        serf, folder = self._places[name].serf, self._directory / name
-        return RealSerf(self.member_name(name), serf, inside(number), flags, folder, key)
+    async def _wait_ready(self, nodes: Iterable[HostNode]) -> None:
+        for node in nodes:
+            await node.wait_ready(self._timeout(node))
+
+    def _timeout(self, node: HostNode) -> float:
+        return node.program.timeout or START_TIME + START_TIME_EACH * len(self.nodes)
+
+    async def _wait_complete(self) -> None:
+        """Wait until every node lists the others with its label as alive."""
+        listed: dict[str, list[ListedMember]] = {}
+
+        async def count_alive(name: str) -> int:
+            listed[name] = await self.nodes[name].members()
+            return len({name, *self._alive_in(listed[name])})
+
+        timeout = max(map(self._timeout, self.nodes.values()))
+        try:
+            await wait_until_complete(self._labels, count_alive, self._introduce, timeout)
+        except ProgramFailed:
+            raise
+        except OperationError:
+            for name, node in self.nodes.items():
+                members = listed.get(name, [])
+                alive = self._alive_in(members)
+                if missing := [one.name for one in self._peers(node) if one.name not in alive]:
+                    problem = f"did not list {some_names(missing)} as alive within {timeout:g} s"
+                    unknown = (one.name for one in members if not self.node_of(one))
+                    if stranger := next(unknown, None):
+                        problem += f"; it lists {stranger[:80]!r}, which matches no node"
+                    raise node.error(problem) from None
+            raise
+
+    def _alive_in(self, members: Iterable[ListedMember]) -> list[str]:
+        return [name for name, status in self.statuses(members).items() if status == "alive"]
 
     async def _introduce(self, name: str, to: str) -> None:
         """Join `name` to `to`, so that it learns that node's member list."""
-        address = self._places[to].serf
-        if name in self.real:
+        if "join" in self.nodes[name].program.features:
             with suppress(OperationError):
-                await self.real[name].ask("join", str(address))
-        else:
-            await introduce(self._places[name].http, address)
+                await self.nodes[name].request("join", target=str(self.place(to).serf))
 
-    async def _count_alive(self, name: str) -> int:
-        if name in self.real:
-            return list((await self.real[name].statuses()).values()).count("alive")
-        return await alive_members(self._places[name].http)
+    def _peers(self, node: HostNode) -> list[HostNode]:
+        """Return the other nodes with the same label."""
+        label = self._labels[node.name]
+        others = (one for one in self.nodes.values() if one is not node)
+        return [one for one in others if self._labels[one.name] == label]
+
+    async def _spawn(self, node: HostNode) -> None:
+        cluster, peers = self._cluster, self._peers(node)
+        seeds = [one for one in peers if one.is_running]
+        if node.program.launcher:  # The products keep retrying, so a seed may start later.
+            seeds += [one for one in peers if not one.is_running]
+        setup = NodeSetup(
+            name=node.name,
+            host=node.host,
+            directory=node.directory,
+            data=node.directory / "data",
+            seeds=tuple(f"{one.host}:{one.port}" for one in seeds[:JOIN_TARGETS_MAX]),
+            gossip=self._gossip(node),
+            profile=cluster.profile,
+            key=encode_key(FIRST_KEY) if cluster.encrypt else "",
+            servers=cluster.expected_servers(node.name) if cluster.raft else 0,
+            cleanup=cluster.cleanup,
+            region=self._region,
+            journal=node.directory / JOURNAL if self._has_journals else None,
+        )
+        await node.start(setup, [f"{one.host}:{one.port}" for one in peers], self._nursery)
+
+    def _gossip(self, node: HostNode) -> str:
+        """Return the cluster's gossip settings in the syntax of the node's product."""
+        cluster, product = self._cluster, node.program.definition
+        if node.is_own:
+            return msgspec.json.encode(agent_settings(cluster, self._labels[node.name])).decode()
+        if product is None:
+            return ""
+        settings = {
+            key: value for key, value in cluster.overrides.items() if key in product.settings
+        }
+        return product.render(settings, "wan" if cluster.profile == "nomad" else cluster.profile)
 
     async def down(self) -> None:
-        """Stop all agents. The network and files disappear with the sandbox."""
+        """Stop all nodes. The network disappears with the sandbox."""
         with trio.CancelScope(shield=True):
-            for agent in self.real.values():
-                await agent.kill()
-            await super().down()
+            async with plain_nursery() as nursery:
+                for node in self.nodes.values():
+                    nursery.start_soon(node.stop)
 
     async def start(self, name: str, *, wipe: bool, label: str | None) -> None:
-        if name in self.real:
-            await self.real[name].start(wipe=wipe)
-        else:
-            await super().start(name, wipe=wipe, label=label)
+        node = self.nodes[name]
+        number_journal(node.directory)
+        if wipe:
+            shutil.rmtree(node.directory / "data", ignore_errors=True)
+        if label is not None:
+            self._labels[name] = label
+        await self._spawn(node)
+        await node.wait_ready(self._timeout(node))
 
     async def leave(self, name: str) -> None:
-        await (self.real[name].leave() if name in self.real else super().leave(name))
+        await self.nodes[name].leave()
         await self._forget_faults(name)
 
     async def kill(self, name: str) -> None:
-        await (self.real[name].kill() if name in self.real else super().kill(name))
+        await self.nodes[name].kill()
         await self._forget_faults(name)
 
     async def _forget_faults(self, name: str) -> None:
         """Clear a node's link faults, which on this backend would outlive its process."""
-        await trio.to_thread.run_sync(self._net.clear_faults, self._places[name].host)
+        await trio.to_thread.run_sync(self._net.clear_faults, self.nodes[name].host)
 
     async def pause(self, name: str) -> None:
-        if name in self.real:
-            self.real[name].pause()
-        else:
-            await super().pause(name)
+        self.nodes[name].send_signal(signal.SIGSTOP)
 
     async def resume(self, name: str) -> None:
-        if name in self.real:
-            self.real[name].resume()
-        else:
-            await super().resume(name)
+        self.nodes[name].send_signal(signal.SIGCONT)
 
     async def limit_cpu(self, name: str, share: float | None) -> None:
-        """Limit a running agent to this fraction of one CPU, or lift the limit if None.
+        """Limit a running node to this fraction of one CPU, or lift the limit if None.
 
-        The limit does not survive a restart of the agent.
+        The limit does not survive a restart of the node.
         """
         assert self._groups is not None, "run_hosts() must create the cgroup directory"
-        group = CpuGroup(self._groups / self._places[name].host)
+        node = self.nodes[name]
+        group = CpuGroup(self._groups / node.host)
         group.limit(share)
-        if share is not None:
-            real = self.real.get(name)
-            group.add(self._up.pid(self._agents[name]) if real is None else real.pid)
+        for pid in processes_on(node.number) if share is not None else ():
+            group.add(pid)
+
+    def member_name(self, name: str) -> str:
+        return f"{name}.{self._region}" if self._region else name
+
+    def node_named(self, word: str) -> str | None:
+        """Return the node with this name, member name or address, if there is one."""
+        return self._known_as.get(word) or self._known_as.get(host_of(word))
+
+    def node_of(self, member: ListedMember) -> str | None:
+        """Return the node behind an entry of a member list, if there is one."""
+        return self.node_named(member.name) or self.node_named(member.address)
+
+    def statuses(self, members: Iterable[ListedMember]) -> dict[str, Listed]:
+        """Return the status of each node in a member list."""
+        found: dict[str, Listed] = {}
+        for member in members:
+            # Alertmanager takes a new name at each start, so a node can be listed twice.
+            if (name := self.node_of(member)) and found.get(name) != "alive":
+                found[name] = member.status
+        return found
 
     def place(self, name: str) -> AgentAddresses:
-        """Return the node's host address with the default ports."""
-        return self._places[name]
+        """Return the node's address and gossip port. The other ports are those of swimnomad."""
+        return AgentAddresses(self.nodes[name].host, Ports(serf=self.nodes[name].port))
+
+    def http_url(self, name: str) -> str:
+        return f"http://{self.place(name).http}"
+
+    def journals(self, name: str) -> Sequence[Path]:
+        return journals_in(self.nodes[name].directory)
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Inject a fault into the links of the node's host."""
-        host = self._places[name].host
-        await trio.to_thread.run_sync(self._net.set_fault, host, fault_name, fault)
+        await trio.to_thread.run_sync(self._net.set_fault, self.nodes[name].host, fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:
-        host = self._places[name].host
-        await trio.to_thread.run_sync(self._net.clear_fault, host, fault_name)
+        await trio.to_thread.run_sync(self._net.clear_fault, self.nodes[name].host, fault_name)
 
     @property
     def _net(self) -> HostNetwork:

@@ -1,4 +1,4 @@
-"""Checks before a run that the user can get the kernel features that a scenario needs."""
+"""Checks before a run that the user has the programs and kernel features that a scenario needs."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from swimnomad.errors import UsageError
 from swimnomad.live.hosts.cpu_groups import group_folder
 from swimnomad.live.hosts.filter import carriers_part
 from swimnomad.live.hosts.packet_forwarder import why_no_device
+from swimnomad.scenario.backends.hosts.node import check_executables
+from swimnomad.scenario.programs import programs_of
 from swimnomad.scenario.runtime.kinds import Scenario, StepKind
 from swimnomad.scenario.runtime.links import standing_rules
 from swimnomad.scenario.steps.links import LinkStep, StallStep
@@ -14,11 +16,13 @@ from swimnomad.scenario.steps.machines import StarveStep
 
 
 def check_requirements(scenario: Scenario) -> None:
-    """Check that a TUN device and CPU cgroups are available if the scenario needs them.
+    """Check that the scenario's programs exist, and a TUN device and cgroups if it needs them.
 
     Raises:
         UsageError: If not, naming the part of the scenario and the remedy.
     """
+    for program in programs_of(scenario):
+        check_executables(program)
     steps = list(all_steps(scenario.steps))
     forwarded = [f'the step "{one.word}"' for one in steps if _is_forwarded(one.args)]
     if _network_is_forwarded(scenario):

@@ -66,16 +66,18 @@ class StepMethods(Generic[T]):
     def restart(
         self, target: Targets, *, data: Literal["same", "empty"] = "same",
         address: Literal["same", "new"] = "same", join: bool = True, label: str | None = None,
-        **options: Unpack[StepOptions]
+        program: str = "", **options: Unpack[StepOptions]
     ) -> T:
         """Restarts dead nodes.
 
         `data` is `same` or `empty`, and `address` is `same` or `new`. With `join=False` a node
         joins no others, and `label` moves it to another cluster (`''` for no label). Real agents
-        keep their address, and join automatically.
+        keep their address, and join automatically. On `hosts`, `program` switches to another
+        program or version.
         """
         return self._step(StepSpec("restart", {
-            "target": target, "data": data, "address": address, "join": join, "label": label
+            "target": target, "data": data, "address": address, "join": join, "label": label,
+            "program": program
         }, options))
 
     def pause(

@@ -1,0 +1,74 @@
+"""Compare the simulator with real Consul agents: `python -m reproduce.real_consul`.
+
+Runs `swimnomad compare` on four built-in scenarios, and writes the table into
+docs/explanation/accuracy.md. It needs `consul` on PATH and takes about 30 minutes, mostly idle.
+"""
+
+from __future__ import annotations
+
+import argparse
+import subprocess
+import sys
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from pathlib import Path
+
+import msgspec
+
+from swimnomad.tools.batch.compare import YARDSTICK, Comparison, Unit, show_cell
+
+PAGE = Path(__file__).resolve().parent.parent / "docs" / "explanation" / "accuracy.md"
+BEGIN, END = "<!-- real consul -->", "<!-- end -->"
+SCENARIOS = ("kill-one", "gc-pause", "rolling-restart", "partition-heal")
+HEAD = (
+    "| Scenario | Measurement | Simulator | Consul | In range |",
+    "|---|---|---|---|---|",
+)
+
+
+def measure(scenario: str, runs: int) -> Comparison:
+    """Run one comparison. Its exit status is 1 for a miss, which belongs in the table."""
+    command = [sys.executable, "-m", "swimnomad", "compare", scenario, "--on", "sim,hosts"]
+    command += ["--program", "consul", "--runs", str(runs), "--json", "-"]
+    done = subprocess.run(command, capture_output=True, text=True)
+    if not done.stdout:
+        raise SystemExit(done.stderr)
+    return msgspec.json.decode(done.stdout, type=Comparison)
+
+
+def table_rows(comparison: Comparison) -> Iterator[str]:
+    """Yield the rows for times and flaps, and for everything that failed or is out of range."""
+    scenario, check = f"`{comparison.scenario}`", ""
+    for row in comparison.rows:
+        real, name = row.cells["hosts"], row.name
+        if row.unit is Unit.HELD:
+            check, name = name, f"passed: {name}"
+            is_shown = any(cell.middle != cell.runs for cell in row.cells.values())
+        elif name == "… after":
+            name = f"time until {check.partition(', within')[0]}"
+            is_shown = any(cell.high for cell in row.cells.values())
+        else:
+            is_shown = name in ("detection, p50", "flaps", "false positives")
+        if is_shown or real.differs:
+            cells = [show_cell(row, backend) for backend in (YARDSTICK, "hosts")]
+            name = name.replace("*", r"\*")
+            yield f"| {' | '.join([scenario, name, *cells, '**no**' if real.differs else 'yes'])} |"
+            scenario = ""
+
+
+def main(arguments: Sequence[str] | None = None) -> None:
+    """Measure, print the table, and update the page."""
+    parser = argparse.ArgumentParser(prog="python -m reproduce.real_consul", description=__doc__)
+    parser.add_argument("--runs", type=int, default=5, help="runs on Consul for each scenario")
+    runs = parser.parse_args(arguments).runs
+    with ThreadPoolExecutor(len(SCENARIOS)) as pool:
+        comparisons = list(pool.map(partial(measure, runs=runs), SCENARIOS))
+    table = "\n".join([*HEAD, *(row for one in comparisons for row in table_rows(one))])
+    print(table)
+    before, _, rest = PAGE.read_text(encoding="utf-8").partition(BEGIN)
+    PAGE.write_text(f"{before}{BEGIN}\n{table}\n{END}{rest.partition(END)[2]}", encoding="utf-8")
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,96 @@
+"""The options that select the program of the nodes on `hosts`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING, TypeVar
+
+import click
+
+from swimnomad.cli.common.options import option
+
+if TYPE_CHECKING:
+    from swimnomad.scenario.runtime.kinds import Scenario
+
+Command = TypeVar("Command", bound=Callable[..., object])
+
+binary_option = option(
+    "--binary",
+    default="",
+    metavar="FILE",
+    help="Executable of the product on hosts. [default: found on PATH]",
+)
+
+
+def program_options(command: Command) -> Command:
+    """Add `--program`, `--binary` and `--allow-commands` to a command."""
+    program = option(
+        "--program",
+        default="",
+        metavar="NAME",
+        help="Program that the nodes run on hosts: a product such as consul, nomad, serf or"
+        " alertmanager, or a YAML file that describes your own.",
+    )
+    allow = option(
+        "--allow-commands",
+        is_flag=True,
+        help="Run the commands that the scenario or program file names, with your permissions.",
+    )
+    return program(binary_option(allow(command)))
+
+
+@dataclass(frozen=True)
+class ProgramChoice:
+    """The values of the options."""
+
+    program: str = ""
+    binary: str = ""
+    allow_commands: bool = False
+
+    @property
+    def arguments(self) -> list[str]:
+        """The options as they appear on a command line."""
+        words = ["--program", self.program] if self.program else []
+        words += ["--binary", self.binary] if self.binary else []
+        return [*words, "--allow-commands"] if self.allow_commands else words
+
+    def check_backends(self, *backends: str) -> None:
+        """Raise a usage error if a program is selected, but no backend can run it."""
+        if (self.program or self.binary) and "hosts" not in backends:
+            raise click.UsageError(f"{self.arguments[0]} requires the hosts backend; use --on")
+
+    def load(self, path: Path, backend: str) -> Scenario:
+        """Load a scenario with the selected program. Its commands may then be run.
+
+        Raises:
+            ConfigError: If the file is invalid, or the backend or program cannot run it.
+            UsageError: If it names commands, and they are not allowed.
+        """
+        from swimnomad.scenario.files.loader import load_scenario
+
+        return self.apply(load_scenario(path, backend, program=self.program))
+
+    def apply(self, scenario: Scenario) -> Scenario:
+        """Check the scenario's commands, then set `--binary`, which needs no permission."""
+        from msgspec.structs import replace
+
+        from swimnomad.scenario.programs import check_commands_allowed
+
+        if not self.allow_commands:
+            check_commands_allowed(scenario, "add --allow-commands")
+        if not self.binary:
+            return scenario
+        program = scenario.cluster.main_program
+        if scenario.cluster.program is None or program.command:
+            raise click.UsageError("--binary requires a built-in product; add --program NAME")
+        binary = Path(self.binary).expanduser()
+        is_file = "/" in self.binary or binary.is_file()
+        program = replace(program, binary=str(binary.absolute()) if is_file else self.binary)
+        # The product's name may also be a key of `programs`, which would take precedence.
+        others = scenario.cluster.programs
+        programs = {**others, program.product: program} if program.product in others else others
+        return replace(
+            scenario, cluster=replace(scenario.cluster, program=program, programs=programs)
+        )

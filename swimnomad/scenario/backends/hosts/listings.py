@@ -1,0 +1,182 @@
+"""Parses what programs say about their members and their leader."""
+
+from __future__ import annotations
+
+import re
+import socket  # noqa: TID251 - only to format addresses
+from collections.abc import Iterator, Mapping
+from typing import Literal, NamedTuple
+
+import msgspec
+
+from swimnomad.base.suggestions import choices
+from swimnomad.errors import MalformedMessage
+from swimnomad.protocol.wire.messages import NodeState, PushPull
+from swimnomad.scenario.logs.messages import LogMessage, MessageKind
+from swimnomad.scenario.products.launch import LeaderSource, LogPatterns, MemberSource
+from swimnomad.scenario.runtime.backend import RaftInfo
+
+Listed = Literal["alive", "failed", "left", "none", "gone"]
+"""A member's status. `none` means reaped, and `gone` means either failed or left."""
+LISTED_BY_MESSAGE: Mapping[MessageKind, Listed] = {
+    MessageKind.JOINED: "alive",
+    MessageKind.FAILED: "failed",
+    MessageKind.LEFT: "left",
+    MessageKind.REAPED: "none",
+    MessageKind.GONE: "gone",
+}
+_LISTED_BY_STATE: Mapping[int, Listed] = {NodeState.DEAD: "failed", NodeState.LEFT: "left"}
+_PATH_STEP = re.compile(r"""\[["']([^"']*)["']\]|([^.\[\]]+)""")
+_EXCERPT = 80
+
+
+class ListedMember(NamedTuple):
+    """An entry of a member list. `name` may itself be an address."""
+
+    name: str
+    status: Listed
+    address: str = ""
+
+
+def select(value: object, path: str) -> object:
+    """Return the value at a JSON path such as `cluster.peers` or `$.members[*].name`.
+
+    Raises:
+        MalformedMessage: If the path does not exist.
+    """
+    return _descend(value, [a or b for a, b in _PATH_STEP.findall(path.removeprefix("$"))])
+
+
+def _descend(value: object, steps: list[str]) -> object:
+    for place, step in enumerate(steps):
+        if value is None:  # Go encodes an empty list as null.
+            break
+        if step == "*" and isinstance(value, list | dict):
+            items = value.values() if isinstance(value, dict) else value
+            return [_descend(item, steps[place + 1 :]) for item in items]
+        if isinstance(value, list) and step.isdecimal() and int(step) < len(value):
+            value = value[int(step)]
+        elif isinstance(value, dict) and step in value:
+            value = value[step]
+        elif isinstance(value, dict) and value:
+            raise MalformedMessage(f"no key {step!r}; the keys are {choices(step, value)}")
+        else:
+            raise MalformedMessage(f"no key {step!r} in {_excerpt(value)}")
+    return value
+
+
+def parse_members(data: bytes, source: MemberSource) -> list[ListedMember]:
+    """Parse a JSON member list, or a command's lines of the form `NAME` or `NAME STATUS`.
+
+    Raises:
+        MalformedMessage: If the data does not have the form that `source` describes.
+    """
+    text = _text(data)
+    if source.url or source.path or text.startswith(("[", "{")):
+        return list(_json_members(select(_json(text), source.path), source))
+    rows = [line.split() for line in text.splitlines() if line.strip()]
+    return [ListedMember(row[0], _status(row[-1], source) if row[1:] else "alive") for row in rows]
+
+
+def _json_members(found: object, source: MemberSource) -> Iterator[ListedMember]:
+    if isinstance(found, dict):  # keyed by member name
+        for name, entry in found.items():
+            if isinstance(entry, dict | list) and not source.status:
+                if isinstance(entry, list):
+                    raise MalformedMessage(f"{name!r} holds a list; set `path` to the member list")
+                yield ListedMember(name, "alive")
+            else:
+                yield ListedMember(name, _status(select(entry, source.status), source))
+        return
+    if not isinstance(found, list | None):
+        raise MalformedMessage(f"expected a list of members, got {_excerpt(found)}")
+    for entry in found or ():
+        name = select(entry, source.name) if isinstance(entry, dict) else entry
+        if not isinstance(name, str):
+            raise MalformedMessage(f"expected a member's name, got {_excerpt(name)}")
+        status = _status(select(entry, source.status), source) if source.status else "alive"
+        yield ListedMember(name, status)
+
+
+def _status(value: object, source: MemberSource) -> Listed:
+    words: dict[Listed, tuple[str, ...]] = {
+        "alive": source.alive,
+        "failed": source.failed,
+        "left": source.left,
+    }
+    for status, known in words.items():
+        if str(value).lower() in map(str.lower, known):
+            return status
+    raise MalformedMessage(
+        f"unknown status {_excerpt(value)}; list it under `alive`, `failed` or `left`"
+    )
+
+
+def parse_leader(data: bytes, source: LeaderSource) -> RaftInfo:
+    """Parse a node's leader and peers, as the program names them.
+
+    Raises:
+        MalformedMessage: If the data does not have the form that `source` describes.
+    """
+    text = _text(data)
+    if not (source.path or text.startswith(('"', "{")) or text == "null"):
+        return RaftInfo(text or None, 0, ())
+    document = _json(text)
+    leader = select(document, source.path)
+    term = select(document, source.term) if source.term else 0
+    peers = select(document, source.peers) if source.peers else []
+    if isinstance(peers, str):  # hashicorp/raft's statistics print a Go value.
+        peers = re.findall(r"Address:(\S+)}", peers)
+    if not isinstance(leader, str | None):
+        raise MalformedMessage(f"expected the leader's name, got {_excerpt(leader)}")
+    if not str(term).isdecimal() or not isinstance(peers, list):
+        raise MalformedMessage(
+            f"expected a term and a list of peers, got {_excerpt([term, peers])}"
+        )
+    return RaftInfo(leader or None, int(str(term)), tuple(map(str, peers)))
+
+
+def members_in_state(state: PushPull) -> list[ListedMember]:
+    """Return the members in memberlist's reply to a push/pull."""
+    return [
+        ListedMember(node.name, _LISTED_BY_STATE.get(node.state, "alive"), _ipv4(node.ip or b""))
+        for node in state.nodes
+    ]
+
+
+def _ipv4(packed: bytes) -> str:
+    # Go may send an IPv4 address in its 16-byte form.
+    return socket.inet_ntoa(packed[-4:]) if len(packed) >= 4 else ""
+
+
+def member_in_message(message: LogMessage) -> ListedMember | None:
+    """Return the change to the member list that a known log message reports, if any."""
+    status = LISTED_BY_MESSAGE.get(message.kind)
+    return status and ListedMember(message.subject, status, message.address)
+
+
+def member_in_line(line: str, patterns: LogPatterns) -> ListedMember | None:
+    """Return the change to the member list that a line reports, by the user's patterns."""
+    # With no pattern for a graceful leave, the failure pattern stands for both.
+    failed: Listed = "failed" if patterns.left else "gone"
+    tried: dict[Listed, str] = {"left": patterns.left, failed: patterns.failed}
+    for status, pattern in {**tried, "alive": patterns.alive}.items():
+        if pattern and (found := re.search(pattern, line)):
+            return ListedMember(next(filter(None, found.groups()), ""), status)
+    return None
+
+
+def _text(data: bytes) -> str:
+    return data.decode("utf-8-sig", errors="replace").strip()
+
+
+def _json(text: str) -> object:
+    try:
+        return msgspec.json.decode(text)
+    except (msgspec.DecodeError, RecursionError):
+        raise MalformedMessage(f"expected JSON, got {_excerpt(text)}") from None
+
+
+def _excerpt(value: object) -> str:
+    text = repr(value)
+    return text if len(text) <= _EXCERPT else f"{text[:_EXCERPT]}…"

@@ -1,0 +1,84 @@
+"""Resolves the file names in programs, and loads the files that hold a single program."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from swimnomad.base.inputs import note_input
+from swimnomad.base.suggestions import choices
+from swimnomad.errors import ConfigError
+from swimnomad.scenario.files.reading import Reader
+from swimnomad.scenario.files.validate_programs import definition_problems
+from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.programs import BUILT_IN, Program
+
+_ENDINGS = (".yaml", ".yml")
+
+
+def find_program(word: str, cluster: ScenarioCluster) -> Program:
+    """Return the program for `--program`: a built-in product, one of the cluster's, or a file.
+
+    Raises:
+        ConfigError: If there is no such program, or its file is invalid.
+    """
+    if word in cluster.programs:
+        return cluster.programs[word]
+    if (program := Program(product=word.lower())).launcher:
+        return program
+    if word.lower().endswith(_ENDINGS):
+        return read_program(Path(word))
+    known = choices(word, (*cluster.programs, *BUILT_IN))
+    raise ConfigError(f"cannot run the program {word!r}; expected a YAML file or one of {known}")
+
+
+def read_program(path: Path) -> Program:
+    """Load a file that holds the `cluster.program` section on its own.
+
+    Raises:
+        ConfigError: If the file is invalid.
+    """
+    note_input(path)
+    try:
+        with path.open("rb") as file:
+            data = file.read(TEXT_BYTES_MAX + 1)
+    except OSError as error:
+        raise ConfigError(f"{path}: {error.strerror or error}") from None
+    reader = Reader(str(path), path.parent)
+    program: Program = reader.read(compose(data, str(path), "a program file"), Program, "program")
+    reader.report(definition_problems(program, "program"))
+    return _located(program, path.parent)
+
+
+def with_files(cluster: ScenarioCluster, folder: Path | None, reader: Reader) -> ScenarioCluster:
+    """Load the program files that a cluster names, and resolve working directories."""
+
+    def resolved(program: Program, key: str) -> Program:
+        name = program.product
+        if not name.lower().endswith(_ENDINGS):
+            return program if folder is None else _located(program, folder)
+        if folder is None:
+            reader.fail_at(key, f"cannot load {name!r}, because the scenario is not in a file")
+        if program != Program(product=name):
+            reader.fail_at(key, "a program file takes no other keys")
+        try:
+            return read_program(folder / name)
+        except ConfigError as error:
+            reader.fail_at(key, str(error).replace("\n", "; "))
+
+    return replace(
+        cluster,
+        program=cluster.program and resolved(cluster.program, "cluster.program"),
+        programs={
+            name: resolved(program, f"cluster.programs.{name}")
+            for name, program in cluster.programs.items()
+        },
+    )
+
+
+def _located(program: Program, folder: Path) -> Program:
+    if not (program.commands or program.directory):
+        return program
+    return replace(program, directory=str((folder / program.directory).absolute()))

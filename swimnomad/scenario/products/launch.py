@@ -1,0 +1,131 @@
+"""How to start a program on a host, and how to query and control it.
+
+Built-in products and the programs in scenario files are described with the same classes.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping, Sequence
+from pathlib import Path
+
+import msgspec
+
+from swimnomad.base.names import Value
+
+_PLACEHOLDER = re.compile(r"\{(\{[a-z][a-z_-]*\})\}|(?<!\$)\{([a-z][a-z_-]*)\}")
+
+
+class NodeRequest(Value, frozen=True, kw_only=True):
+    """A request to a node: an HTTP URL, or a command that runs on its host."""
+
+    url: str = ""
+    command: tuple[str, ...] = ()
+
+
+class LogPatterns(Value, frozen=True):
+    """Regular expressions for log lines. The first group is the member's name or address."""
+
+    alive: str
+    failed: str
+    left: str = ""
+
+
+class MemberSource(NodeRequest, frozen=True, kw_only=True):
+    """Where to read a node's member list. By default it is read through memberlist itself."""
+
+    path: str = ""
+    """The JSON path of the list."""
+    name: str = "name"
+    """The JSON path of a member's name or address, within its entry."""
+    status: str = ""
+    """The JSON path of a member's status. Without it, every listed member is alive."""
+    alive: tuple[str, ...] = ("alive", "suspect", "leaving", "up", "true")
+    failed: tuple[str, ...] = ("failed", "dead", "down", "false")
+    left: tuple[str, ...] = ("left",)
+    log: LogPatterns | None = None
+
+
+class LeaderSource(NodeRequest, frozen=True, kw_only=True):
+    """Where to read the name or address of a node's leader."""
+
+    path: str = ""
+    term: str = ""
+    """The JSON path of the Raft term, which decides between two nodes that claim to lead."""
+    peers: str = ""
+    """The JSON path of the Raft peers."""
+
+
+class NodeSetup(Value, frozen=True, kw_only=True):
+    """The parameters of one start of a node."""
+
+    name: str
+    host: str
+    directory: Path
+    """The directory for configuration files."""
+    data: Path
+    """The data directory, which `restart` keeps or empties."""
+    seeds: tuple[str, ...]
+    """The gossip addresses of the nodes to join."""
+    gossip: str
+    """The gossip settings in the product's syntax."""
+    profile: str
+    key: str
+    """The gossip key in Base64, or empty."""
+    servers: int
+    """The number of servers that elect a leader; 0 without Raft."""
+    cleanup: bool
+    """Whether Autopilot removes failed servers."""
+    region: str
+    """The Nomad region, if the pool includes Nomad servers or swimnomad agents."""
+    journal: Path | None
+
+
+class Launch(Value, frozen=True):
+    """The arguments of a program, and the configuration files that they refer to."""
+
+    arguments: Sequence[str]
+    files: Mapping[Path, str] = msgspec.field(default_factory=dict)
+
+
+class Launcher(Value, frozen=True, kw_only=True, eq=False):
+    """Everything needed to run a product on the `hosts` backend."""
+
+    binaries: tuple[str, ...]
+    """The names to look for on PATH; empty for this installation's own agent."""
+    launch: Callable[[NodeSetup], Launch]
+    port: int
+    """The gossip port."""
+    pool: str
+    """The kind of pool. Only products with the same kind accept each other as members."""
+    members: MemberSource
+    leader: LeaderSource | None = None
+    requests: Mapping[str, NodeRequest] = msgspec.field(default_factory=dict)
+    """The request for each supported step; URLs get a PUT. Without `leave`, SIGTERM is sent."""
+    features: frozenset[str] = frozenset()
+    """The other optional steps, checks and `cluster` keys that the product supports."""
+
+
+Placeholders = Mapping[str, str | Sequence[str]]
+
+
+def placeholders_in(text: str) -> list[str]:
+    """Return the placeholder names in a text. `{{name}}` and `${name}` are not placeholders."""
+    return [found[2] for found in _PLACEHOLDER.finditer(text) if found[2]]
+
+
+def expand(arguments: Sequence[str], values: Placeholders) -> list[str]:
+    """Replace placeholders. An argument is repeated for each item of a list, or dropped if none."""
+    expanded = []
+    for argument in arguments:
+        variants: list[dict[str, str]] = [{}]
+        for name in dict.fromkeys(placeholders_in(argument)):
+            value = values[name]
+            items = [value] if isinstance(value, str) else value
+            variants = [{**variant, name: item} for variant in variants for item in items]
+        expanded += [_filled(argument, variant) for variant in variants]
+    return expanded
+
+
+def _filled(text: str, values: Mapping[str, str]) -> str:
+    return _PLACEHOLDER.sub(lambda found: found[1] or values[found[2]], text)

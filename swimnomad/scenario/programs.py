@@ -1,0 +1,124 @@
+"""Prepares a scenario for the programs that its nodes run."""
+
+from __future__ import annotations
+
+from msgspec.structs import replace
+
+from swimnomad.base.texts import printable
+from swimnomad.errors import UsageError
+from swimnomad.protocol.swim.config import PROFILES, profile_settings
+from swimnomad.scenario.products.product import Product
+from swimnomad.scenario.runtime.kinds import Scenario, TimedStep
+from swimnomad.scenario.spec.cluster import ScenarioCluster
+from swimnomad.scenario.spec.programs import OWN_AGENT, Program
+from swimnomad.scenario.spec.prose import listed
+from swimnomad.scenario.steps.loops import LoopStep, all_steps
+from swimnomad.scenario.steps.nodes import RestartStep
+
+
+def programs_of(scenario: Scenario) -> list[Program]:
+    """Return each program that a node runs, at the start or after a restart."""
+    cluster = scenario.cluster
+    restarts = [one.args for one in all_steps(scenario.steps) if isinstance(one.args, RestartStep)]
+    later = [cluster.program_named(step.program) for step in restarts if step.program]
+    found: list[Program] = []
+    initial = cluster.node_programs.values() if cluster.kind else [cluster.main_program]
+    for program in (*initial, *later):
+        if program not in found:
+            found.append(program)
+    return found
+
+
+def check_commands_allowed(scenario: Scenario, remedy: str) -> None:
+    """Raise `UsageError` with the commands that a scenario names, if there are any."""
+    commands = [line for program in programs_of(scenario) for line in program.commands]
+    if commands:
+        lines = "".join(f"\n    {printable(line)}" for line in dict.fromkeys(commands))
+        raise UsageError(
+            f"{printable(scenario.name)} would run these commands with your permissions:{lines}\n"
+            f"Nothing was started. If you trust them, {remedy}."
+        )
+
+
+def as_configured(scenario: Scenario) -> Scenario:
+    """Return the scenario with the gossip settings that its programs really get.
+
+    The profile is translated into the product's settings as far as it has them, so that time
+    bounds and simulated runs describe the same cluster as the real one.
+    """
+    cluster, product = scenario.cluster, _configured_product(scenario)
+    if product is None or product is cluster.definition:
+        return scenario
+    has_profile = cluster.profile in product.profiles and cluster.scale == 1
+    wanted = {**({} if has_profile else _profile_changes(cluster)), **cluster.settings}
+    cluster = replace(
+        cluster.with_product(product.name),
+        profile=cluster.profile if has_profile else product.profile,
+        overrides={name: value for name, value in wanted.items() if name in product.settings},
+    )
+    return replace(scenario, cluster=cluster)
+
+
+def _configured_product(scenario: Scenario) -> Product | None:
+    """Return the product that limits the settings of the whole pool, if there is one."""
+    products = [one.definition for one in programs_of(scenario) if one.definition]
+    others = [product for product in products if product is not OWN_AGENT.definition]
+    fixed = [product for product in others if len(product.profiles) == 1]
+    if fixed:
+        return fixed[0]
+    # A product with a choice of profiles follows swimnomad's agents; validation ensures it can.
+    return others[0] if others and others == products else None
+
+
+def _profile_changes(cluster: ScenarioCluster) -> dict[str, object]:
+    """Return the settings in which the cluster's scaled profile differs from the LAN profile."""
+    lan, own = profile_settings("lan"), profile_settings(cluster.profile, cluster.scale)
+    return {name: value for name, value in own.items() if value != lan.get(name)}
+
+
+def program_notes(scenario: Scenario) -> list[str]:
+    """Return sentences that name the programs, and the settings that they cannot take."""
+    cluster, programs = scenario.cluster, programs_of(scenario)
+    if programs == [OWN_AGENT]:
+        return []
+    notes = [f"The nodes ran {listed(list(dict.fromkeys(one.title for one in programs)))}."]
+    if cluster.overrides and any(one.command for one in programs):
+        notes.append("The overrides were not applied to the command, which has its own settings.")
+    product, real = _configured_product(scenario), as_configured(scenario).cluster
+    if product is None or real is cluster:
+        return notes
+    if not product.settings:
+        if PROFILES[real.profile] != PROFILES[cluster.profile] or cluster.scale != 1:
+            notes.append(
+                f"{product.title} always has the timings of the {real.profile} profile, "
+                f"so the scenario's {cluster.profile} profile was not applied."
+            )
+        return notes
+    values = product.values(real.overrides, real.profile)
+    wanted = {**_profile_changes(cluster), **cluster.settings}
+    if missed := [name for name, value in wanted.items() if values[name] != value]:
+        notes.append(
+            f"The {cluster.product or cluster.profile} timings were applied except for "
+            f"{listed(missed)}, which {product.title} does not let you change."
+        )
+    return notes
+
+
+def for_simulator(scenario: Scenario) -> Scenario:
+    """Return the scenario with its programs' settings, but without the programs."""
+    return without_programs(as_configured(scenario))
+
+
+def without_programs(scenario: Scenario) -> Scenario:
+    """Return the scenario with swimnomad's agent on every node."""
+    cluster = replace(scenario.cluster, program=None, programs={}, kind={})
+    return replace(scenario, cluster=cluster, steps=tuple(map(_without_program, scenario.steps)))
+
+
+def _without_program(step: TimedStep) -> TimedStep:
+    args = step.args
+    if isinstance(args, RestartStep):
+        return replace(step, args=replace(args, program=""))
+    if isinstance(args, LoopStep):
+        return replace(step, args=replace(args, steps=tuple(map(_without_program, args.steps))))
+    return step

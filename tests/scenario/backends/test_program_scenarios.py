@@ -1,0 +1,170 @@
+"""Loading scenarios for other programs: validation, settings and the permission to run commands."""
+
+import pytest
+
+from swimnomad.errors import ConfigError, UsageError
+from swimnomad.scenario.files.loader import load_scenario, load_text
+from swimnomad.scenario.files.shipped import find_scenario
+from swimnomad.scenario.files.writing import to_yaml
+from swimnomad.scenario.programs import as_configured, for_simulator, program_notes
+from swimnomad.scenario.run import run_file, run_scenario
+from tests.cli.cli_support import CommandLine
+
+CHECK = "\nduration: 5s\nexpect: [converged]"
+OWN = "cluster: {program: {command: [./node], %s}}"
+
+
+@pytest.fixture
+def cli(capsys, monkeypatch):
+    return CommandLine(capsys, monkeypatch)
+
+
+def built_in(name, program):
+    return load_scenario(find_scenario(name), "hosts", program=program)
+
+
+@pytest.mark.parametrize(
+    ("text", "error"),
+    [
+        ("cluster: {program: consol}", "did you mean 'consul'"),
+        ("cluster: {program: loki}", "cannot start 'loki'"),
+        ("cluster: {kind: {consul: node-1}}", "Consul and swimnomad do not accept each other"),
+        ("cluster: {kind: {nomad: node-1}, raft: true}", "cannot share a Raft cluster"),
+        ("cluster: {kind: {nomad: node-1, serf: node-*}}", "node-1 already runs nomad"),
+        ("cluster: {program: alertmanager, raft: true}", "Alertmanager does not support raft"),
+        ("cluster: {program: alertmanager, encrypt: true}", "does not support encrypt"),
+        ("cluster: {program: nomad, overrides: {probe_interval: 2s}}", "no setting 'probe_int"),
+        ("cluster: {program: consul, overrides: {indirect_checks: 1}}", "no setting 'indirect_c"),
+        ("cluster: {program: consul}\nsteps: [event: deploy]", "Consul does not support event"),
+        ("cluster: {program: alertmanager}\nsteps: [join: node-1]", "does not support join"),
+        ("steps: [kill: node-1, restart: {target: node-1, program: new}]", "unknown program 'new'"),
+        (
+            "steps: [kill: node-1, restart: {target: node-1, program: nomad}, query: load]",
+            "Nomad does not support query",
+        ),
+        ("cluster: {program: {binary: ./consul}}", "expected either `product` or `command`"),
+        ("cluster: {program: {product: consul, port: 1}}", "port: allowed only with `command`"),
+        ("cluster: {program: {command: ./node --fast}}", "is not run by a shell"),
+        ("cluster: {program: {command: [./node, '{adress}']}}", "did you mean 'address'"),
+        ("cluster: {program: {command: [./node]}, raft: true}", "its definition needs `leader`"),
+        (OWN % "members: {url: 'http://localhost/'}", "expected a URL such as http://{address}"),
+        (OWN % "members: {path: peers}", "expected exactly one of"),
+        (OWN % "members: {log: {alive: up, failed: (x)}}", "alive: needs a group"),
+        (OWN % "members: {log: {alive: (, failed: (x)}}", "invalid regular expression"),
+    ],
+)
+def test_what_a_program_cannot_do_is_rejected_by_name(text, error):
+    with pytest.raises(ConfigError) as caught:
+        load_text(text + CHECK, "hosts")
+    assert error in str(caught.value)
+
+
+@pytest.mark.parametrize("backend", ["sim", "model", "live", "compose"])
+def test_a_program_is_never_silently_replaced_on_another_backend(backend):
+    with pytest.raises(ConfigError, match=f"not supported on {backend}"):
+        load_text("cluster: {nodes: 20, program: consul}" + CHECK, backend)
+
+
+def test_the_profile_is_translated_as_far_as_consul_has_the_settings():
+    scenario = built_in("kill-one", "consul")
+    cluster = as_configured(scenario).cluster
+    assert (cluster.product, cluster.profile, cluster.compat) == ("consul", "lan", "upstream")
+    assert cluster.overrides == {
+        "retransmit_mult": 2,
+        "suspicion_mult": 3,
+        "probe_timeout": 0.2,
+        "gossip_interval": 0.1,
+    }
+    assert "except for tcp_timeout, indirect_checks" in program_notes(scenario)[1]
+
+
+def test_default_timings_leave_a_product_at_its_own_defaults():
+    scenario = built_in("gc-pause", "alertmanager")
+    assert as_configured(scenario).cluster.overrides == {}
+    assert program_notes(scenario) == ["The nodes ran Alertmanager."]
+
+
+def test_the_simulator_gets_the_fixed_timings_of_nomad():
+    scenario = built_in("kill-one", "nomad")
+    cluster = for_simulator(scenario).cluster
+    assert (cluster.product, cluster.profile, cluster.program) == ("nomad", "wan", None)
+    assert "local profile was not applied" in program_notes(scenario)[1]
+
+
+def test_programs_survive_writing_and_loading():
+    scenario = load_text(
+        """
+        cluster:
+          program: old
+          kind: {own: node-1}
+          programs:
+            old: {product: consul, binary: /opt/consul, args: [-ui]}
+            own: {command: [./node, "{name}"], members: {log: {alive: (a), failed: (b)}}}
+        steps: [kill: node-2, restart: {target: node-2, program: consul}]
+        """,
+        "hosts",
+    )
+    assert load_text(to_yaml(scenario), "hosts") == scenario
+
+
+def test_a_program_runs_in_the_directory_of_its_file(tmp_path):
+    (tmp_path / "app").mkdir()
+    (tmp_path / "app" / "program.yaml").write_text("command: [./node]")
+    (tmp_path / "test.yaml").write_text("cluster: {program: app/program.yaml}" + CHECK)
+    program = load_scenario(tmp_path / "test.yaml", "hosts").cluster.program
+    assert (program.command, program.directory) == (("./node",), str(tmp_path / "app"))
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "cluster: {program: {command: [touch, started]}}",
+        "cluster: {program: {product: consul, binary: touch, args: [started]}}",
+        "cluster: {program: {command: [sleep], members: {command: [touch, started]}}}",
+        "cluster: {programs: {x: {command: [touch, started]}}, kind: {x: node-1}}",
+        "cluster: {programs: {consul: {command: [touch, started]}}, program: consul}",
+        "cluster: {programs: {x: {command: [touch, started]}}}\n"
+        "steps: [rolling: {steps: [kill: each, restart: {target: each, program: x}]}]",
+    ],
+)
+def test_python_runs_no_command_without_permission(tmp_path, text):
+    path = tmp_path / "test.yaml"
+    path.write_text(text + CHECK)
+    with pytest.raises(UsageError, match=r"(?s)    touch started\n.*allow_commands=True"):
+        run_file(path, "hosts")
+    with pytest.raises(UsageError, match="touch started"):
+        run_scenario(load_scenario(path, "hosts"), on="hosts")
+    assert not (tmp_path / "started").exists()
+
+
+@pytest.mark.parametrize("key", ["args: [-ui]", "env: {LD_PRELOAD: x.so}", "binary: ./consul"])
+def test_every_change_to_a_product_needs_permission(key):
+    scenario = load_text(f"cluster: {{program: {{product: consul, {key}}}}}" + CHECK, "hosts")
+    with pytest.raises(UsageError, match="Nothing was started"):
+        run_scenario(scenario, on="hosts")
+
+
+@pytest.mark.parametrize(
+    ("words", "error"),
+    [
+        ("run FILE --on hosts", "    touch started\n"),
+        ("run FILE --on hosts --seeds 1..2", "add --allow-commands"),
+        ("run kill-one --on hosts --program PROGRAM", "add --allow-commands"),
+        ("compare FILE --on sim,hosts --where-possible", "add --allow-commands"),
+        ("compare FILE --on sim,live", "use --on hosts"),
+        ("run FILE --allow-commands", "use --on hosts"),
+        ("lab FILE --on live", "use --on hosts"),
+        ("sweep FILE --set cluster.nodes=3,4", "use --on hosts"),
+        ("explore FILE", "use --on hosts"),
+        ("run kill-one --program consul", "--program requires the hosts backend"),
+        ("run kill-one --on hosts --binary consul", "--binary requires a built-in product"),
+    ],
+)
+def test_no_command_line_runs_a_command_without_permission(cli, tmp_path, words, error):
+    files = {"FILE": tmp_path / "test.yaml", "PROGRAM": tmp_path / "program.yaml"}
+    files["PROGRAM"].write_text("command: [touch, started]")
+    files["FILE"].write_text("cluster: {program: program.yaml}" + CHECK)
+    done = cli(*(str(files.get(word, word)) for word in words.split()))
+    assert done.status == 2
+    assert error in done.err
+    assert not (tmp_path / "started").exists()

@@ -1,0 +1,237 @@
+"""Scenarios on real Consul, Nomad, Alertmanager, the examples, and programs that misbehave."""
+
+import json
+import shutil
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.hosts.capped_log import LOG_BYTES_MAX
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import run_file, run_scenario
+from tests.live.hosts.ordinary_user import ordinary_user
+
+EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
+pytestmark = [pytest.mark.live, pytest.mark.needs("namespaces", "ip", "nft")]
+
+# The limits are generous, because the tests assert what happens and not how fast.
+CRASH = """
+steps: [{after: converged, kill: node-2, id: crash}]
+expect: [{detected: , within: 2m, of: crash}, agree]
+"""
+SERVER = """
+import http.server, sys
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        self.end_headers()
+        self.wfile.write(sys.argv[1].encode())
+    def log_message(self, *_): pass
+print("serving", sys.argv[1])
+import socketserver
+socketserver.TCPServer(("", 8080), Handler).serve_forever()
+"""
+
+
+def run(text, **options):
+    result = run_scenario(load_text(text, "hosts"), on="hosts", allow_commands=True, **options)
+    assert result.passed, result.checks
+    return result
+
+
+def cluster_of(program, nodes=3, **keys):
+    return f"cluster: {json.dumps({'nodes': nodes, 'program': program, **keys})}\n"
+
+
+def python(code, *arguments, **keys):
+    return {"command": [sys.executable, "-c", code, *arguments], **keys}
+
+
+@pytest.mark.needs("consul")
+def test_an_ordinary_user_runs_a_built_in_scenario_on_consul():
+    with ordinary_user() as user:
+        shutil.copy(shutil.which("consul"), user.home / "consul-1.7")
+        words = "-m swimnomad run kill-one --on hosts --program consul --binary consul-1.7"
+        command = user.python(*words.split(), "--report", "out", "--json", "-")
+        done = subprocess.run(command, capture_output=True, text=True, timeout=300)
+        assert done.stdout, done.stderr
+        result = json.loads(done.stdout)
+        logs = [path.read_text() for path in (user.home / "out" / "agents").glob("*.log")]
+        assert (user.home / "out" / "report.html").exists()
+    assert result["detection"]["count"] >= 4
+    assert "The nodes ran Consul." in result["summary"]
+    assert len(logs) == 5
+    assert sum("EventMemberFailed" in log for log in logs) >= 4
+
+
+@pytest.mark.needs("consul")
+def test_consul_servers_are_upgraded_and_elect_a_new_leader(tmp_path):
+    # The second "version" is the same binary with other arguments, which its log shows.
+    result = run(
+        """
+        cluster:
+          nodes: 3
+          raft: true
+          encrypt: true
+          product: consul
+          overrides: {probe_interval: 500ms, probe_timeout: 200ms}
+          program: consul
+          programs: {new: {product: consul, args: [-log-level=debug]}}
+        steps:
+          - {after: leader, kill: leader, id: crash}
+          - {after: {status: {of: of crash, as: failed}}, restart: {target: of crash, program: new}}
+          - {after: converged, leave: of crash, id: gone}
+        expect:
+          - {leader: , within: 1m, of: crash}
+          - {status: {of: of crash, as: left}, within: 1m, of: gone}
+        """,
+        keep_in=tmp_path,
+    )
+    assert result.detection.count == 2
+    logs = [path.read_text() for path in tmp_path.glob("*.log")]
+    assert sorted("[DEBUG]" in log for log in logs) == [False, False, True]
+    assert all("Gossip: true" in log for log in logs)
+
+
+@pytest.mark.needs("consul")
+def test_overrides_reach_consul():
+    with pytest.raises(OperationError, match=r"(?s)exited with status 1.*must be at least 8h"):
+        run(cluster_of("consul", overrides={"reconnect_timeout": "1h"}) + CRASH)
+
+
+@pytest.mark.needs("nomad", "serf")
+def test_nomad_serf_and_our_agent_share_a_pool():
+    # Nomad takes over 30 s to detect a crash, so this test has a graceful leave instead.
+    run(
+        """
+        cluster: {nodes: 3, profile: wan, kind: {nomad: node-1, serf: node-2}}
+        steps: [{after: agree, leave: node-1, id: gone}]
+        expect: [{status: {of: node-1, as: [left, failed]}, within: 4m, of: gone}]
+        """
+    )
+
+
+@pytest.mark.needs("prometheus-alertmanager")
+def test_alertmanager_is_recognized_under_a_new_name_after_a_restart():
+    result = run(
+        """
+        cluster: {nodes: 3, program: alertmanager, overrides: {probe_interval: 500ms}}
+        steps:
+          - {after: converged, kill: node-2}
+          - {after: {status: {of: node-2, as: failed}}, restart: node-2, id: back}
+        expect: [{converged: , within: 3m, of: back}, agree]
+        """
+    )
+    assert result.detection.count == 2
+
+
+@pytest.mark.needs("go")
+def test_the_memberlist_example_needs_no_configuration(tmp_path):
+    build = ["go", "build", "-buildvcs=false", "-o", tmp_path / "node"]
+    subprocess.run(build, cwd=EXAMPLES / "memberlist", check=True)
+    shutil.copy(EXAMPLES / "memberlist" / "program.yaml", tmp_path)
+    (tmp_path / "test.yaml").write_text(cluster_of("program.yaml", profile="lan") + CRASH)
+    result = run_file(tmp_path / "test.yaml", "hosts", allow_commands=True)
+    assert result.passed, result.checks
+    assert result.detection.count == 2
+    assert result.detection.p50_s > 4, "memberlist's shortest suspicion"
+
+
+def test_the_heartbeat_example_blames_its_peers_for_its_own_pause(tmp_path):
+    (tmp_path / "test.yaml").write_text(
+        """
+        cluster: {nodes: 3}
+        steps:
+          - {after: converged, pause: node-3}
+          - {after: {status: {of: node-3, as: failed}}, resume: node-3}
+          - {after: converged, kill: node-2, id: crash}
+        expect: [{detected: , within: 1m, of: crash}]
+        """
+    )
+    program = str(EXAMPLES / "heartbeat" / "program.yaml")
+    result = run_file(tmp_path / "test.yaml", "hosts", program=program, allow_commands=True)
+    assert result.passed, result.checks
+    assert result.false_positives >= 1
+
+
+@pytest.mark.parametrize(
+    "members",
+    [
+        {"url": "http://{address}:8080/", "path": "$.up[*]"},
+        {"command": ["printf", "%s\\n", "node-1", "10.77.0.2:7946"]},
+    ],
+    ids=["url", "command"],
+)
+def test_member_lists_and_leaders_are_read_from_a_url_or_a_command(members):
+    reply = json.dumps({"up": ["node-1", "10.77.0.2"], "boss": "node-2"})
+    leader = {"url": "http://{address}:8080/", "path": "boss"}
+    program = python(SERVER, reply, members=members, leader=leader)
+    result = run(cluster_of(program, 2, raft=True) + "duration: 1s\nexpect: [agree, leader]")
+    assert "agreed on node-2" in result.checks[1].measured
+
+
+def test_arguments_do_not_pass_through_a_shell(tmp_path):
+    program = {"command": ["echo", "{name}; touch $HOME/x `id`"], "directory": str(tmp_path)}
+    with pytest.raises(OperationError, match=r"    node-1; touch \$HOME/x `id`$"):
+        run(cluster_of(program) + CRASH)
+
+
+URL = {"url": "http://{address}:8080/"}
+CRASHES_LATER = SERVER.replace("print(", "import signal; signal.alarm(4); print(")
+
+
+@pytest.mark.parametrize(
+    ("program", "error"),
+    [
+        (
+            python("import sys; sys.exit('bad \\x1b[2Jflag')"),
+            r"exited with status 1\nThe end of its log:\n    bad \\x1b\[2Jflag$",
+        ),
+        (
+            python("import signal; print('waiting'); signal.pause()", timeout="3s"),
+            r"not ready after 3 s: no reply from memberlist on TCP port 7946.*    waiting$",
+        ),
+        (
+            python(SERVER, "<html>", members=URL),
+            r"member list that cannot be parsed: expected JSON, got '<html>'.*    serving <html>$",
+        ),
+        (
+            python(SERVER, '["id-7"]', members=URL, timeout="5s"),
+            r"did not list node-2 as alive within 5 s; it lists 'id-7'.*    serving",
+        ),
+        (
+            python(CRASHES_LATER, '["node-1", "node-2"]', members=URL),
+            r"was killed by signal 14.*    serving",
+        ),
+    ],
+    ids=["exits", "never ready", "unparsable", "never joins", "crashes later"],
+)
+def test_a_broken_program_gives_one_error_with_the_end_of_its_log(tmp_path, program, error):
+    with pytest.raises(OperationError, match=f"(?s)^node-1: .*{error}"):
+        run(cluster_of(program, 2) + "duration: 1m\nexpect: [converged]", keep_in=tmp_path)
+    assert (tmp_path / "node-1.log").read_text()
+
+
+def test_a_flood_of_output_is_capped(tmp_path):
+    program = {"command": ["yes", "x" * 5000], "timeout": "6s"}
+    with pytest.raises(OperationError, match="not ready") as caught:
+        run(cluster_of(program, 2) + CRASH, keep_in=tmp_path)
+    assert len(str(caught.value)) < 4000
+    assert 0 < (tmp_path / "node-1.log").stat().st_size <= LOG_BYTES_MAX
+
+
+@pytest.mark.parametrize(
+    ("program", "error"),
+    [
+        ({"command": ["no-such-program"]}, "cannot find no-such-program on PATH"),
+        ({"product": "consul", "binary": "/no/consul"}, "cannot run /no/consul: no such file"),
+        ({"command": [__file__]}, "not an executable file"),
+        ({"command": ["true"], "members": {"command": ["no-such"]}}, "cannot find no-such on"),
+    ],
+)
+def test_a_missing_binary_is_reported_before_the_run(program, error):
+    with pytest.raises(UsageError, match=error):
+        run(cluster_of(program) + CRASH)

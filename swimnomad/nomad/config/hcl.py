@@ -15,6 +15,7 @@ from __future__ import annotations
 
 import json
 import re
+from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from typing import NamedTuple
 
@@ -137,6 +138,7 @@ class _Parser:
 
     def __init__(self, text: str, is_json: bool) -> None:
         self._text = text
+        self._line_ends = [found.start() for found in re.finditer("\n", text)]
         self._is_json = is_json
         self._at = 0
         self._depth = 0
@@ -301,7 +303,7 @@ class _Parser:
         return "EOF" if token.kind == "end" else _NAMES.get(token.kind, token.text)
 
     def _line(self, token: _Token) -> int:
-        return self._text.count("\n", 0, token.start) + 1
+        return bisect_left(self._line_ends, token.start) + 1
 
     def _error(self, what: str, at: int | None = None) -> ConfigError:
         at = self._token.start if at is None else at

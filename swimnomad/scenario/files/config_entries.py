@@ -105,6 +105,7 @@ class _Flattener:
         self._block = re.compile(rf"""\b(?:{"|".join(blocks)})["']?[ \t]*+[:={{]""", re.IGNORECASE)
         self._strings: set[str] = set()
         """The embedded documents read so far; YAML aliases could repeat one many times."""
+        self._is_embedded = False
         self.unread: list[int] = []
 
     def has_block(self, text: str) -> bool:
@@ -144,17 +145,21 @@ class _Flattener:
             raise ConfigError(f"{self._path}:{line}: expected keys and values, got plain text")
         elif not is_empty(node):
             yield ConfigEntry(line, path, node.value)
-            if path and node.value not in self._strings and _is_document(path[-1], node.value):
+            is_new = not self._is_embedded and node.value not in self._strings
+            if is_new and path and _is_document(path[-1], node.value):
                 self._strings.add(node.value)
                 yield from self._embedded(node, line)
 
     def _embedded(self, node: yaml.Node, line: int) -> list[ConfigEntry]:
+        self._is_embedded = True
         try:
             entries = self.entries(node.value)
         except ConfigError:
             if self.has_block(_COMMENT.sub("", node.value)):
                 self.unread.append(line)
             return []
+        finally:
+            self._is_embedded = False
         is_literal = getattr(node, "style", None) == "|"
         return [
             ConfigEntry(line + one.line if is_literal else line, one.path, one.value)

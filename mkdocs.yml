@@ -38,6 +38,7 @@ nav:
       - how-to/explore.md
       - how-to/lab.md
       - how-to/python.md
+      - how-to/embed.md
       - how-to/testing.md
       - how-to/agents.md
       - how-to/observe.md

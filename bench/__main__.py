@@ -10,6 +10,7 @@ BENCHMARKS = (
     "agents",
     "http",
     "pool",
+    "embedded",
     "sim",
     "rpc",
     "raft",

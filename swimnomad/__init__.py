@@ -25,6 +25,10 @@ _EXPORTS = {
         "tools.library.builders": "steps checks",
         "tools.library.arguments": "StepOptions StepSpec CheckSpec Duration Rate Targets Delay",
         "tools.library.sweeping": "sweep SweepResult",
+        "live.embed.api": "join PendingMember LocalMember AsyncMember BlockingMember",
+        "live.embed.records": "PoolMember MemberStatus PoolEvent MembershipEvent BroadcastEvent "
+        "QueryEvent QueryResult",
+        "nomad.process.events_lost": "EventsLost",
     }.items()
     for name in names.split()
 }
@@ -51,10 +55,40 @@ __all__ = [  # noqa: RUF022 - in the order of the reference
     "Delay",
     "sweep",
     "SweepResult",
+    "join",
+    "PendingMember",
+    "LocalMember",
+    "AsyncMember",
+    "BlockingMember",
+    "PoolMember",
+    "MemberStatus",
+    "PoolEvent",
+    "MembershipEvent",
+    "BroadcastEvent",
+    "QueryEvent",
+    "QueryResult",
+    "EventsLost",
 ]
 
 if TYPE_CHECKING:
     from swimnomad import errors as errors
+    from swimnomad.live.embed.api import (
+        AsyncMember,
+        BlockingMember,
+        LocalMember,
+        PendingMember,
+        join,
+    )
+    from swimnomad.live.embed.records import (
+        BroadcastEvent,
+        MembershipEvent,
+        MemberStatus,
+        PoolEvent,
+        PoolMember,
+        QueryEvent,
+        QueryResult,
+    )
+    from swimnomad.nomad.process.events_lost import EventsLost
     from swimnomad.scenario.runtime.result import CheckResult, Result
     from swimnomad.tools.library.arguments import (
         CheckSpec,

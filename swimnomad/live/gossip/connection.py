@@ -14,6 +14,7 @@ import os
 import socket
 from collections import deque
 from dataclasses import dataclass
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -21,12 +22,15 @@ from swimnomad.base.names import Address, Stream, Value, address_of
 from swimnomad.errors import error_text
 from swimnomad.live.gossip.bind import family_of
 from swimnomad.live.gossip.counters import EndpointCounters
-from swimnomad.live.rpc.faulty_stream import StreamFaults
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 
+if TYPE_CHECKING:  # An embedded member does not need the RPC and TLS modules.
+    from swimnomad.live.rpc.faulty_stream import StreamFaults
+
 _IP_BIND_ADDRESS_NO_PORT = 24  # linux/in.h; the socket module does not name it
 _UNREAD_READS_MAX = 16
+_CONNECTING = getattr(errno, "WSAEWOULDBLOCK", errno.EINPROGRESS)  # Windows has its own code
 
 
 class StreamLimits(Value, frozen=True):
@@ -229,7 +233,7 @@ def open_towards(to: Address, source: str | None) -> socket.socket:
 async def _connect(sock: socket.socket, to: Address) -> None:
     try:
         code = sock.connect_ex((to.host, to.port))
-        if code == errno.EINPROGRESS:
+        if code == _CONNECTING:
             await trio.lowlevel.wait_writable(sock)
             code = sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
         if code != 0:

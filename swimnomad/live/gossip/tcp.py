@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import ipaddress
 import socket
+from typing import TYPE_CHECKING
 
 import trio
 
@@ -12,9 +13,11 @@ from swimnomad.errors import error_text
 from swimnomad.live.gossip.connection import Connection, StreamLimits
 from swimnomad.live.gossip.counters import EndpointCounters
 from swimnomad.live.gossip.trouble import AcceptFailed, StreamRefused
-from swimnomad.live.rpc.faulty_stream import StreamFaults
 from swimnomad.live.runtime.inbox import Inbox
 from swimnomad.protocol.swim.remarks import NoteRemark
+
+if TYPE_CHECKING:  # An embedded member does not need the RPC and TLS modules.
+    from swimnomad.live.rpc.faulty_stream import StreamFaults
 
 ACCEPT_PAUSE_MIN = 0.005
 ACCEPT_PAUSE_MAX = 1.0

@@ -36,7 +36,8 @@ from swimnomad.live.ipc.records import (
     user_event_record,
 )
 from swimnomad.nomad.agent import Agent
-from swimnomad.nomad.process.services import EventsLost, Services, open_events
+from swimnomad.nomad.process.events_lost import EventsLost
+from swimnomad.nomad.process.services import Services, open_events
 from swimnomad.protocol.serf.events import (
     QueryFinished,
     QueryReceived,

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 
 import trio
 
-from swimnomad.nomad.process.services import EventsLost
+from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.swim.effects import Event
 
 BUFFER_DEFAULT = 1024

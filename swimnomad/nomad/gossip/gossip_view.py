@@ -11,7 +11,7 @@ from collections.abc import Hashable, Iterable
 
 from swimnomad.base.names import host_of_ip
 from swimnomad.nomad.gossip.side_events import LeaderHeard, SuspicionOver
-from swimnomad.nomad.process.services import EventsLost
+from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.serf.coordinates import estimates
 from swimnomad.protocol.serf.events import (
     KeyQueryAnswered,

@@ -22,12 +22,6 @@ from swimnomad.protocol.swim.effects import Event
 T = TypeVar("T")
 
 
-class EventsLost(Event, frozen=True):
-    """A marker in `Services.events` for `count` events dropped because the reader was slow."""
-
-    count: int
-
-
 class FaultPort(Protocol):
     """An agent's fault injection interface."""
 

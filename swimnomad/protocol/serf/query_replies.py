@@ -20,6 +20,8 @@ from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.wire.serf_bodies import Query, QueryResponse, Relay, ResponseFlag
 from swimnomad.protocol.wire.serf_messages import encode_serf
 
+NOT_WAITING = "no such query waits for an answer: it was never here, or has been answered"
+PAST_DEADLINE = "response is past the deadline"
 UNANSWERED_MAX = 1024
 """Maximum number of queries awaiting the application's response. The oldest are evicted."""
 RELAYS_SINCE_PROTOCOL = 5
@@ -67,9 +69,9 @@ class QueryReplier:
         key = (command.ltime, command.id)
         query, deadline = self._unanswered.get(key, (None, now))
         if query is None:
-            error = "no such query waits for an answer: it was never here, or has been answered"
+            error = NOT_WAITING
         elif now > deadline:
-            error = "response is past the deadline"
+            error = PAST_DEADLINE
         else:
             error = self.reply(query, command.payload, now)
         if not error:

@@ -57,11 +57,11 @@ class Converge(Value, frozen=True):
 
 
 class LetTicksRest(Value, frozen=True):
-    """Set whether idle gossip ticks are skipped. Requires a driver whose timers are never late.
+    """Set whether idle gossip ticks are skipped.
 
     A node with nothing to gossip suspends its ticks and later resumes on the original schedule, so
-    its behaviour is unchanged. The simulator enables this, because virtual timers are only late
-    during a fault.
+    its behaviour is unchanged unless a skipped tick would have been late (see `gossip`). The
+    simulator enables this except during faults, and embedded members always do.
     """
 
     allowed: bool

@@ -14,7 +14,7 @@ from swimnomad.live.http.streams import HEARTBEAT
 from swimnomad.nomad.api.operations import Right
 from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.nomad.gossip.gossip_view import describe_event
-from swimnomad.nomad.process.services import EventsLost
+from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.serf.events import NameConflict, UserEventReceived
 from swimnomad.protocol.serf.inputs import SendUserEvent
 from swimnomad.protocol.swim.effects import Event

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from swimnomad.live.runtime.hub import KEPT_MAX, EventHub
-from swimnomad.nomad.process.services import EventsLost
+from swimnomad.nomad.process.events_lost import EventsLost
 from swimnomad.protocol.swim.events import HealthChanged, SelfRefuted
 
 

@@ -1,0 +1,11 @@
+"""The marker for dropped events, kept apart from `services.py`, which imports the Nomad API."""
+
+from __future__ import annotations
+
+from swimnomad.protocol.swim.effects import Event
+
+
+class EventsLost(Event, frozen=True):
+    """A marker in place of `count` events that were dropped because the reader was slow."""
+
+    count: int

@@ -1,0 +1,307 @@
+"""`swimnomad.join` on loopback, from trio, asyncio and blocking code."""
+
+import asyncio
+import re
+import signal
+import socket
+import subprocess
+import sys
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import pytest
+import trio
+
+import swimnomad
+from swimnomad import BroadcastEvent, EventsLost, MembershipEvent, QueryEvent
+from swimnomad.errors import OperationError, UsageError
+from swimnomad.live.embed import session
+from swimnomad.live.embed.thread import result_of
+
+pytestmark = pytest.mark.live
+
+DEADLINE = 30.0
+QUICK = {"gossip_interval": 0.02, "leave_propagate_delay": 0.05}
+KEY, NEW_KEY = "A" * 22 + "==", "B" * 21 + "A=="
+GUIDE = Path(__file__).parents[3] / "docs/how-to/embed.md"
+
+
+def join(name, *seeds, **options):
+    options = {"bind": "127.0.0.1:0", "settings": QUICK, **options}
+    return swimnomad.join(seeds, name=name, **options)
+
+
+def wait_for(member, kind, name):
+    """Return the next membership event of a kind, or the next event of a class, with this name."""
+    for event in member.events(DEADLINE):
+        if isinstance(event, MembershipEvent):
+            if (event.kind, event.member.name) == (kind, name):
+                return event
+        elif type(event) is kind and event.name == name:
+            return event
+    raise AssertionError(f"no {kind} event for {name}")
+
+
+def python(code, *arguments, **options):
+    return subprocess.Popen(
+        [sys.executable, "-c", code, *arguments], stdout=subprocess.PIPE, text=True, **options
+    )
+
+
+@pytest.fixture
+def seed():
+    with join("seed", tags={"role": "db"}) as member:
+        yield member
+
+
+@pytest.fixture
+def unused():
+    """Return the address of a port that refuses connections, and a function that frees it."""
+    with socket.socket() as sock:
+        sock.bind(("127.0.0.1", 0))
+        yield f"127.0.0.1:{sock.getsockname()[1]}", sock.close
+
+
+@pytest.mark.parametrize("run", [trio.run, lambda main: asyncio.run(main())], ids=["trio", "aio"])
+def test_async_code_broadcasts_queries_and_leaves(seed, run):
+    async def main():
+        async with join("cache", seed.address, tags={"role": "cache"}) as member:
+            assert [one.name for one in member.members(tags={"role": "db"})] == ["seed"]
+            await member.broadcast("invalidate", b"user:42")
+            result = await member.query("size", tags={"role": "db"}, replies=1, timeout=DEADLINE)
+            assert (result.replies, result.acks) == ({"seed": b"7"}, {"seed"})
+            await member.set_tags({"role": "idle"})
+            await member.leave()
+            return [event async for event in member.events()]
+
+    def serve():
+        seen = []
+        for event in seed.events(DEADLINE):
+            seen.append(event)
+            if isinstance(event, QueryEvent):
+                assert seed.reply(event, b"7")
+                assert not seed.reply(event, b"again")
+            if isinstance(event, MembershipEvent) and event.kind == "leave":
+                break
+        return seen
+
+    with ThreadPoolExecutor(1) as pool:
+        serving = pool.submit(serve)
+        own, seen = run(main), serving.result()
+    for events in (own, seen):
+        assert [e.payload for e in events if isinstance(e, BroadcastEvent)] == [b"user:42"]
+    changes = [(e.kind, e.member.tags["role"]) for e in seen if isinstance(e, MembershipEvent)]
+    assert changes == [("join", "db"), ("join", "cache"), ("update", "idle"), ("leave", "idle")]
+    assert [one.status for one in seed.members(status=None)] == ["left", "alive"]
+
+
+def test_tag_filters_match_exactly(seed):
+    odd = "a.b (ü) [x]\\"
+    with join("odd", seed.address, tags={"role": odd}) as member:
+        assert member.query("q", tags={"role": "a.b"}, timeout=0.01).acks == set()
+        assert member.query("q", tags={"role": odd}, timeout=0.01).acks == {"odd"}
+        assert not member.reply(wait_for(member, QueryEvent, "q"))  # too late
+
+
+async def test_cancellation_in_trio_loses_no_event_and_still_leaves(seed):
+    with trio.CancelScope() as block:
+        async with join("cache", seed.address) as member:
+            events = member.events()
+            with trio.move_on_after(0):
+                await anext(events)
+            assert (await anext(events)).member.name == "cache"
+            block.cancel()
+            await trio.sleep_forever()
+    assert [one.status for one in member.members(status=None)] == ["left", "alive"]
+    wait_for(seed, "leave", "cache")
+
+
+def test_cancellation_in_asyncio_stops_a_join_and_frees_the_port(unused):
+    address, free = unused
+
+    async def main():
+        async with asyncio.timeout(0.05), join("a", "127.0.0.1:1", bind=address):
+            pytest.fail("there is no seed")
+
+    free()
+    with pytest.raises(TimeoutError):
+        asyncio.run(main())
+    with join("b", bind=address) as member:
+        assert member.address == address
+
+
+def test_joining_is_retried_until_the_seed_starts(unused):
+    address, free = unused
+    with join("early", address, wait=False) as early:
+        assert len(early.members()) == 1
+        free()
+        with join("seed", bind=address):
+            wait_for(early, "join", "seed")
+
+
+def test_a_join_that_times_out_names_the_cause(unused):
+    with pytest.raises(OperationError, match=f"within 2 s: {unused[0]}: .*connection refused"):
+        join("a", unused[0], timeout=2).start()
+
+
+def test_a_member_that_is_its_own_seed_starts_the_pool(unused):
+    address, free = unused
+    free()
+    with join("first", address, bind=address), join("second", address, bind=None) as second:
+        assert [one.name for one in second.members()] == ["first", "second"]
+        assert second.address.startswith("127.0.0.1:")
+
+
+def test_a_taken_name_is_refused_without_removing_its_owner(seed):
+    with pytest.raises(OperationError, match=f"'seed' is used by the member at {seed.address}"):
+        join("seed", seed.address).start()
+    assert [one.status for one in seed.members(status=None)] == ["alive"]
+
+
+def test_keys_are_rotated_and_a_wrong_key_cannot_join():
+    slow = {"settings": {**QUICK, "query_timeout_mult": 1000}}  # key operations end when all reply
+    with join("a", keys=[KEY], **slow) as a, join("b", a.address, keys=KEY, **slow) as b:
+        wait_for(a, "join", "b")
+        with pytest.raises(OperationError, match="b: Requested key is not in the keyring"):
+            a.use_key(NEW_KEY)
+        a.install_key(NEW_KEY)
+        a.use_key(NEW_KEY)
+        a.remove_key(KEY)
+        assert (b.keys, b.list_keys()) == ([NEW_KEY], {NEW_KEY: 2})
+        with pytest.raises(OperationError, match="could not join"):
+            join("c", a.address, keys=[KEY], timeout=0.3).start()
+
+
+def test_a_slow_consumer_is_told_how_many_events_it_lost():
+    with join("slow", event_buffer=10) as member:
+        for number in range(100):
+            member.broadcast("tick", b"%d" % number)
+        lost, *kept = member.events(timeout=0)
+    assert lost == EventsLost(91)  # including its own join
+    assert [int(event.payload) for event in kept] == list(range(90, 100))
+
+
+@pytest.mark.parametrize(
+    ("options", "complaint"),
+    [
+        ({"seeds": ["db:http"]}, "seeds: expected HOST or HOST:PORT, got 'db:http'"),
+        ({"tags": {"port": 80}}, "tags: expected `str`, got `int`"),
+        ({"tags": {"a": "x" * 600}}, "more than the 512 allowed"),
+        ({"name": ""}, "name: expected 1 to 1024 bytes"),
+        ({"bind": "localhost:1"}, "bind: expected IP or IP:PORT"),
+        ({"bind": "0.0.0.0"}, "cannot reach 0.0.0.0; pass advertise=IP"),
+        ({"keys": ["c2hvcnQ="]}, "key size must be 16, 24 or 32 bytes"),
+        ({"profile": "fast"}, "unknown profile 'fast'"),
+        ({"settings": {"probe_intervall": 1}}, "did you mean 'probe_interval'"),
+        ({"settings": {"probe_interval": "1s"}}, "expected `float`, got `str`"),
+        ({"timeout": 0}, "timeout: expected a positive number of seconds"),
+    ],
+)
+def test_invalid_arguments_are_refused_before_anything_starts(options, complaint):
+    with pytest.raises(UsageError, match=re.escape(complaint)):
+        swimnomad.join(**options)
+
+
+def test_failed_calls_do_not_stop_the_member(seed):
+    with pytest.raises(UsageError, match="payload: expected `bytes`, got `str`"):
+        seed.broadcast("e", "dGV4dA==")
+    with pytest.raises(OperationError, match="512"):
+        seed.broadcast("e", bytes(600))
+    with pytest.raises(UsageError, match="not encrypted"):
+        seed.list_keys()
+    with pytest.raises(UsageError, match="address already in use"):
+        join("other", bind=seed.address).start()
+    seed.broadcast("e", bytearray(b"ok"))
+    assert wait_for(seed, BroadcastEvent, "e").payload == b"ok"
+
+
+async def test_leaving_ends_open_calls_and_the_thread():
+    async with join("a") as member:
+        [thread] = [one for one in threading.enumerate() if one.name == "swimnomad gossip"][-1:]
+        waiting = member._session.submit(trio.sleep_forever)
+    with pytest.raises(OperationError, match="has left"):
+        await result_of(waiting)
+    with pytest.raises(OperationError, match="has left"):
+        await member.broadcast("late")
+    thread.join(DEADLINE)
+    assert not thread.is_alive()
+
+
+def test_an_internal_error_stops_only_its_member(seed, monkeypatch):
+    with join("broken") as broken:
+        monkeypatch.setattr(session, "pool_event", lambda event: 1 / 0)
+        with pytest.raises(OperationError):
+            broken.broadcast("e")
+    monkeypatch.undo()
+    with pytest.raises(OperationError, match="ZeroDivisionError"):
+        list(broken.events())
+    seed.broadcast("e")
+
+
+PROGRAM = """
+import os, sys, swimnomad
+member = swimnomad.join(sys.argv[1], name="app", bind="127.0.0.1:0").start()
+print(*sys.modules, flush=True)
+if os.fork() == 0:
+    try:
+        member.members()
+    except swimnomad.errors.UsageError:
+        swimnomad.join(sys.argv[1], name="child", bind="127.0.0.1:0").start()
+else:
+    os.wait()
+"""
+
+
+@pytest.mark.needs("time")
+def test_a_program_imports_little_may_fork_and_leaves_at_exit(seed):
+    with python(PROGRAM, seed.address) as program:
+        modules = set(program.stdout.read().split())
+    unwanted = {"httpx", "starlette", "hypercorn", "numpy", "click", "yaml", "re2", "asyncio"}
+    assert not modules & {*unwanted, "swimnomad.live.rpc", "swimnomad.nomad.api"}
+    assert program.returncode == 0
+    wait_for(seed, "leave", "child")
+    wait_for(seed, "leave", "app")
+
+
+OBSERVER = """
+import swimnomad
+settings = {"probe_interval": 0.4, "probe_timeout": 0.2}  # marks a member failed within 2.5 s
+with swimnomad.join(name="observer", bind="127.0.0.1:0", settings=settings) as member:
+    print(member.address, flush=True)
+    print(next(e.kind for e in member.events(60) if e.kind != "join"))
+"""
+
+
+@pytest.mark.needs("time")
+def test_a_busy_event_loop_does_not_get_the_member_marked_failed():
+    async def main(address):
+        async with join("busy", address):
+            end = time.monotonic() + 6
+            while time.monotonic() < end:
+                pass
+
+    with python(OBSERVER) as observer:
+        asyncio.run(main(observer.stdout.readline().strip()))
+        assert observer.stdout.read() == "leave\n"
+
+
+@pytest.mark.needs("time")
+def test_the_examples_in_the_guide_pass_mypy_and_the_first_one_runs(seed, tmp_path):
+    examples = re.findall(r"```python\n(import .*?)```", GUIDE.read_text(), re.DOTALL)
+    assert len(examples) >= 2
+    for number, example in enumerate(examples):
+        (tmp_path / f"example_{number}.py").write_text(example)
+    command = [sys.executable, "-m", "mypy", "--strict", *map(str, tmp_path.glob("*.py"))]
+    checked = subprocess.run(command, capture_output=True, text=True, cwd=GUIDE.parents[2])
+    assert checked.returncode == 0, checked.stdout
+    # A test run in the background inherits an ignored SIGINT.
+    code = "import signal; signal.signal(signal.SIGINT, signal.default_int_handler)\n"
+    code += examples[0].replace("10.0.0.1:7946", seed.address)
+    with python(code, stderr=subprocess.DEVNULL) as program:
+        try:
+            assert wait_for(seed, BroadcastEvent, "invalidate").payload == b"user:42"
+        finally:
+            program.send_signal(signal.SIGINT)
+        wait_for(seed, "leave", "cache-1")

@@ -153,7 +153,7 @@ class StreamNetwork:
                     self._note(end, end.remote, data, None)
             self._send_syn_again(end, attempt)
             return
-        delay = network.stream_delay(end.host, listener, end.remote)
+        delay = network.stream_delay(end.host, listener, end.remote, timeout=SYN_TIMEOUT)
         self._schedule.at(self._schedule.now + delay, self._syn_arrived, end, attempt)
 
     def _send_syn_again(self, end: StreamEnd, attempt: int) -> None:
@@ -170,7 +170,9 @@ class StreamNetwork:
             self._send_syn_again(end, attempt)  # a full backlog silently drops the SYN
             return
         back = end.host.address
-        delay = self._network.stream_delay(listener or end.host, end.host, back)
+        delay = self._network.stream_delay(
+            listener or end.host, end.host, back, timeout=SYN_TIMEOUT
+        )
         at = self._schedule.now + delay
         if listener is None or not listener.is_listening():
             self._schedule.at(at, self._fail, end, "connection refused")
@@ -208,8 +210,10 @@ class StreamNetwork:
                 return
             end.attempts = 0
             segment, data = end.queue.popleft()
+            # Losing the handshake's last ACK costs nothing, because the first data repeats it.
+            timeout = 0.0 if segment is Segment.OPEN else RETRANSMISSION_TIMEOUT
+            delay = network.stream_delay(end.host, peer.host, to, data, timeout)
             # TCP preserves order, so a segment never overtakes an earlier one.
-            delay = network.stream_delay(end.host, peer.host, to, data)
             at = max(end.last_arrival, schedule.now + delay)
             end.last_arrival = at
             if segment is Segment.DATA and network.log is not None:

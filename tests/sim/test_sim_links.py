@@ -120,6 +120,18 @@ def test_a_burst_costs_a_tcp_segment_its_retransmissions() -> None:
     assert at > 5
 
 
+@pytest.mark.parametrize("where", ["link", "fault"])
+def test_a_lost_syn_costs_a_second_and_the_last_ack_of_a_handshake_nothing(where) -> None:
+    world, a, _, b, toy = pair(Link(AT_ONCE, loss=0.2 if where == "link" else 0.0))
+    if where == "fault":
+        world.set_fault("a", "loss", LinkFault(transport="tcp", direction="out", loss=0.2))
+    a.give(Command(tuple(OpenStream(outbound(number), b.address, b"x") for number in range(2000))))
+    world.run_for(60)
+    times = toy.times(StreamReceived)
+    assert sum(at == 0 for at in times) / 2000 == pytest.approx(0.8**2, abs=0.04)
+    assert sum(at < 1 for at in times) / 2000 == pytest.approx(0.8 * (1 - 0.2**3), abs=0.04)
+
+
 def test_a_fault_at_a_node_limits_its_bandwidth_too() -> None:
     world, a, _, b, toy = pair(Link(AT_ONCE))
     fault = LinkFault(direction="out", bandwidth=Bandwidth(1000.0, queue_bytes=1000))

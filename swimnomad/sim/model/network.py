@@ -94,7 +94,7 @@ class ModelNetwork:
     def datagrams(self, sent: Times, senders: Ints, receivers: Ints) -> Times:
         """Return the arrival time of each datagram, or infinity if it is lost."""
         if self._packets == "tcp":
-            connected = self._connect(sent, senders, receivers, SYN_TIMEOUT)
+            connected = self._connect(sent, senders, receivers)
             arrival = self._travel("tcp", connected, senders, receivers)
             arrival[connected >= sent + PACKET_DIAL_TIMEOUT] = np.inf
             return arrival
@@ -111,13 +111,14 @@ class ModelNetwork:
     def exchanges(self, dialled: Times, callers: Ints, callees: Ints) -> tuple[Times, Times]:
         """Return the arrival times of requests and responses over new TCP connections."""
         there, back = (callers, callees), (callees, callers)
-        connected = self._connect(dialled, callers, callees, RETRANSMISSION_TIMEOUT)
-        # The request waits for the last segment of the handshake, which may be lost as well.
-        request = np.maximum(*(self._travel("tcp", connected, *there) for _ in range(2)))
+        connected = self._connect(dialled, callers, callees)
+        # The request follows the handshake's last ACK, and repeats it if that is lost.
+        ack = self._travel("tcp", connected, *there, 0.0)
+        request = np.maximum(ack, self._travel("tcp", connected, *there))
         return request, self._travel("tcp", request, *back)
 
-    def _connect(self, dialled: Times, callers: Ints, callees: Ints, timeout: float) -> Times:
-        """Return when each connection is established; a lost segment is resent after `timeout`."""
+    def _connect(self, dialled: Times, callers: Ints, callees: Ints) -> Times:
+        """Return when each connection is established."""
         time = dialled.copy()
         there, back = (callers, callees), (callees, callers)
         for wait in DIAL_WAITS:
@@ -128,7 +129,8 @@ class ModelNetwork:
             if not is_blocked.any():
                 break
             time[is_blocked] += wait
-        return self._travel("tcp", self._travel("tcp", time, *there, timeout), *back, timeout)
+        syn = self._travel("tcp", time, *there, SYN_TIMEOUT)
+        return self._travel("tcp", syn, *back, SYN_TIMEOUT)
 
     def _travel(
         self,

@@ -63,6 +63,14 @@ def test_no_tick_is_lost_or_doubled(spans) -> None:
     assert set(counts) == {100}
 
 
+def test_a_lost_syn_costs_a_second_and_the_last_ack_of_a_handshake_nothing() -> None:
+    link = ModelLink(lambda _, count: np.zeros(count), loss=0.2)
+    network = ModelNetwork(link, np.random.default_rng(1))
+    requests, _ = network.exchanges(np.zeros(4000), np.zeros(4000, int), np.ones(4000, int))
+    assert np.mean(requests == 0) == pytest.approx(0.8**3, abs=0.03)
+    assert np.mean(requests < 1) == pytest.approx(0.8**2 * (1 - 0.2**3), abs=0.03)
+
+
 def test_regions_and_stalls_decide_when_packets_arrive() -> None:
     links = [ModelLink(lambda _, count, its=its: np.full(count, its)) for its in (0.001, 0.1)]
     table = np.array([[0, 1], [1, 0]])

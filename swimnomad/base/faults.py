@@ -216,15 +216,23 @@ class Bandwidth(Value, frozen=True, forbid_unknown_fields=True):
 class Line:
     """The state of one direction of a link: burst state, trace position and queue."""
 
-    __slots__ = ("_free_at", "_is_bad", "_turn")
+    __slots__ = ("_free_at", "_is_bad", "_turn", "forced_losses", "packets")
 
     def __init__(self) -> None:
         self._is_bad = False
         self._free_at = 0.0
         self._turn = 0
+        self.packets = 0
+        """Number of packets that have passed through the burst model."""
+        self.forced_losses = 0
+        """Number of further packets to lose regardless of the burst model's state."""
 
     def loses(self, burst: Burst, rng: random.Random) -> bool:
         """Advance the burst model and return whether the next packet is lost."""
+        self.packets += 1
+        if self.forced_losses:
+            self.forced_losses -= 1
+            return True
         change = burst.leave if self._is_bad else burst.enter
         if rng.random() < change:
             self._is_bad = not self._is_bad

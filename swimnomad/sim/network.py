@@ -174,6 +174,11 @@ class Network:
         """Return the link from one region to another."""
         return self._ways.get((source, target, transport), self._default).link
 
+    def bursty_lines(self) -> list[tuple[Line, Burst]]:
+        """Return the state and the burst model of each link that has one."""
+        ways = dict.fromkeys((self._default, *self._ways.values()))
+        return [(way.line, way.link.burst) for way in ways if way.link.burst is not None]
+
     def _way(self, sender: Endpoint, target: Endpoint | None, transport: Transport) -> _Way:
         ways = self._ways
         if not ways:

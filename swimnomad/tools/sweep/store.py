@@ -13,7 +13,7 @@ import sqlite3
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
-from typing import Self
+from typing import Self, TypeVar
 
 import msgspec
 
@@ -30,6 +30,7 @@ RESULTS_MAX = 2_000_000
 BUSY_SECONDS = 60.0
 """Seconds to wait for another process to release the database lock."""
 
+_Cached = TypeVar("_Cached", bound=msgspec.Struct)
 _DISK_ERRNOS = (errno.ENOSPC, errno.EDQUOT)
 _DISK_CODES = (sqlite3.SQLITE_FULL, sqlite3.SQLITE_IOERR)
 """SQLite reports a full disk as an I/O error when it cannot extend its shared-memory file."""
@@ -75,7 +76,7 @@ class RunStore:
             # SQLite does not say why it cannot create a file.
             if not self.path.exists():
                 self.path.touch()
-            self._database = sqlite3.connect(self.path, BUSY_SECONDS, isolation_level=None)
+            self._database = sqlite3.connect(self.path, timeout=BUSY_SECONDS, isolation_level=None)
         except OSError as error:
             kind = CacheUnavailable if error.errno in _DISK_ERRNOS else UsageError
             raise kind(f"cannot use {directory} as a cache: {error_text(error)}") from None
@@ -108,33 +109,36 @@ class RunStore:
 
     def get(self, scenario: Scenario, seed: int, on: str = "sim") -> Result | None:
         """Return the cached result of a run, or None if it is missing or unreadable."""
+        result = self.find(run_digest(scenario, seed, on), Result)
+        # The name is not part of the key, so the cached result may have a different one.
+        return result and msgspec.structs.replace(result, scenario=scenario.name)
+
+    def put(self, scenario: Scenario, result: Result) -> None:
+        """Cache the result of a run, unless an earlier write failed."""
+        self.keep(run_digest(scenario, result.seed, result.backend), result)
+
+    def find(self, key: bytes, kind: type[_Cached]) -> _Cached | None:
+        """Return the value with this key, or None if it is missing or unreadable."""
         if not self._can_read:
             return None
         try:
-            row = self._database.execute(
-                "select result from runs where key = ?", (run_digest(scenario, seed, on),)
-            ).fetchone()
-            if row is None:
-                return None
-            result = msgspec.json.decode(row[0], type=Result)
+            row = self._database.execute("select result from runs where key = ?", (key,)).fetchone()
+            return None if row is None else msgspec.json.decode(row[0], type=kind)
         except msgspec.DecodeError:
             return None  # The new result replaces the damaged one.
         except sqlite3.Error as error:
             self._can_read = False
             self._warn(f"cannot read {self.path}: {error}; continuing without cached results")
             return None
-        # The name is not part of the key, so the cached result may have a different one.
-        return msgspec.structs.replace(result, scenario=scenario.name)
 
-    def put(self, scenario: Scenario, result: Result) -> None:
-        """Cache the result of a run, unless an earlier write failed."""
+    def keep(self, key: bytes, value: msgspec.Struct) -> None:
+        """Cache a value under a key that covers `run_digest`, unless an earlier write failed."""
         if not self._can_write:
             return
-        key = run_digest(scenario, result.seed, result.backend)
         try:
             self._database.execute(
                 f"insert or replace into runs values (?, ?, {_NOW}, ?)",
-                (key, self._version, result.to_json().decode()),
+                (key, self._version, msgspec.json.encode(value).decode()),
             )
         except sqlite3.Error as error:
             # No retries: with a locked database, each would wait for `BUSY_SECONDS`.

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import random
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Any
@@ -82,4 +83,10 @@ class TunedAgent(AgentConfig, frozen=True):
     def serf_config(self, node_id: str = "") -> SerfConfig:
         """Return the agent's Serf configuration with the overrides applied."""
         settings = {**USUAL, **self.overrides}
-        return serf_settings(settings, AgentConfig.serf_config(self, node_id))
+        config = serf_settings(settings, AgentConfig.serf_config(self, node_id))
+        if self.gossip.compat != "upstream":
+            return config
+        # Serf encodes tags in the random order of a Go map. Member lists then compress less well,
+        # which makes a push/pull about 20% larger.
+        tags = random.Random(node_id).sample(list(config.tags.items()), len(config.tags))
+        return msgspec.structs.replace(config, tags=dict(tags))

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
-from swimnomad.nomad.config.blocks import GossipConfig
+from swimnomad.nomad.config.blocks import GossipConfig, ServerConfig
 from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.nomad.config.load import load_config
 from swimnomad.protocol.serf.config import SerfConfig
@@ -112,3 +112,9 @@ def test_one_file_means_the_same_on_the_simulator_and_on_agents(tmp_path: Path) 
     assert told == settings_at_boot(tmp_path / "journal")
     assert (told["probe_interval"], told["reconnect_timeout"]) == (0.2, 3600.0)
     assert not told["coordinates"]
+
+
+@pytest.mark.parametrize(("compat", "orders"), [("safe", 1), ("upstream", 3)])
+def test_only_upstream_nodes_each_have_their_own_tag_order(compat, orders) -> None:
+    node = TunedAgent(server=ServerConfig(enabled=True), gossip=GossipConfig(compat=compat))
+    assert len({tuple(node.serf_config(node_id).tags) for node_id in "abcabc"}) == orders

@@ -32,7 +32,7 @@ class ModelBackend:
             swim,
             seed,
             paths=paths_of(network, places),
-            sizes=message_sizes(len(places), is_compressed=swim.compression),
+            sizes=message_sizes(len(places), is_compressed=swim.compression, compat=spec.compat),
             reconnect_interval=serf.reconnect_interval,
             packets=spec.definition.packets,
         )

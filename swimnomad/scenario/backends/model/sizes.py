@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import lru_cache
+from typing import Literal
 
 from swimnomad.protocol.wire.codec import encode
 from swimnomad.protocol.wire.messages import Ack, Alive, IndirectPing, Ping, Suspect
@@ -18,11 +19,13 @@ SAMPLE_MAX = 200
 
 
 @lru_cache(maxsize=32)
-def message_sizes(nodes: int, *, is_compressed: bool) -> MessageSizes:
+def message_sizes(
+    nodes: int, *, is_compressed: bool, compat: Literal["safe", "upstream"] = "safe"
+) -> MessageSizes:
     """Return message sizes for a cluster of `nodes` servers. Only push/pull is compressed."""
     count = min(nodes, SAMPLE_MAX)
     settings: dict[str, object] = {"compression": is_compressed, "probe_interval": 0.0}
-    sample = ScenarioCluster(nodes=count, overrides=settings, start="converged")
+    sample = ScenarioCluster(nodes=count, overrides=settings, start="converged", compat=compat)
     backend = SimBackend(Facts(0.0), 0, None, has_journal=False, has_invariants=False)
     run_to_end(backend.open(sample, NetworkSpec()))
     hosts = list(backend.world.hosts.values())

@@ -84,6 +84,8 @@ MARKED = {
     "path": "str | os.PathLike[str]",
 }
 """The Python type for each marker of `scenario/spec/quantities.py`."""
+DEPENDS_ON_PRODUCT = {("loss", "transport")}
+"""The arguments whose default the loader chooses."""
 CLASSES = {Latency: "Delay", Condition: "CheckSpec", TimedStep: "StepSpec", type(None): "None"}
 
 
@@ -136,7 +138,11 @@ def method(word: str, kind: type[StepKind] | type[CheckKind]) -> str:
             doc = doc.replace(f"`{key}`", f"`{name}`")
         if key not in positional and "*" not in parameters:
             parameters.append("*")
-        parameters.append(parameter(name, fields[key], hints[fields[key].name]))
+        hint = hints[fields[key].name]
+        if (word, key) in DEPENDS_ON_PRODUCT:
+            parameters.append(f"{name}: {annotation(hint)} | None = None")
+        else:
+            parameters.append(parameter(name, fields[key], hint))
         is_time = re.search(r"\b(Duration|Delay)\b", parameters[-1])
         values.append(f"{key!r}: {f'timed({name})' if is_time else name}")
     if is_step:

@@ -28,7 +28,7 @@ from swimnomad.scenario.checker import EPSILON
 from swimnomad.scenario.files.writing import to_yaml
 from swimnomad.scenario.results.terminal import check_lines
 from swimnomad.scenario.runner import POLL
-from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, TimedStep
+from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, Scenario, TimedStep
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.prose import plural
@@ -226,7 +226,7 @@ class Simulation(StepMethods[StepResult]):
         if within is not None and not of and script.steps:
             of = script.steps[-1].id
         timing = given({"within": timed(within), "always": always, "of": of})
-        (expectation,) = parse({"expect": {check.name: given(check.arguments), **timing}}).expect
+        (expectation,) = self._parse("expect", {check.name: given(check.arguments), **timing}).expect
         # In a scenario, a check at the time of a step is evaluated before the step.
         end = self.now if script.has_waited or within else round(self.now + MOMENT, PLACES)
         if within is None and not always:
@@ -335,7 +335,7 @@ class Simulation(StepMethods[StepResult]):
     def _step(self, spec: StepSpec) -> StepResult:
         script = self._script
         steps = script.steps
-        (step,) = parse({"steps": [spec]}).steps
+        (step,) = self._parse("steps", spec).steps
         step = replace(step, id=step.id or f"step-{len(steps) + 1}")
         self._validate(step)
         if isinstance(step.after, Condition):
@@ -354,12 +354,16 @@ class Simulation(StepMethods[StepResult]):
 
     def _condition(self, check: CheckSpec) -> Condition:
         try:
-            (step,) = parse({"steps": [{"heal": {}, "after": check}]}).steps
+            (step,) = self._parse("steps", {"heal": {}, "after": check}).steps
             self._validate(step)
         except ConfigError as error:
             raise ConfigError(f"until{str(error).removeprefix('after')}") from None
         assert isinstance(step.after, Condition)
         return step.after
+
+    def _parse(self, section: str, entry: object) -> Scenario:
+        product = self._script.setup.cluster.product  # Some defaults depend on it.
+        return parse({"cluster": {"product": product or None}, section: [entry]})
 
     def _validate(self, step: TimedStep) -> None:
         before = self._script.scenario()

@@ -8,7 +8,6 @@ import pickle
 import re
 from datetime import timedelta
 
-import msgspec
 import numpy as np
 import pytest
 
@@ -123,8 +122,9 @@ REQUIRED = {"target": "node-2", "side": "node-2", "of": "node-2", "name": "x", "
 REQUIRED |= {"as_": "failed", "max": 1, "duration": 1, "steps": steps.kill("each")}
 
 
+@pytest.mark.parametrize("product", [None, "loki"])
 @pytest.mark.parametrize(("builder", "kinds"), [(steps, STEPS), (checks, CHECKS)])
-def test_the_defaults_of_the_methods_are_those_of_scenario_files(builder, kinds):
+def test_the_defaults_of_the_methods_are_those_of_scenario_files(builder, kinds, product):
     for word, kind in kinds.items():
         method = getattr(builder, python_name(word))
         required = [
@@ -133,12 +133,16 @@ def test_the_defaults_of_the_methods_are_those_of_scenario_files(builder, kinds)
             if one.default is one.empty and one.kind is not one.VAR_KEYWORD
         ]
         spec = method(*(REQUIRED.get(name, "node-2") for name in required))
-        scenario = parse({"steps" if builder is steps else "expect": [spec]})
-        (entry,) = scenario.steps or scenario.expect
-        given = {
-            f.name: getattr(entry.args, f.name) for f in msgspec.structs.fields(kind) if f.required
-        }
-        assert entry.args == kind(**given), word
+        least = {key: one for key, one in spec.arguments.items() if python_name(key) in required}
+        section, cluster = "steps" if builder is steps else "expect", {"product": product}
+        in_a_file = parse({"cluster": cluster, section: [{word: least}]})
+        assert parse({"cluster": cluster, section: [spec]}) == in_a_file
+
+
+def test_loss_affects_a_product_that_sends_no_udp():
+    sim = Simulation(2, product="loki")
+    sim.loss("5%")
+    assert "transport: both" in sim.scenario()
 
 
 def test_a_check_counts_from_its_step_even_if_it_is_added_later(tmp_path):

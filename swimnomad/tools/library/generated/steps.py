@@ -184,7 +184,7 @@ class StepMethods(Generic[T]):
         self, rate: Rate = "10%", *, target: Targets = "*", peers: Targets = "*",
         direction: Literal["in", "out", "both"] = "both", duration: Duration | None = None,
         every: Duration | None = None, times: int | None = None, burst: float = 0.0,
-        transport: Literal["udp", "tcp", "both"] = "udp", **options: Unpack[StepOptions]
+        transport: Literal["udp", "tcp", "both"] | None = None, **options: Unpack[StepOptions]
     ) -> T:
         """Drops packets at a `rate`, in bursts of `burst` packets on average if that is given.
 

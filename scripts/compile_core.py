@@ -78,12 +78,6 @@ def compile_copy(folder: Path) -> None:
         shutil.rmtree(folder / leftover, ignore_errors=True)
 
 
-def warn_unbuilt(error: CompileError) -> None:
-    """Report that the optional C modules are missing, with the compiler's output."""
-    text = f"warning: the C modules were not built, so simulations are slower: {error}"
-    print(text, file=sys.stderr)
-
-
 def _run(command: list[str], folder: Path) -> None:
     environment = {"MYPYC_DEBUG_LEVEL": "0", **os.environ}
     try:
@@ -101,7 +95,8 @@ def main() -> None:
             try:
                 compile_native(ROOT)
             except CompileError as error:
-                warn_unbuilt(error)
+                text = "warning: the C modules were not built, so simulations are slower"
+                print(f"{text}: {error}", file=sys.stderr)
         case [name] if not name.startswith("-"):
             if Path(name).exists():
                 sys.exit(f"{name} exists already: name a new folder")

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from swimnomad.base.platforms import require_linux, require_unix
 from swimnomad.errors import OperationError, error_text
 from swimnomad.scenario.files.loader import load_scenario
 from swimnomad.scenario.programs import as_configured, check_commands_allowed, program_notes
@@ -187,6 +188,7 @@ RealRun = Callable[[Scenario, Facts, int, Path | None], Result]
 
 def _runner_on(on: str, base: str | None) -> RealRun:
     """Return the run function of a real backend, importing only that backend."""
+    _check_platform(on)
     if on == "hosts":
         from swimnomad.scenario.backends.hosts.backend import run_hosts
 
@@ -206,6 +208,7 @@ def check_machine(on: str, scenario: Scenario | None = None) -> None:
     Raises:
         UsageError: If a program or permission is missing.
     """
+    _check_platform(on)
     if on == "hosts":
         from swimnomad.live.hosts import isolation
         from swimnomad.live.hosts.network import TOOLS
@@ -218,6 +221,13 @@ def check_machine(on: str, scenario: Scenario | None = None) -> None:
         from swimnomad.scenario.backends.compose.engine import ContainerEngine
 
         ContainerEngine.find()
+
+
+def _check_platform(on: str) -> None:
+    if on == "hosts":
+        require_linux("the hosts backend")
+    elif on in ("live", "compose"):
+        require_unix(f"the {on} backend")
 
 
 def expects_invariants(scenario: Scenario) -> bool:

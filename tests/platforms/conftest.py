@@ -15,12 +15,15 @@ import ast
 import importlib.util
 import json
 import os
+import shlex
 import subprocess
 import sys
 from pathlib import Path
 from types import SimpleNamespace
 
 import pytest
+
+from swimnomad.live.hosts.isolation import sandboxed
 
 TYPESHED = Path(importlib.util.find_spec("mypy").origin).parent / "typeshed" / "stdlib"
 MODULES = """errno fcntl grp mmap os posix pty pwd readline resource select signal socket sys syslog
@@ -65,15 +68,16 @@ class Machine:
         self.directory = directory
         self.environment = {
             **os.environ,
+            "DOCKER_HOST": f"unix://{directory}/no-engine",
             "DISGUISE": str(disguise),
             "PYTHONPATH": str(Path(__file__).parent / "disguise"),
             "XDG_CACHE_HOME": str(directory / "cache"),
             "XDG_STATE_HOME": str(directory / "state"),
         }
 
-    def start(self, *words):
+    def start(self, *words, program=(sys.executable,)):
         return subprocess.Popen(
-            [sys.executable, *map(str, words)],
+            [*program, *map(str, words)],
             cwd=self.directory,
             env=self.environment,
             stdin=subprocess.PIPE,
@@ -81,9 +85,9 @@ class Machine:
             stderr=subprocess.PIPE,
         )
 
-    def python(self, *words, status=0, given=b""):
+    def python(self, *words, status=0, given=b"", **options):
         """Return the output of a program that exits with `status`, decoded strictly as UTF-8."""
-        with self.start(*words) as process:
+        with self.start(*words, **options) as process:
             try:
                 out, err = process.communicate(given, timeout=180)
             finally:
@@ -95,6 +99,12 @@ class Machine:
 
     def swimnomad(self, *words, **options):
         return self.python("-m", "swimnomad", *words, **options)
+
+    def shell(self, script, **options):
+        """Run commands in their own network and PID namespaces, where fixed ports are free."""
+        command = f'swimnomad() {{ {shlex.quote(sys.executable)} -m swimnomad "$@"; }}'
+        script = f'PATH="$PATH:/usr/sbin:/sbin"; ip link set lo up; {command}; {script}'
+        return self.python(script, program=sandboxed("sh", "-ec"), **options)
 
 
 @pytest.fixture(scope="session")

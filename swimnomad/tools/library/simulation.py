@@ -226,7 +226,9 @@ class Simulation(StepMethods[StepResult]):
         if within is not None and not of and script.steps:
             of = script.steps[-1].id
         timing = given({"within": timed(within), "always": always, "of": of})
-        (expectation,) = self._parse("expect", {check.name: given(check.arguments), **timing}).expect
+        (expectation,) = self._parse(
+            "expect", {check.name: given(check.arguments), **timing}
+        ).expect
         # In a scenario, a check at the time of a step is evaluated before the step.
         end = self.now if script.has_waited or within else round(self.now + MOMENT, PLACES)
         if within is None and not always:

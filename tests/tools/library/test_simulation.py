@@ -125,7 +125,7 @@ REQUIRED |= {"as_": "failed", "max": 1, "duration": 1, "steps": steps.kill("each
 @pytest.mark.parametrize("product", [None, "loki"])
 @pytest.mark.parametrize(("builder", "kinds"), [(steps, STEPS), (checks, CHECKS)])
 def test_the_defaults_of_the_methods_are_those_of_scenario_files(builder, kinds, product):
-    for word, kind in kinds.items():
+    for word in kinds:
         method = getattr(builder, python_name(word))
         required = [
             one.name

@@ -10,7 +10,8 @@ from pathlib import Path
 import msgspec
 
 from swimnomad.base.faults import LinkFault
-from swimnomad.live.cluster.agent_addresses import AgentAddresses
+from swimnomad.errors import UsageError
+from swimnomad.live.cluster.agent_addresses import SHARED_ADDRESS, AgentAddresses, loopback_base
 from swimnomad.live.cluster.local import LocalCluster
 from swimnomad.live.cluster.spec import ClusterSpec as LocalSpec
 from swimnomad.scenario.backends.agents.api import AgentApi
@@ -79,7 +80,7 @@ class ProcessFleet:
         config = self._directory / "scenario.json"
         config.write_bytes(msgspec.json.encode(agent_settings(cluster)))
         spec = LocalSpec(
-            base=self._base or f"127.{one}.{two}.1",
+            base=self._base or loopback_base(f"127.{one}.{two}.1"),
             allow_faults=True,
             count=len(names),
             profile=cluster.profile,
@@ -128,6 +129,9 @@ class ProcessFleet:
 
     async def set_fault(self, name: str, fault_name: str, fault: LinkFault) -> None:
         """Add a fault to the agent's fault injection shim."""
+        hosts = [record.place.host for record in self._up.nodes.values()]
+        if fault.hosts and len(set(hosts)) < len(hosts):
+            raise UsageError(SHARED_ADDRESS)
         await self._api.set_fault(self.http_url(name), fault_name, fault)
 
     async def clear_fault(self, name: str, fault_name: str) -> None:

@@ -1,0 +1,139 @@
+"""The simulator and its tools, with macOS's and Windows's differences; see `conftest.py`."""
+
+from __future__ import annotations
+
+import json
+import re
+import signal
+from pathlib import Path
+
+import httpx
+import pytest
+
+TESTS = Path(__file__).resolve().parent.parent
+SCENARIO = """
+name: Grüße 世界
+cluster: {nodes: 3, start: converged}
+steps: [{kill: node-1}]
+expect: [{detected: , within: 30s}]
+"""
+slow = pytest.mark.needs("time")
+
+
+@pytest.fixture
+def scenario(tmp_path):
+    (tmp_path / "crash.yaml").write_text(SCENARIO, encoding="utf-8", newline="\r\n")
+    return "crash.yaml"
+
+
+PROBE = """
+import os, signal, sys
+def fails(code):
+    try:
+        exec(code, {"__name__": "swimnomad.probe"})
+    except (ImportError, AttributeError, OSError, UnicodeError):
+        return True
+    return False
+print([code for code in sys.argv[1:] if not fails(code)])
+"""
+
+
+def test_the_disguises_hide_what_they_should(macos, windows):
+    both = ["import os; os.sched_getaffinity", "open('/proc/self/stat')"]
+    only_macos = ["import socket; socket.socket().bind(('127.0.0.2', 0))"]
+    only_windows = [
+        "import resource",
+        "from signal import SIGHUP",
+        "import os; os.fork",
+        "import socket; socket.AF_UNIX",
+        "open('a:b', 'w')",
+        "open('a', 'w').write('\\u4e16')",
+        "import os; file = open('a', 'w'); os.replace('a', 'b')",
+        "print('\\u4e16')",
+    ]
+    assert macos.python("-c", PROBE, *both, *only_macos, "1") == "['1']\n"
+    assert windows.python("-c", PROBE, *both, *only_windows, "1") == "['1']\n"
+
+
+def test_a_run_writes_its_files_on_windows(windows, scenario):
+    words = "--report", "out", "--journal", "journal", "--logs", "logs", "--narrate"
+    assert "passed: Grüße 世界" in windows.swimnomad("run", scenario, *words)
+    assert "Grüße 世界" in (windows.directory / "out" / "report.txt").read_text(encoding="utf-8")
+
+
+@slow
+def test_runs_reports_and_replays(machine, scenario):
+    machine.swimnomad("run", scenario, "--report", "one", "--journal", "journal")
+    machine.swimnomad("report", "one")
+    machine.swimnomad("replay", "journal", "--node", "node-2")
+    machine.swimnomad("run", scenario, "--seeds", "1..3", "--jobs", "2", "--report", "many")
+    machine.swimnomad("run", scenario, "--seeds", "1..2", "--jobs", "1", "--report", "many")
+    assert "Grüße 世界" in (machine.directory / "many" / "index.html").read_text(encoding="utf-8")
+    machine.swimnomad("run", scenario, "--on", "model")
+    machine.swimnomad("run", "leader-killed")
+    machine.swimnomad("explore", "explore-base", "--runs", "1", "--jobs", "1")
+    machine.swimnomad("scenarios", "copy", "filling-buffer")
+
+
+@slow
+def test_the_library(machine):
+    code = """
+import swimnomad
+sim = swimnomad.Simulation(201, name="\\u4e16", start="converged")
+sim.run(0.1)
+sim.report("report.html")
+sim.save("saved.yaml")
+print(len(swimnomad.sweep("saved.yaml", {"cluster.nodes": [2, 3]}, seeds=1, jobs=2).runs))
+"""
+    assert machine.python("-c", code) == "2\n"
+
+
+@slow
+def test_sweep(machine, scenario):
+    words = "--set", "cluster.nodes=3,4", "--seeds", "1..2", "--jobs", "2"
+    machine.swimnomad("sweep", scenario, *words, "--csv", "table.csv", "--report", "out")
+    assert (machine.directory / "table.csv").read_bytes().count(b"\n") == 3
+    assert "4 of them cached" in machine.swimnomad("sweep", scenario, *words)
+
+
+@slow
+def test_tune(machine):
+    words = "--members", "3", "--detect-within", "20s", "--jobs", "2"
+    machine.swimnomad("tune", *words, "--json", "advice.json")
+    assert json.loads((machine.directory / "advice.json").read_bytes())
+
+
+@slow
+def test_measure(machine):
+    pings = TESTS / "tools" / "measure" / "inputs" / "ping-windows" / "german-cp850.txt"
+    machine.swimnomad("measure", "--ping", pings, "-o", "file.yaml")
+    machine.swimnomad("measure", "--ping", "-", "-o", "piped.yaml", given=pings.read_bytes())
+    for name in ("file.yaml", "piped.yaml"):
+        assert "latency" in (machine.directory / name).read_text(encoding="utf-8")
+
+
+@slow
+@pytest.mark.live
+def test_the_simulated_lab(machine):
+    with machine.start("-m", "swimnomad", "lab", "--no-open", "--port", "0") as process:
+        try:
+            found = re.search(r"(http://\S+)/\?token=(\S+)", process.stdout.readline().decode())
+            assert found, process.stderr.read().decode()
+            with httpx.Client(base_url=found[1], headers={"x-lab-token": found[2]}) as client:
+                assert "<html" in client.get("/").text
+                answer = client.post("/api/do", json={"step": {"kill": "node-3"}})
+                assert answer.json() == {"text": "kill node-3"}
+                assert "kill: node-3" in client.get("/api/scenario").text
+        finally:
+            process.send_signal(signal.SIGINT)
+        assert (process.wait(30), process.stderr.read()) == (0, b"")
+
+
+@slow
+def test_every_command_has_its_help(machine):
+    code = """
+from swimnomad.cli import main
+from swimnomad.cli.root import LINES
+assert not any(main([name, "--help"]) for name in LINES)
+"""
+    machine.python("-c", code)

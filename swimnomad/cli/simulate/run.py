@@ -276,6 +276,8 @@ class Runs:
         self.is_quiet = self.json_path == STDOUT
         self._unwritten = Unwritten()
         self._journal_bytes = 0
+        self._needs_hash = any((self.verbose, self.json_path, self.journal, self.report))
+        """Whether the journal's hash is shown or stored. Computing it slows a run down."""
 
     def run_one(self, seed: int) -> int:
         """Run one scenario with one seed and return the exit status."""
@@ -400,7 +402,7 @@ class Runs:
 
         record = None if directory is None else directory / RECORD_NAME
         journal = self._journal_in(directory)
-        return Job(scenario, seed, journal, record_path=record, recorder=Recorder, on=self.backend)
+        return Job(scenario, seed, journal, self._needs_hash, record, Recorder, self.backend)
 
     def _run(
         self,
@@ -436,6 +438,7 @@ class Runs:
                     seed,
                     on=self.backend,
                     journal_path=self._journal_in(directory),
+                    has_journal=self._needs_hash,
                     keep_in=directory and directory / AGENTS,
                     on_progress=on_progress,
                     watched_by=fan_out(observers),

@@ -2,17 +2,49 @@
 
 from __future__ import annotations
 
+from functools import partial
+from pathlib import Path
+
+import msgspec
 import yaml
 
+from swimnomad.errors import UsageError
+from swimnomad.scenario.files.configuration import Configuration, read_configuration
 from swimnomad.scenario.files.reading import Reader, is_empty
 from swimnomad.scenario.products.catalog import product_named
+from swimnomad.scenario.products.product import Product
 from swimnomad.scenario.spec.cluster import ScenarioCluster
 
 
-def read_cluster(reader: Reader, node: yaml.Node) -> ScenarioCluster:
-    """Parse the `cluster` section."""
+def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> ScenarioCluster:
+    """Parse the `cluster` section.
+
+    The settings of a `config` file become overrides, so the result does not depend on the file.
+    """
     found = reader.pairs(node, "cluster") if isinstance(node, yaml.MappingNode) else {}
     if "product" in found and not is_empty(found["product"]):
         reader.product = reader.quantity(found["product"], "cluster.product", product_named)
-    cluster: ScenarioCluster = reader.read(node, ScenarioCluster, "cluster")
-    return cluster
+    config: Configuration | None = None
+    if "config" in found:
+        read = partial(_read_named, folder=folder, product=reader.product)
+        config = reader.quantity(found["config"], "cluster.config", read)
+        reader.product = config.product
+    cluster: ScenarioCluster = reader.struct(node, ScenarioCluster, "cluster", others=("config",))
+    if config is None:
+        return cluster
+    return msgspec.structs.replace(
+        cluster,
+        product=cluster.product or config.product.name,
+        profile=cluster.profile if "profile" in found else config.profile,
+        compat=cluster.compat if "compat" in found else config.product.compat,
+        overrides={**config.settings, **cluster.overrides},
+    )
+
+
+def _read_named(name: str, folder: Path | None, product: Product | None) -> Configuration:
+    if folder is None:
+        text = f"cannot load {name!r}, because the scenario is not in a file"
+        raise UsageError(f"{text}; use product and overrides")
+    if not name:
+        raise UsageError("expected the name of a configuration file")
+    return read_configuration(folder / name, product)

@@ -266,7 +266,8 @@ class _Parser:
                 node, key, f"unknown key; expected one of {why_not_on_top(key, node)}"
             )
         if key == "cluster":
-            return with_files(read_cluster(self._reader, node), self._folder, self._reader)
+            cluster = read_cluster(self._reader, node, self._folder)
+            return with_files(cluster, self._folder, self._reader)
         if key == "network":
             return self._network(found)
         if key == "steps":

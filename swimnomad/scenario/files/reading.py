@@ -229,15 +229,17 @@ class Reader:
         kind: type[msgspec.Struct],
         key: str,
         special: Mapping[str, Callable[[_Node, str], object]] | None = None,
+        others: tuple[str, ...] = (),
     ) -> Any:  # noqa: ANN401 - a `kind`
         """Convert a mapping, or its short form, to a struct.
 
-        `special` has the readers of fields whose types this class does not know.
+        `special` has the readers of fields whose types this class does not know, and `others`
+        are keys that the caller reads.
         """
         short = getattr(kind, "SHORT", None)
         fields, hints = fields_of(kind), _types_of(kind)
         if isinstance(node, yaml.MappingNode) or is_empty(node):
-            found = self.pairs(node, key)
+            found = {name: one for name, one in self.pairs(node, key).items() if name not in others}
         elif short:
             found = {standard_key(kind, short): node}
         else:
@@ -250,10 +252,8 @@ class Reader:
             full = f"{key}.{written}"
             with errors.collect():
                 if name not in fields:
-                    known = (
-                        f"expected one of {choices(name, fields)}" if fields else "expected none"
-                    )
-                    self.fail(value, full, f"unknown key; {known}")
+                    known = f"one of {choices(name, [*fields, *others])}" if fields else "none"
+                    self.fail(value, full, f"unknown key; expected {known}")
                 if name != written and name in found:
                     self.fail(value, full, f"{written} is an alias of {name}; remove one of them")
                 field = fields[name]

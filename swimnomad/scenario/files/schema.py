@@ -73,6 +73,8 @@ def scenario_schema() -> Json:
     definitions["after"] = _after()
     definitions["step"] = _words(STEPS, _step_keys())
     definitions["expectation"] = _words(CHECKS, _expectation_keys())
+    cluster = _struct(ScenarioCluster)
+    cluster["properties"]["config"] = _FILE
     return {
         "$schema": DIALECT,
         "title": "swimnomad scenario",
@@ -81,7 +83,7 @@ def scenario_schema() -> Json:
             {
                 "name": _kind(str),
                 "description": _kind(str),
-                "cluster": {"anyOf": [_struct(ScenarioCluster), _NOTHING]},
+                "cluster": {"anyOf": [cluster, _NOTHING]},
                 "network": {"anyOf": [_struct(NetworkSpec), _FILE, _NOTHING]},
                 "duration": _ref("duration"),
                 "steps": {

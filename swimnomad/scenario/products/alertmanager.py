@@ -13,8 +13,19 @@ from swimnomad.scenario.products.launch import (
     MemberSource,
     NodeSetup,
 )
+from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import bare
+
+_FLAGS = {
+    "gossip_interval": "gossip-interval",
+    "probe_interval": "probe-interval",
+    "probe_timeout": "probe-timeout",
+    "push_pull_interval": "pushpull-interval",
+    "tcp_timeout": "tcp-timeout",
+    "reconnect_interval": "reconnect-interval",
+    "reconnect_timeout": "reconnect-timeout",
+}
 
 
 def _syntax(product: Product, changed: Mapping[str, object], _profile: Profile) -> str:
@@ -56,15 +67,19 @@ ALERTMANAGER = Product(
         "reconnect_interval": 10.0,
         "reconnect_timeout": 6 * 3600.0,
     },
-    settings={
-        "gossip_interval": "gossip-interval",
-        "probe_interval": "probe-interval",
-        "probe_timeout": "probe-timeout",
-        "push_pull_interval": "pushpull-interval",
-        "tcp_timeout": "tcp-timeout",
-        "reconnect_interval": "reconnect-interval",
-        "reconnect_timeout": "reconnect-timeout",
-    },
+    settings=_FLAGS,
+    layout=ConfigLayout(
+        programs=("alertmanager",),
+        markers=r"^(?:route|receivers)\.",
+        # Fields of the Prometheus Operator's Alertmanager resource.
+        keys={
+            "clustergossipinterval": "gossip_interval",
+            "clusterpushpullinterval": "push_pull_interval",
+        },
+        flag_prefix="cluster",
+        flags={flag: name for name, flag in _FLAGS.items()},
+        zero_is_default=("reconnect_timeout",),
+    ),
     syntax=_syntax,
     launcher=_LAUNCHER,
 )

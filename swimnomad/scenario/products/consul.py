@@ -8,6 +8,8 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping
 
+import msgspec
+
 from swimnomad.scenario.products.launch import (
     Launch,
     Launcher,
@@ -16,6 +18,7 @@ from swimnomad.scenario.products.launch import (
     NodeRequest,
     NodeSetup,
 )
+from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_block, hcl_lines
 
@@ -88,12 +91,22 @@ _LAUNCHER = Launcher(
     features=frozenset({"encrypt"}),
 )
 
+_LAYOUT = ConfigLayout(
+    programs=("consul",),
+    markers=r"^(?:server|datacenter|data_dir|node_name|retry_join|client_addr|global\.name)$",
+    blocks=("gossip_lan",),
+    is_closed=True,
+    keys={"reconnect_timeout": "reconnect_timeout"},
+    zero_is_default=("reconnect_timeout",),
+)
+
 CONSUL = Product(
     name="consul",
     title="Consul",
     aliases=("consul-lan",),
     defaults=_DEFAULTS,
     settings={**{name: name for name in _IN_BLOCK}, "reconnect_timeout": "reconnect_timeout"},
+    layout=_LAYOUT,
     serf=True,
     syntax=_syntax,
     launcher=_LAUNCHER,
@@ -106,6 +119,9 @@ CONSUL_WAN = Product(
     # Consul takes the default of `gossip_wan.gossip_nodes` from the LAN profile.
     defaults={**_DEFAULTS, "gossip_nodes": 3},
     settings={**CONSUL.settings, "reconnect_timeout": "reconnect_timeout_wan"},
+    layout=msgspec.structs.replace(
+        _LAYOUT, blocks=("gossip_wan",), keys={"reconnect_timeout_wan": "reconnect_timeout"}
+    ),
     serf=True,
     syntax=_syntax,
 )

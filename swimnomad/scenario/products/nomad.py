@@ -15,6 +15,7 @@ from swimnomad.scenario.products.launch import (
     NodeRequest,
     NodeSetup,
 )
+from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.product import Product
 
 
@@ -68,6 +69,10 @@ NOMAD = Product(
     title="Nomad",
     profiles=("wan",),
     defaults={"reconnect_timeout": 72 * 3600.0},
+    layout=ConfigLayout(
+        programs=("nomad",),
+        markers=r"^(?:region|datacenter|data_dir|server\.enabled|client\.enabled)$",
+    ),
     serf=True,
     launcher=NOMAD_LAUNCHER,
 )

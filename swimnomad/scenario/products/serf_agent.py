@@ -16,6 +16,7 @@ from swimnomad.scenario.products.launch import (
     NodeRequest,
     NodeSetup,
 )
+from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import plain
 
@@ -78,6 +79,13 @@ SERF_AGENT = Product(
     aliases=("serf-agent",),
     profiles=("lan", "wan", "local"),
     settings={name: name for name in _SETTINGS},
+    layout=ConfigLayout(
+        programs=("serf",),
+        markers=r"^(?:bind|node_name|discover|encrypt_key|event_handlers|rpc_addr|snapshot_path)$",
+        keys={name: name for name in ("profile", *_SETTINGS)},
+        profile="lan",
+        zero_is_default=_SETTINGS,
+    ),
     serf=True,
     syntax=_syntax,
     launcher=_LAUNCHER,

@@ -6,12 +6,14 @@ from collections.abc import Mapping
 
 from msgspec.structs import replace
 
+from swimnomad.nomad.config.blocks import GossipConfig
 from swimnomad.nomad.config.gossip_settings import SERF_TYPES, SWIM_TYPES
 from swimnomad.scenario.products.launch import (
     Launch,
     NodeRequest,
     NodeSetup,
 )
+from swimnomad.scenario.products.layout import ConfigLayout
 from swimnomad.scenario.products.nomad import NOMAD_LAUNCHER
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_block
@@ -48,6 +50,13 @@ SWIMNOMAD = Product(
     title="swimnomad",
     profiles=("lan", "wan", "local", "nomad", "paper"),
     settings={name: name for name in (*SWIM_TYPES, *SERF_TYPES)},
+    layout=ConfigLayout(
+        programs=("swimnomad",),
+        markers=r"^gossip\.",
+        blocks=("gossip",),
+        profile=GossipConfig().profile,
+        not_simulated=("scale", "compat"),
+    ),
     serf=True,
     compat="safe",
     syntax=_syntax,

@@ -1,7 +1,7 @@
 """Compare the simulator with real Consul agents: `python -m reproduce.real_consul`.
 
 Runs `swimnomad compare` on four built-in scenarios, and writes the table into
-docs/explanation/accuracy.md. It needs `consul` on PATH and takes about 30 minutes, mostly idle.
+docs/explanation/accuracy.md. It needs `consul` on PATH and takes about 20 minutes, mostly idle.
 """
 
 from __future__ import annotations
@@ -60,7 +60,7 @@ def table_rows(comparison: Comparison) -> Iterator[str]:
 def main(arguments: Sequence[str] | None = None) -> None:
     """Measure, print the table, and update the page."""
     parser = argparse.ArgumentParser(prog="python -m reproduce.real_consul", description=__doc__)
-    parser.add_argument("--runs", type=int, default=5, help="runs on Consul for each scenario")
+    parser.add_argument("--runs", type=int, default=3, help="runs on Consul for each scenario")
     runs = parser.parse_args(arguments).runs
     with ThreadPoolExecutor(len(SCENARIOS)) as pool:
         comparisons = list(pool.map(partial(measure, runs=runs), SCENARIOS))

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from typing import ClassVar, Literal
 
@@ -56,8 +57,9 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
         """The program's name in messages."""
         if self.definition:
             return self.definition.title
-        words = [word for word in self.command[:2] if not word.startswith(("-", "{"))]
-        return f"`{shlex.join(words)}`"
+        # Include the script of an interpreter, as in `python3 node.py`.
+        script = [word for word in self.command[1:2] if re.fullmatch(r"[\w.][\w./-]{0,39}", word)]
+        return f"`{shlex.join([*self.command[:1], *script])}`"
 
     @property
     def features(self) -> frozenset[str]:

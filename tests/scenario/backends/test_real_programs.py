@@ -77,7 +77,7 @@ def test_consul_servers_are_upgraded_and_elect_a_new_leader(tmp_path):
           raft: true
           encrypt: true
           product: consul
-          overrides: {probe_interval: 500ms, probe_timeout: 200ms}
+          overrides: {probe_interval: 500ms, probe_timeout: 200ms, suspicion_mult: 20}
           program: consul
           programs: {new: {product: consul, args: [-log-level=debug]}}
         steps:
@@ -91,15 +91,10 @@ def test_consul_servers_are_upgraded_and_elect_a_new_leader(tmp_path):
         keep_in=tmp_path,
     )
     assert result.detection.count == 2
+    assert result.detection.p50_s > 10, "the overrides: by default a suspicion lasts 4 s"
     logs = [path.read_text() for path in tmp_path.glob("*.log")]
     assert sorted("[DEBUG]" in log for log in logs) == [False, False, True]
     assert all("Gossip: true" in log for log in logs)
-
-
-@pytest.mark.needs("consul")
-def test_overrides_reach_consul():
-    with pytest.raises(OperationError, match=r"(?s)exited with status 1.*must be at least 8h"):
-        run(cluster_of("consul", overrides={"reconnect_timeout": "1h"}) + CRASH)
 
 
 @pytest.mark.needs("nomad", "serf")
@@ -146,8 +141,8 @@ def test_the_heartbeat_example_blames_its_peers_for_its_own_pause(tmp_path):
         cluster: {nodes: 3}
         steps:
           - {after: converged, pause: node-3}
-          - {after: {status: {of: node-3, as: failed}}, resume: node-3}
-          - {after: converged, kill: node-2, id: crash}
+          - {after: 3s, resume: node-3}
+          - {after: 2s, kill: node-3, id: crash}
         expect: [{detected: , within: 1m, of: crash}]
         """
     )

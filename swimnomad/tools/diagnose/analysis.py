@@ -10,10 +10,10 @@ from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Confidence, Finding
 from swimnomad.tools.diagnose.model import LogEvent, Logs
 from swimnomad.tools.diagnose.reasoning.attribution import explain_faint, explain_nodes
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.hints import hints_for
 from swimnomad.tools.diagnose.reasoning.planned import explain_planned_stops
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Stage
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, SearchStage
 from swimnomad.tools.diagnose.reasoning.wording import nodes_text, sentence
 from swimnomad.tools.diagnose.rules import RULES
 
@@ -28,7 +28,7 @@ def analyse(logs: Logs) -> list[Finding]:
     ranked: list[tuple[bool, bool, int, Finding]] = []
     lan: list[Finding] = []
     for pool in sorted({event.pool for event in logs.events}):
-        case = Case(logs, pool)
+        case = PoolCase(logs, pool)
         for explanation in _explanations(case):
             finding = _finding(case, explanation)
             if pool == "lan":
@@ -40,13 +40,13 @@ def analyse(logs: Logs) -> list[Finding]:
     return [entry[-1] for entry in sorted(ranked, key=lambda entry: entry[:-1])]
 
 
-def _explanations(case: Case) -> list[Explanation]:
+def _explanations(case: PoolCase) -> list[Explanation]:
     rules = list(RULES.values())
     found: list[Explanation] = []
-    for stage in Stage:
-        if stage is Stage.GROUPS:
+    for stage in SearchStage:
+        if stage is SearchStage.GROUPS:
             explain_planned_stops(case)
-        if stage is Stage.NODES:
+        if stage is SearchStage.NODES:
             found += explain_nodes(case, rules)
         for rule in rules:
             for when, search in rule.searches:
@@ -65,7 +65,7 @@ def _is_same_incident(wan: Finding, lan: Finding) -> bool:
     return is_shared or wan.confidence != "high" or bool(set(wan.nodes) & set(lan.nodes))
 
 
-def _finding(case: Case, explanation: Explanation) -> Finding:
+def _finding(case: PoolCase, explanation: Explanation) -> Finding:
     rule = RULES[explanation.cause]
     events = sorted(explanation.events, key=lambda event: event.time)
     telling = [event for event in events if event.kind not in _ROUTINE] or events

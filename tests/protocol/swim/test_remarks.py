@@ -12,6 +12,7 @@ from swimnomad.protocol.swim.inputs import Start
 from swimnomad.protocol.swim.node import SwimNode
 from swimnomad.protocol.swim.remarks import (
     BroadcastsDropped,
+    DirectPingTimedOut,
     PublicWithoutKey,
     Remark,
     StreamOnlyContact,
@@ -31,9 +32,9 @@ def test_a_member_that_answers_over_tcp_alone_is_remarked_on() -> None:
     rig.fire(ProbeTick)
     rig.fire(ProbeTimeout)
     rig.reply(rig.opened(), Ack(1))
-    assert remarks == []  # the datagram may still arrive
+    assert remarks == [DirectPingTimedOut("b")]  # the datagram may still arrive
     rig.fire(ProbeDeadline)
-    assert remarks == [StreamOnlyContact("b", PEER)]
+    assert remarks[1:] == [StreamOnlyContact("b", PEER)]
 
 
 def test_a_member_that_answers_a_datagram_is_not() -> None:

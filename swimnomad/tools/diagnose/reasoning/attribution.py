@@ -10,11 +10,10 @@ import heapq
 import math
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from statistics import median
 
-from swimnomad.tools.diagnose.findings import Alternative
-from swimnomad.tools.diagnose.reasoning.case import Case
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Judgement, Rule
+from swimnomad.tools.diagnose.findings import Alternative, Cause
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     PROBE_FAILURES,
     WARNINGS,
@@ -27,16 +26,19 @@ from swimnomad.tools.diagnose.reasoning.symptoms import (
 )
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 
-_Opinions = list[tuple[Rule, Judgement]]
+_Opinions = list[tuple[Rule, Assessment]]
 """The rules that fit a trouble, best first."""
+STRAY_MAX = 8
+"""Number of symptoms that may be unrelated to a clear incident of the same node."""
 NEARBY_GAPS = 8
 """Bursts within this many gaps of each other may be one intermittent fault."""
 
 
-def explain_nodes(case: Case, rules: Sequence[Rule]) -> Iterator[Explanation]:
+def explain_nodes(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation]:
     """Yield an explanation for each node and cause, leaving only scattered symptoms unexplained."""
     for node, found in _attribute(case).items():
-        for trouble in _merged(case, node, sorted(found, key=lambda one: one[0].time), rules):
+        parts = [part for burst in found for part in _split_off_end(Trouble(case, node, burst))]
+        for trouble in _merged(case, node, sorted(parts, key=lambda one: one[0].time), rules):
             if explanation := explain_trouble(trouble, rules):
                 yield explanation
 
@@ -84,13 +86,13 @@ def _opinions(trouble: Trouble, rules: Sequence[Rule]) -> _Opinions:
     return sorted(((rule, one) for rule, one in found if one), key=lambda pair: -pair[1].fit)
 
 
-def _attribute(case: Case) -> dict[str, list[list[Symptom]]]:
+def _attribute(case: PoolCase) -> dict[str, list[list[Symptom]]]:
     """Return each node's bursts of symptoms, taking the most convincing burst first."""
     heap: list[tuple[float, str, float, float]] = []
 
     def offer(node: str, symptoms: list[Symptom]) -> None:
         for burst in _node_bursts(case, node, symptoms):
-            heapq.heappush(heap, (-_score(node, burst), node, burst[0].time, burst[-1].time))
+            heapq.heappush(heap, (-_score(case, node, burst), node, burst[0].time, burst[-1].time))
 
     for node in case.nodes:
         offer(node, own_symptoms(case, node))
@@ -98,17 +100,17 @@ def _attribute(case: Case) -> dict[str, list[list[Symptom]]]:
     while heap:
         score, node, start, end = heapq.heappop(heap)
         burst = own_symptoms(case, node, start, end)
-        if burst and _score(node, burst) < -score:  # Another node took some in the meantime.
+        if burst and _score(case, node, burst) < -score:  # Another node took some in the meantime.
             offer(node, burst)
         elif burst and _stands_out(case, node, burst):
             case.explain_with_aftermath(burst, node)
-            _explain_anonymous(case, burst)
+            _explain_side_effects(case, burst)
             found[node].append(burst)
     return found
 
 
 def own_symptoms(
-    case: Case, node: str, start: float = -math.inf, end: float = math.inf
+    case: PoolCase, node: str, start: float = -math.inf, end: float = math.inf
 ) -> list[Symptom]:
     """Return the unexplained symptoms that may be the fault of `node`, optionally in a period."""
     return [
@@ -118,15 +120,15 @@ def own_symptoms(
     ]
 
 
-def _node_bursts(case: Case, node: str, symptoms: list[Symptom]) -> list[list[Symptom]]:
+def _node_bursts(case: PoolCase, node: str, symptoms: list[Symptom]) -> list[list[Symptom]]:
     """Split a node's symptoms at quiet periods, but not while it is marked failed."""
     found: list[list[Symptom]] = []
     back = -math.inf
     for burst in bursts(symptoms, case.gap):
-        is_soft = not having(burst, Sign.SUSPECT, Sign.FAILED)
         # With few logs, the warnings about a lasting fault are far apart.
         is_near = bool(found) and burst[0].time - found[-1][-1].time <= NEARBY_GAPS * case.gap
-        if burst[0].time <= back + case.gap or (is_soft and is_near):
+        is_soft = is_near and not having((*found[-1][-20:], *burst), Sign.SUSPECT, Sign.FAILED)
+        if burst[0].time <= back + case.gap or is_soft:
             found[-1] += burst
         else:
             found.append(burst)
@@ -136,28 +138,34 @@ def _node_bursts(case: Case, node: str, symptoms: list[Symptom]) -> list[list[Sy
     return found
 
 
-def _score(node: str, burst: Sequence[Symptom]) -> float:
+def _score(case: PoolCase, node: str, burst: Sequence[Symptom]) -> float:
     """Return how strongly a burst points at `node`: roughly the number of peers involved."""
     warnings = having(burst, *WARNINGS)
     if not warnings:
         return min(len(accusers(burst)) + len(targets(burst)), 99) / 1000
     inbound = [one for one in warnings if one.target == node]
-    outbound = Counter(one.target for one in warnings if one.target != node)
-    score = len(accusers(inbound)) + len(outbound) + (0.5 if inbound else 0.0)
-    if any(one.sign is Sign.FAILED and one.is_confirmed for one in inbound):
-        score += 2
+    outbound = [one for one in warnings if one.target != node]
+    weights: Counter[tuple[str, str]] = Counter()
+    for one in warnings:
+        if one.accuser:
+            weights[one.accuser, one.target] += 1 if one.sign is Sign.TCP_ONLY else 2
+    # Peers are probed in turn, so a fault shows about equally often with each of them.
+    full = max(max(weights.values(), default=0) / 3, 2)
+    score = sum(min(weight / full, 1) for weight in weights.values()) + (0.5 if inbound else 0.0)
     # Merged logs do not say who wrote a line, but each line has a writer.
     score += sum(not one.accuser for one in having(inbound, *PROBE_FAILURES)) / 2
-    # Peers are probed in turn, so a node at fault accuses them all equally often.
-    if outbound and max(outbound.values()) >= 4 * median(outbound.values()) + 2 and not inbound:
-        score = 1.0
-    # A suspicion spreads to a healthy node rarely, unless its accuser keeps renewing it.
-    if len(outbound) == 1 and len(having(warnings, Sign.REFUTED)) > 2 and not inbound:
-        score += 1
+    if failures := having(inbound, Sign.FAILED):
+        score += 2 * any(one.is_confirmed for one in failures)
+        # A healthy node would have refuted, or at least not refused connections.
+        is_mute = node in case.writers and not outbound and not having(inbound, Sign.REFUTED)
+        score += is_mute or any(one.target == node for one in having(burst, Sign.REFUSED))
+    # A peer that refutes can receive, and only a lasting fault renews a suspicion so often.
+    if rebuttals := having(outbound, Sign.REFUTED):
+        score += 1.0 if len(rebuttals) > 2 else 0.4
     return score
 
 
-def _stands_out(case: Case, node: str, burst: Sequence[Symptom]) -> bool:
+def _stands_out(case: PoolCase, node: str, burst: Sequence[Symptom]) -> bool:
     """Return whether a burst is more than the node's share of occasional loss everywhere."""
     if any(one.target == node for one in having(burst, Sign.FAILED, Sign.UNANSWERED)):
         return True
@@ -175,48 +183,89 @@ def _stands_out(case: Case, node: str, burst: Sequence[Symptom]) -> bool:
     )
 
 
-def _explain_anonymous(case: Case, burst: Sequence[Symptom]) -> None:
-    """Explain lines of unknown writers during a burst, which the blamed node probably wrote."""
+def _explain_side_effects(case: PoolCase, burst: Sequence[Symptom]) -> None:
+    """Explain the minor symptoms elsewhere that a node's trouble accounts for."""
     nearby = case.unexplained(burst[0].time - case.gap, burst[-1].time + case.gap)
-    unknown = [one for one in nearby if case.log_of(one.event).mixed and not one.is_confirmed]
+    failures = len(having(burst, *PROBE_FAILURES))
+    # In merged logs, the blamed node probably wrote the accusations that no peer confirms.
+    is_anonymous = len(case.logs.logs) == 1 and not case.logs.logs[0].named
+    unknown = [
+        one
+        for one in nearby
+        if case.log_of(one.event).mixed or (is_anonymous and one.sign is Sign.TCP_ONLY)
+    ]
     counts = Counter(one.target for one in having(unknown, *PROBE_FAILURES))
-    limit = max(len(having(burst, *PROBE_FAILURES)) / 2, 1)
-    case.explain([one for one in unknown if counts[one.target] <= limit])
+    case.explain(
+        [
+            one
+            for one in unknown
+            if counts[one.target] <= max(failures / 2, 1)
+            and not (one.sign is Sign.FAILED and one.is_confirmed)
+        ]
+    )
+    # A small cluster has lost one of its few helpers for indirect pings.
+    if len(tcp_only := having(nearby, Sign.TCP_ONLY)) <= failures / 4:
+        case.explain(tcp_only)
+
+
+def _split_off_end(trouble: Trouble) -> list[list[Symptom]]:
+    """Separate a last outage without return from earlier ones, which may have another cause."""
+    has_worked = trouble.inbound(Sign.UNANSWERED, Sign.REFUTED)
+    if len(trouble.outages) < 2 or not trouble.is_gone or not has_worked:
+        return [list(trouble.symptoms)]
+    start = trouble.outages[-1].start
+    last = [one for one in trouble.symptoms if one.time >= start]
+    if any(one.accuser == trouble.node for one in last):
+        return [list(trouble.symptoms)]
+    return [[one for one in trouble.symptoms if one.time < start], last]
 
 
 def _merged(
-    case: Case, node: str, found: Sequence[list[Symptom]], rules: Sequence[Rule]
+    case: PoolCase, node: str, found: Sequence[list[Symptom]], rules: Sequence[Rule]
 ) -> Iterator[Trouble]:
     """Join the bursts that have the same cause, and inconclusive ones with their neighbours."""
-    groups: list[tuple[str, list[Symptom]]] = []
+
+    def best(symptoms: Sequence[Symptom]) -> tuple[Cause, Fit]:
+        opinions = _opinions(Trouble(case, node, symptoms), rules)
+        return (opinions[0][0].cause, opinions[0][1].fit) if opinions else ("", Fit.POSSIBLE)
+
+    by_cause: dict[Cause, list[Symptom]] = defaultdict(list)
+    clear: list[tuple[Cause, list[Symptom]]] = []
+    weak: list[Symptom] = []
     for burst in found:
-        trouble = Trouble(case, node, burst)
-        opinions = _opinions(trouble, rules)
-        is_clear = bool(opinions) and (
-            opinions[0][1].fit is Fit.CERTAIN or bool(trouble.inbound(Sign.FAILED))
-        )
-        cause = opinions[0][0].cause if is_clear else ""
-        if groups and burst[0].time - groups[-1][1][-1].time <= NEARBY_GAPS * case.gap:
-            previous, symptoms = groups[-1]
-            if not cause or not previous:
-                groups[-1] = cause or previous, symptoms + burst
-                continue
-        groups.append((cause, burst))
-    by_cause: dict[str, list[Symptom]] = defaultdict(list)
-    for cause, symptoms in groups:
-        if not cause and (opinions := _opinions(Trouble(case, node, symptoms), rules)):
-            cause = opinions[0][0].cause
-        by_cause[cause] += symptoms
+        cause, fit = best(burst)
+        if fit is Fit.CERTAIN or any(one.target == node for one in having(burst, Sign.FAILED)):
+            clear.append((cause, burst))
+            by_cause[cause] += burst
+        else:
+            weak += burst
+    reach = NEARBY_GAPS * case.gap
+    for burst in bursts(weak, reach):
+        start, end = burst[0].time - reach, burst[-1].time + reach
+        near = (cause for cause, own in clear if own[0].time <= end and own[-1].time >= start)
+        cause = next(near, "")
+        if not cause:
+            by_cause[best(burst)[0]] += burst
+        # A stray warning must not weaken a clear finding next to it.
+        elif len(burst) > STRAY_MAX or best(by_cause[cause])[1] is not Fit.CERTAIN:
+            by_cause[cause] = sorted(by_cause[cause] + burst, key=lambda one: one.time)
     for symptoms in by_cause.values():
         yield Trouble(case, node, sorted(symptoms, key=lambda one: one.time))
 
 
-def explain_faint(case: Case, rules: Sequence[Rule]) -> Iterator[Explanation]:
+def explain_faint(case: PoolCase, rules: Sequence[Rule]) -> Iterator[Explanation]:
     """Yield a tentative explanation of the strongest leftover, for logs that show nothing else."""
     candidates = [(node, own) for node in case.nodes if (own := own_symptoms(case, node))]
     # A healthy cluster loses a ping or a connection now and then.
-    candidates = [pair for pair in candidates if having(pair[1], *WARNINGS) or len(pair[1]) > 2]
-    candidates.sort(key=lambda pair: (-_score(*pair), pair[0] in case.writers))
+    timeouts = len(having(case.unexplained(), Sign.PING_TIMEOUT))
+    candidates = [
+        (node, own)
+        for node, own in candidates
+        if having(own, *WARNINGS)
+        or len(having(own, Sign.REFUSED, Sign.UNREACHABLE)) > 2
+        or len(having(own, Sign.PING_TIMEOUT)) >= max(5, 0.8 * timeouts)
+    ]
+    candidates.sort(key=lambda pair: (-_score(case, *pair), pair[0] in case.writers))
     for node, own in candidates:
         if explanation := explain_trouble(Trouble(case, node, own), rules):
             yield explanation._replace(fit=min(explanation.fit, Fit.PLAUSIBLE))

@@ -12,17 +12,37 @@ from typing import cast
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.tools.diagnose.model import LogEvent, Logs, NodeLog, Pool
+from swimnomad.tools.diagnose.reasoning.cadence import probe_interval
 from swimnomad.tools.diagnose.reasoning.directory import AddressDirectory
-from swimnomad.tools.diagnose.reasoning.symptoms import HEARSAY, Sign, Symptom, symptoms_of
+from swimnomad.tools.diagnose.reasoning.symptoms import (
+    HEARSAY,
+    PROBE_FAILURES,
+    Sign,
+    Symptom,
+    symptoms_of,
+)
 
 QUIET_PROBES = 15
 """Probe intervals without a symptom that end a burst. A node in trouble probes every eighth."""
 LATE_PROBES = 2
 """Probe intervals by which a line may lag its cause, including some clock skew."""
 _TIME = attrgetter("time")
+_MEMBERSHIP = frozenset(
+    {
+        MessageKind.JOINED,
+        MessageKind.FAILED,
+        MessageKind.LEFT,
+        MessageKind.GONE,
+        MessageKind.SUSPECT,
+        MessageKind.MARKED_FAILED,
+        MessageKind.TCP_ONLY,
+        MessageKind.PING_TIMEOUT,
+        MessageKind.RECONNECT,
+    }
+)
 
 
-class Case:
+class PoolCase:
     """One pool's events and symptoms. Rules read it, and mark what their findings explain."""
 
     def __init__(self, logs: Logs, pool: Pool) -> None:
@@ -33,7 +53,7 @@ class Case:
         settings = self.product.values()
         self.events = [event for event in logs.events if event.pool == pool]
         default = cast(float, settings["probe_interval"])
-        self.interval = _probe_interval(self.events, default)
+        self.interval = probe_interval(self.events, logs.logs, default) if logs.timed else default
         """The probe interval in seconds."""
         self.has_tcp_pings = bool(settings["stream_pings"])
         self.gap = QUIET_PROBES * self.interval
@@ -49,7 +69,10 @@ class Case:
         self.symptoms = symptoms_of(self.events, logs.logs, self.directory, self.gap)
         self._by_kind: dict[MessageKind, list[LogEvent]] = defaultdict(list)
         self._about: dict[tuple[MessageKind, str], list[LogEvent]] = defaultdict(list)
+        self._joins_by_log: dict[int, list[LogEvent]] = defaultdict(list)
         for event in self.events:
+            if event.kind is MessageKind.JOINED:
+                self._joins_by_log[event.log].append(event)
             self._by_kind[event.kind].append(event)
             self._about[event.kind, event.subject].append(event)
         self._touching: dict[str, list[Symptom]] = defaultdict(list)
@@ -102,6 +125,10 @@ class Case:
             if join.writer != node and not is_new:
                 yield join
 
+    def joins_in(self, log: int) -> Sequence[LogEvent]:
+        """Return the joins in one log."""
+        return self._joins_by_log.get(log, ())
+
     def observers(self, time: float) -> list[str]:
         """Return the nodes whose logs could show a symptom at this time.
 
@@ -148,13 +175,10 @@ class Case:
             if join := self.next_join(target, time):
                 end = max(end, join.time)
         for one in self.unexplained(start, end + 2 * self.gap):
-            if one.is_confirmed:
-                continue
             is_own_view = one.target in accused and (not node or one.event.writer == node)
             is_recent = one.time <= symptoms[-1].time + self.gap or one.time >= end - self.gap
-            if (is_own_view and one.sign not in (Sign.SUSPECT, Sign.TCP_ONLY)) or (
-                is_recent and one.sign in HEARSAY and self._is_rumour(one)
-            ):
+            is_stale = is_own_view and not one.is_confirmed and one.sign not in PROBE_FAILURES
+            if is_stale or (is_recent and one.sign in HEARSAY and self._is_rumour(one)):
                 one.is_explained = True
 
     def _is_rumour(self, claim: Symptom) -> bool:
@@ -165,40 +189,3 @@ class Case:
             return True
         join = self.next_join(claim.target, claim.time)
         return join is not None and join.time - claim.time <= self.gap
-
-
-def _probe_interval(events: Sequence[LogEvent], default: float) -> float:
-    """Return the product's default interval, unless the logs show that it was raised.
-
-    A node's probes end on the ticks of one timer, so the gaps are multiples of the interval.
-    """
-    gaps: list[float] = []
-    previous: dict[int, float] = {}
-    for event in events:
-        if event.kind in (MessageKind.SUSPECT, MessageKind.TCP_ONLY):
-            gaps.append(event.time - previous.get(event.log, -math.inf))
-            previous[event.log] = event.time
-    for interval in (10.0, 5.0, 3.0, 2.0):
-        ticks = [gap / interval for gap in gaps if 0 < gap < 30 * interval]
-        aligned = [round(tick) for tick in ticks if abs(tick - round(tick)) * interval < 0.3]
-        # Equal gaps are no coincidence: a node in trouble probes on every eighth tick.
-        coincidences = len(set(aligned)) + (len(aligned) > 10 and interval > 2)
-        is_regular = len(aligned) >= 0.9 * len(ticks) and 0 not in aligned
-        if interval > default and is_regular and (interval / default) ** coincidences > 20:
-            return interval
-    return default
-
-
-_MEMBERSHIP = frozenset(
-    {
-        MessageKind.JOINED,
-        MessageKind.FAILED,
-        MessageKind.LEFT,
-        MessageKind.GONE,
-        MessageKind.SUSPECT,
-        MessageKind.MARKED_FAILED,
-        MessageKind.TCP_ONLY,
-        MessageKind.PING_TIMEOUT,
-        MessageKind.RECONNECT,
-    }
-)

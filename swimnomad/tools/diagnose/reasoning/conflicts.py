@@ -7,11 +7,11 @@ from collections.abc import Sequence
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.symptoms import Sign
 
 
-def conflicts_by_name(case: Case) -> dict[str, list[LogEvent]]:
+def conflicts_by_name(case: PoolCase) -> dict[str, list[LogEvent]]:
     """Return the conflict lines about each name."""
     found: dict[str, list[LogEvent]] = defaultdict(list)
     last_subject: dict[int, str] = {}
@@ -24,7 +24,7 @@ def conflicts_by_name(case: Case) -> dict[str, list[LogEvent]]:
     return found
 
 
-def claimed_addresses(case: Case, node: str, events: Sequence[LogEvent]) -> tuple[str, str]:
+def claimed_addresses(case: PoolCase, node: str, events: Sequence[LogEvent]) -> tuple[str, str]:
     """Return the address that the cluster knew, and the one that it rejected."""
     for event in events:
         if event.writer != node and event.address:
@@ -36,7 +36,7 @@ def claimed_addresses(case: Case, node: str, events: Sequence[LogEvent]) -> tupl
     return event.address, event.other_address
 
 
-def is_old_address_dead(case: Case, node: str, events: Sequence[LogEvent]) -> bool:
+def is_old_address_dead(case: PoolCase, node: str, events: Sequence[LogEvent]) -> bool:
     """Return whether the node had stopped answering at its known address, or soon did."""
     first = events[0]
     if first.detail in ("suspect", "dead", "left"):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 
 
 class ProductHints(NamedTuple):
@@ -98,6 +98,6 @@ _BY_PRODUCT = {
 }
 
 
-def hints_for(case: Case) -> ProductHints:
+def hints_for(case: PoolCase) -> ProductHints:
     """Return the hints for the product and pool of a case."""
     return _BY_PRODUCT.get(case.product.name, ProductHints())

@@ -5,10 +5,10 @@ from __future__ import annotations
 import math
 
 from swimnomad.scenario.logs.messages import MessageKind
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 
 
-def explain_planned_stops(case: Case) -> None:
+def explain_planned_stops(case: PoolCase) -> None:
     """Explain the symptoms of nodes that left, or that were stopped and came back.
 
     Consul and Nomad servers do not leave when they are stopped, so their peers mark them failed.
@@ -19,14 +19,16 @@ def explain_planned_stops(case: Case) -> None:
     for node, logs in case.writers.items():
         starts = sorted(start for log in logs for start in log.starts)
         for stop in (stop for log in logs for stop in log.stops):
-            start = next((start for start in starts if start >= stop), None)
+            start = next((start for start in starts if start >= stop), math.inf)
+            join = case.next_join(node, stop + case.slack)
+            back = min(join.time if join else math.inf, start + case.gap)
             # If probes were failing before, the restart was an attempt to fix that.
             earlier = case.unexplained(stop - case.gap, stop - case.slack, node)
-            if start is not None and not any(one.target == node for one in earlier):
-                case.explain_node(node, stop - case.slack, start + case.gap)
+            if back < math.inf and not any(one.target == node for one in earlier):
+                case.explain_node(node, stop - case.slack, back + case.slack)
 
 
-def _leaves(case: Case) -> list[tuple[str, float]]:
+def _leaves(case: PoolCase) -> list[tuple[str, float]]:
     """Return each graceful leave once, with the time at which it was first logged."""
     found: list[tuple[str, float]] = []
     latest: dict[str, float] = {}

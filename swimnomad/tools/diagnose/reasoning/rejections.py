@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 
 OUTSIDERS_MAX = 20
 """Further senders are not reported one by one."""
@@ -21,21 +21,26 @@ class Outsider(NamedTuple):
     peers: list[str]
     events: list[LogEvent]
     is_corroborated: bool
-    """Whether several logs agree that it differs from several peers."""
+    """Whether it differs from several peers, and other logs show no such pattern."""
 
 
-def outsiders(case: Case, events: Sequence[LogEvent]) -> Iterator[Outsider]:
-    """Yield the fewest nodes that account for all rejections, and explain their symptoms."""
+def outsiders(
+    case: PoolCase, events: Sequence[LogEvent], *, spares_seeds: bool = False
+) -> Iterator[Outsider]:
+    """Yield the fewest nodes that account for all rejections, and explain their symptoms.
+
+    With `spares_seeds`, a member that rejects only strangers is not blamed.
+    """
     edges: dict[str, dict[str, list[LogEvent]]] = defaultdict(lambda: defaultdict(list))
-    for event in events:
-        writer = "" if case.log_of(event).mixed else event.writer
-        is_named = event.kind is not MessageKind.UNEXPECTED_PING and event.subject
-        peer = event.subject if is_named else case.directory.name_at(event.address, event.time)
+    pairs = [(_peer(case, event), event) for event in events]
+    # Some errors do not name the peer. They count only if nothing better is known.
+    for peer, event in [pair for pair in pairs if pair[0]] or pairs:
+        writer = "" if case.log_of(event).mixed and peer else event.writer
         for node, other in ((writer, peer), (peer, writer)):
             if node:
                 edges[node][other].append(event)
-    in_pool = _in_working_pool(case)
-    for _ in range(OUTSIDERS_MAX):
+    in_pool = _in_working_pool(case) if spares_seeds else set()
+    for _ in range(OUTSIDERS_MAX if any(peer for peer, _ in pairs) else 1):
         if not any(edges.values()):
             return
         node = max(edges, key=lambda name: _oddness(case, name, edges[name], in_pool))
@@ -45,21 +50,27 @@ def outsiders(case: Case, events: Sequence[LogEvent]) -> Iterator[Outsider]:
         lines = sorted((one for some in own.values() for one in some), key=lambda one: one.time)
         peers = [peer for peer in own if peer]
         case.explain_node(node, lines[0].time - 4 * case.gap, lines[-1].time + 4 * case.gap)
-        is_corroborated = len(peers) > 1 and len({one.log for one in lines}) > 1
+        is_corroborated = len(peers) > 1 and len(case.writers) > 1
         yield Outsider(node, peers, lines, is_corroborated)
 
 
-def _in_working_pool(case: Case) -> set[str]:
+def _peer(case: PoolCase, event: LogEvent) -> str:
+    if event.subject and event.kind is not MessageKind.UNEXPECTED_PING:
+        return event.subject
+    return case.directory.name_at(event.address, event.time)
+
+
+def _in_working_pool(case: PoolCase) -> set[str]:
     """Return the writers that saw another member join, so they agree with some node."""
     joins = case.of_kind(MessageKind.JOINED)
     return {join.writer for join in joins if join.subject != join.writer}
 
 
 def _oddness(
-    case: Case, node: str, peers: dict[str, list[LogEvent]], in_pool: set[str]
-) -> tuple[int, bool, bool, bool]:
+    case: PoolCase, node: str, peers: dict[str, list[LogEvent]], in_pool: set[str]
+) -> tuple[int, bool, bool, bool, int]:
     if not peers:
-        return -1, False, False, False
+        return -1, False, False, False, 0
     # A seed node rejects every misconfigured newcomer, and is not at fault for that.
     is_seed = node in in_pool and not any(
         peer in case.members and peer in in_pool for peer in peers
@@ -71,4 +82,5 @@ def _oddness(
     is_joining = any(
         one.writer == node and "join" in one.text.lower() for some in peers.values() for one in some
     )
-    return (0 if is_seed else len(peers)), is_joining, is_new, node not in case.writers
+    lines = sum(map(len, peers.values()))
+    return (0 if is_seed else len(peers)), is_joining, is_new, node not in case.writers, lines

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from swimnomad.tools.diagnose.findings import Alternative, Cause, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 
 
@@ -25,7 +25,7 @@ class Fit(enum.IntEnum):
     """Its signature is there, and the usual other causes are ruled out."""
 
 
-class Judgement(NamedTuple):
+class Assessment(NamedTuple):
     """A rule's opinion on the trouble of one node."""
 
     fit: Fit
@@ -49,7 +49,7 @@ class Explanation(NamedTuple):
     alternatives: Sequence[Alternative] = ()
 
 
-class Stage(enum.IntEnum):
+class SearchStage(enum.IntEnum):
     """When a rule searches. Each sees only the symptoms that earlier ones left unexplained."""
 
     MESSAGES = 1
@@ -74,9 +74,9 @@ class Rule(NamedTuple):
     advice: Sequence[str]
     check: str
     """The log or command that would confirm this cause, as a clause that starts in lower case."""
-    judge: Callable[[Trouble], Judgement | None] | None = None
+    judge: Callable[[Trouble], Assessment | None] | None = None
     """Rates the cause for one node's symptoms; None means that they contradict it."""
-    searches: Sequence[tuple[Stage, Callable[[Case], Iterable[Explanation]]]] = ()
+    searches: Sequence[tuple[SearchStage, Callable[[PoolCase], Iterable[Explanation]]]] = ()
     """Functions that find incidents in the whole pool, and mark their symptoms as explained."""
     is_tunable: bool = False
     """Whether gossip settings can reduce the symptoms."""

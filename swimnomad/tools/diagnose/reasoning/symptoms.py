@@ -6,7 +6,7 @@ A symptom says nothing about which of the two is at fault.
 from __future__ import annotations
 
 import enum
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Protocol, TypeVar
 
@@ -163,7 +163,20 @@ def _confirm(symptoms: Iterable[Symptom], gap: float) -> None:
     by_target.pop("", None)
     for same_target in by_target.values():
         for burst in bursts(having(same_target, *WARNINGS), gap):
-            witnesses = accusers(having(burst, *PROBE_FAILURES, Sign.UNANSWERED))
-            if len(witnesses) > 1 or any(symptom.event.confirmations for symptom in burst):
-                for symptom in burst:
-                    symptom.is_confirmed = True
+            _confirm_burst(burst)
+
+
+def _confirm_burst(burst: Sequence[Symptom]) -> None:
+    """Mark the symptoms about one target for which nodes other than the accuser vouch."""
+    has_confirmations = any(symptom.event.confirmations for symptom in burst)
+    witnesses = set(accusers(having(burst, Sign.SUSPECT, Sign.UNANSWERED)))
+    lossy = Counter(symptom.accuser for symptom in having(burst, Sign.TCP_ONLY))
+    total = lossy.total()
+    for symptom in burst:
+        accuser = symptom.accuser
+        if symptom.sign is Sign.TCP_ONLY:
+            # Any node may log one now and then, so it takes two others that log as many.
+            symptom.is_confirmed = len(lossy) > 2 and total >= 2 * lossy[accuser] + 1
+        else:
+            others = len(witnesses) - (accuser in witnesses or not accuser)
+            symptom.is_confirmed = has_confirmations or others > 0

@@ -2,15 +2,16 @@
 
 from __future__ import annotations
 
+import math
 import re
 from collections.abc import Sequence
 from functools import cached_property
-from itertools import pairwise
-from statistics import median
 from typing import NamedTuple
 
+from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.model import NodeLog
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.cadence import failure_rate_from_gaps, is_regular
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     HEARSAY,
     PROBE_FAILURES,
@@ -24,11 +25,9 @@ from swimnomad.tools.diagnose.reasoning.wording import node_text
 
 _SUPPRESSED = re.compile(r"\((\d{1,9}) more since the last such line\)")
 """The suffix with which swimnomad's agent counts repeated warnings."""
-REGULAR_GAPS_MIN = 5
-"""Number of gaps between warnings from which their regularity means something."""
 
 
-class Outage(NamedTuple):
+class Downtime(NamedTuple):
     """A period in which peers could not reach a node. `end` is None if it did not come back."""
 
     start: float
@@ -38,7 +37,7 @@ class Outage(NamedTuple):
 class Trouble:
     """The sorted symptoms of one node in one or more bursts."""
 
-    def __init__(self, case: Case, node: str, symptoms: Sequence[Symptom]) -> None:
+    def __init__(self, case: PoolCase, node: str, symptoms: Sequence[Symptom]) -> None:
         self.case = case
         self.node = node
         self.name = node_text(case, node)
@@ -87,17 +86,17 @@ class Trouble:
         )
 
     @cached_property
-    def outages(self) -> list[Outage]:
+    def outages(self) -> list[Downtime]:
         """The periods from a first failed probe to the node's next sign of life."""
         case = self.case
-        found: list[Outage] = []
+        found: list[Downtime] = []
         for burst in self._absences():
             start = burst[0].time - case.interval
             end = self._return_after(burst[0].time)
             if having(burst, Sign.FAILED) or (end is not None and end < burst[-1].time + case.gap):
-                found.append(Outage(start, end))
+                found.append(Downtime(start, end))
             else:  # The suspicion was refuted, which only the node itself logs.
-                found.append(Outage(start, burst[-1].time + case.interval))
+                found.append(Downtime(start, burst[-1].time + case.interval))
         return found
 
     def _absences(self) -> list[list[Symptom]]:
@@ -148,23 +147,54 @@ class Trouble:
         A node that is cut off in both directions delivers its suspicions too, but only at the end.
         """
         slack = self.case.slack
+        ends = [end for _, end in self.outages if end is not None]
         rebuttals = self.outbound(Sign.REFUTED)
-        if accusations := self.outbound(Sign.SUSPECT):
-            first = {one.target: one.time for one in reversed(accusations)}
-            end = self.outages[0].end if self.outages else None
-            return [
-                one
-                for one in rebuttals
-                if abs(one.time - first.get(one.target, -1e9)) <= slack
-                and (end is None or one.time < end - slack)
-            ]
+        if ends and not self.is_gone:
+            rebuttals = [one for one in rebuttals if one.time < ends[-1]]
+        rebuttals = [one for one in rebuttals if all(abs(one.time - end) > slack for end in ends)]
+        first = self._first_accusations
+        if not first:
+            return rebuttals
+        # The node's clock may be off, so the start of the outage is a second reference.
+        early = self.outages[0].start + self.case.gap / 2 if self.outages else -math.inf
         return [
             one
             for one in rebuttals
-            if not any(
-                end is not None and abs(one.time - end) <= 2 * slack for _, end in self.outages
-            )
-            and one.time < (self.outages[-1].end or 1e18 if self.outages else 1e18)
+            if one.time <= early or abs(one.time - first.get(one.target, -math.inf)) <= slack
+        ]
+
+    @cached_property
+    def unheard_accusations(self) -> list[str]:
+        """The peers that would have logged a refutation, had the node's suspicion reached them."""
+        heard = {one.target for one in self.heard_accusations}
+        end = (self.outages[-1].end if self.outages else None) or math.inf
+        return [
+            peer
+            for peer, time in self._first_accusations.items()
+            if peer in self.case.writers and peer not in heard and time < end - self.case.slack
+        ]
+
+    @cached_property
+    def _first_accusations(self) -> dict[str, float]:
+        return {one.target: one.time for one in reversed(self.outbound(Sign.SUSPECT))}
+
+    @cached_property
+    def was_fetched(self) -> bool:
+        """Whether it took a peer's reconnect to bring the node back. A restart joins by itself."""
+        attempts = self.case.about(self.node, MessageKind.RECONNECT)
+        ends = [end for _, end in self.outages if end is not None]
+        return any(abs(end - attempt.time) <= 0.5 for end in ends for attempt in attempts)
+
+    @cached_property
+    def backlash(self) -> list[Symptom]:
+        """Peers' refutations as the node came back, which show that it had given up on them."""
+        slack = self.case.slack
+        return [
+            one
+            for _, end in self.outages
+            if end is not None
+            for one in having(self.case.symptoms_between(end - slack, end + slack), Sign.REFUTED)
+            if one.target != self.node
         ]
 
     @cached_property
@@ -174,25 +204,46 @@ class Trouble:
         Successful probes are not logged, so their number is estimated. None if it cannot be.
         """
         case = self.case
-        failures = self.both(*PROBE_FAILURES)
         own = self.outbound(*PROBE_FAILURES)
-        if _is_regular([one.time for one in own], self.log.resolution if self.log else 0.0):
+        if self.log is not None and is_regular([one.time for one in own], self.log.resolution):
             return 1.0
-        peers = len(case.observers(self.start)) - (self.log is not None)
-        if self.log is None and not (peers > 2 or self._knows_members()):
-            return None
         # Each node sends one probe per interval, and is the target of one on average.
-        probes = (self.log is not None) + min(peers / max(len(case.members) - 1, 1), 1.0)
-        if not probes:
+        peers = len(case.observers(self.start)) - (self.log is not None)
+        share = min(peers / max(len(case.members) - 1, 1), 1.0)
+        if self._knows_members() and case.writers:
+            return self._rate(self.both(*PROBE_FAILURES), share + (self.log is not None))
+        if self.log is not None and len(own) > 2:
+            return self._rate(own, 1.0)
+        # There may be more members than the logs name, so counting gives only a lower bound.
+        inbound = self.inbound(*PROBE_FAILURES)
+        known = [(one.accuser, one.time) for one in inbound if one.accuser]
+        counted = self._rate(inbound, share if peers > 2 else 1.0)
+        # With one or two logs, or merged ones, only a high count means something.
+        if peers <= 2 and counted is not None and counted < 0.7:
+            counted = None
+        rates = (failure_rate_from_gaps(known), counted)
+        return max((rate for rate in rates if rate is not None), default=None)
+
+    @property
+    def stands_out(self) -> bool:
+        """Whether the node is part of clearly more failed probes than any node is by chance."""
+        everywhere = having(self.case.symptoms_between(self.start, self.end), *PROBE_FAILURES)
+        by_chance = 2 / max(len(self.case.members), 3)
+        return len(self.both(*PROBE_FAILURES)) >= (by_chance + 0.2) * len(everywhere)
+
+    def _rate(self, failures: Sequence[Symptom], probes_per_interval: float) -> float | None:
+        if not probes_per_interval:
             return None
-        periods = bursts(failures, 4 * case.gap / min(probes, 1.0))
+        periods = bursts(failures, 2 * self.case.gap / min(probes_per_interval, 1.0))
         seconds = sum(period[-1].time - period[0].time for period in periods)
         count = sum(map(_repeats, failures)) - len(periods)
-        return min(count / (probes * seconds / case.interval), 1.0) if count and seconds else None
+        probes = probes_per_interval * seconds / self.case.interval
+        return min(count / probes, 1.0) if count and probes else None
 
     def _knows_members(self) -> bool:
         """Return whether some log includes a start, after which it lists every member."""
-        return any(log.starts for logs in self.case.writers.values() for log in logs)
+        logs = self.case.logs.logs
+        return any(log.starts and len(self.case.joins_in(n)) > 1 for n, log in enumerate(logs))
 
     @property
     def periods(self) -> tuple[tuple[float, float | None], ...]:
@@ -206,13 +257,3 @@ class Trouble:
 def _repeats(symptom: Symptom) -> int:
     suppressed = _SUPPRESSED.search(symptom.event.text)
     return 1 + (int(suppressed[1]) if suppressed else 0)
-
-
-def _is_regular(times: Sequence[float], resolution: float) -> bool:
-    """Return whether times follow a fixed beat, as failures do if every probe fails."""
-    gaps = [later - earlier for earlier, later in pairwise(times)]
-    if len(gaps) < REGULAR_GAPS_MIN:
-        return False
-    beat = median(gaps)
-    tolerance = beat / 4 + (resolution if beat > 2 * resolution else 0.0)
-    return sum(abs(gap - beat) <= tolerance for gap in gaps) >= 0.85 * len(gaps)

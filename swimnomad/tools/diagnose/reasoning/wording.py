@@ -5,18 +5,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from swimnomad.scenario.spec.prose import listed
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 
 NAMES_SHOWN = 4
 
 
-def node_text(case: Case, node: str) -> str:
+def node_text(case: PoolCase, node: str) -> str:
     """Return a node's name, or a description if only its log is known."""
     logs = case.writers.get(node)
     return f"the writer of {node}" if logs and not logs[0].named else node
 
 
-def nodes_text(case: Case, nodes: Sequence[str]) -> str:
+def nodes_text(case: PoolCase, nodes: Sequence[str]) -> str:
     """Return `a, b and c`, or `a, b, c and 9 others`."""
     names = [node_text(case, node) for node in nodes[:NAMES_SHOWN]]
     if len(nodes) > NAMES_SHOWN:
@@ -24,7 +24,7 @@ def nodes_text(case: Case, nodes: Sequence[str]) -> str:
     return listed(names) if names else "its peers"
 
 
-def lasting(case: Case, seconds: float) -> str:
+def lasting(case: PoolCase, seconds: float) -> str:
     """Return ` for about 10 s`, or nothing if the duration is unknown or negligible."""
     if not case.logs.timed or seconds < 1:
         return ""

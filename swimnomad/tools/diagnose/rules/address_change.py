@@ -10,19 +10,19 @@ from collections.abc import Iterator
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.conflicts import (
     claimed_addresses,
     conflicts_by_name,
     is_old_address_dead,
 )
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 
 RETURN_GAPS = 40
 """A node that returns later than this many gaps after its failure was down for another reason."""
 
 
-def search(case: Case) -> Iterator[Explanation]:
+def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each member that moved without leaving first."""
     conflicts = conflicts_by_name(case)
     for node in sorted({*conflicts, *case.members}):
@@ -50,7 +50,7 @@ def search(case: Case) -> Iterator[Explanation]:
         yield Explanation("address-change", (node,), Fit.CERTAIN, summary, events, fault)
 
 
-def _moves(case: Case, node: str) -> list[tuple[LogEvent, LogEvent]]:
+def _moves(case: PoolCase, node: str) -> list[tuple[LogEvent, LogEvent]]:
     """Return the failures of a node that were soon followed by a join at another address."""
     stops = [stop for log in case.writers.get(node, ()) for stop in log.stops]
     found = []
@@ -67,7 +67,7 @@ def _moves(case: Case, node: str) -> list[tuple[LogEvent, LogEvent]]:
 RULE = Rule(
     cause="address-change",
     order=4,
-    searches=((Stage.MESSAGES, search),),
+    searches=((SearchStage.MESSAGES, search),),
     advice=(
         "Let {node} leave gracefully before it gets a new address, or give it a stable address.",
         "{forget}.",

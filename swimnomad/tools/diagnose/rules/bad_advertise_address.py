@@ -6,13 +6,16 @@ kind that is not routed, or in another network than all others.
 
 from __future__ import annotations
 
+from collections import defaultdict
+from collections.abc import Iterator
 from ipaddress import ip_address, ip_network
 
 from swimnomad.scenario.logs.messages import MessageKind, host_of
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Fit, Judgement, Rule
+from swimnomad.tools.diagnose.model import LogEvent
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
-    PROBE_FAILURES,
     Sign,
 )
 from swimnomad.tools.diagnose.reasoning.trouble import Trouble
@@ -24,46 +27,65 @@ _UNROUTED = {
     "container bridge": ("172.17.0.0/16", "10.88.0.0/16"),
     "VirtualBox NAT": ("10.0.2.15/32",),
 }
+_OWN_HOST = ("unspecified", "loopback")
 
 
-def judge(trouble: Trouble) -> Judgement | None:
+def search(case: PoolCase) -> Iterator[Explanation]:
+    """Yield each node whose pings come back to their senders, because it advertises their host."""
+    echoes: dict[str, list[LogEvent]] = defaultdict(list)
+    for event in case.of_kind(MessageKind.UNEXPECTED_PING):
+        if _kind(host_of(event.address)) == "loopback":
+            echoes[event.subject].append(event)
+    for node, events in echoes.items():
+        if "loopback" in map(_kind, _hosts_of_others(case, node)):
+            continue  # The whole cluster runs on one host.
+        start, end = events[0].time, events[-1].time
+        events += [one.event for one in case.explain_node(node, start - case.gap, end + case.gap)]
+        hosts = [host for host in case.logs.members.get(node, ()) if _kind(host) in _OWN_HOST]
+        summary = (
+            f"{node} advertises {hosts[0] if hosts else 'a loopback address'}, so its peers'"
+            " pings never leave their own hosts"
+        )
+        fit = Fit.CERTAIN if hosts else Fit.LIKELY
+        fault = InferredFault(((start, None),), addresses=tuple(hosts))
+        yield Explanation("bad-advertise-address", (node,), fit, summary, events, fault)
+
+
+def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether peers probe the node at a wrong address."""
     case, node = trouble.case, trouble.node
     hosts = case.logs.members.get(node, ())
-    is_unreachable = trouble.inbound(Sign.SUSPECT, Sign.FAILED, Sign.REFUTED, Sign.REFUSED)
-    if not hosts or trouble.unanswered_rate >= 0.5:
+    if not hosts or trouble.unanswered_rate >= 0.5 or len(trouble.inbound(Sign.TCP_ONLY)) > 1:
         return None
-    host = hosts[-1]
+    host, others = hosts[-1], _hosts_of_others(case, node)
     kind = _kind(host)
-    others = [own[-1] for name, own in case.logs.members.items() if name != node and own]
     joins = [one for one in case.about(node, MessageKind.JOINED) if host_of(one.address) == host]
     # With a working address, the node would have passed some probes first.
-    wait = case.gap + case.interval * len(case.members) / max(len(case.writers), 1)
-    is_immediate = bool(joins) and -case.slack <= trouble.start - joins[0].time <= wait
+    wait = 2 * case.slack + 3 * case.interval * len(case.members) / max(len(case.writers), 1)
     if joins and joins[0].time < trouble.start - wait and kind != "unspecified":
         return None
-    if not is_unreachable and not (kind and trouble.outbound(*PROBE_FAILURES)):
-        return None
-    is_alive = len(trouble.outages) > 1 or trouble.outbound(*PROBE_FAILURES)
+    is_immediate = bool(joins) and joins[0].time <= trouble.start + case.slack
     fault = InferredFault(((trouble.start, None),), addresses=(host,))
-    summary = f"{trouble.name} advertises {host}"
-    if kind and (
-        kind == "unspecified" or 2 * sum(_kind(one) == kind for one in others) < len(others)
-    ):
+    if kind == "unspecified" or (kind and 2 * list(map(_kind, others)).count(kind) < len(others)):
+        article = "an" if kind == "unspecified" else "a"
+        summary = (
+            f"{trouble.name} advertises {host}, {article} {kind} address that peers cannot reach"
+        )
         fit = Fit.CERTAIN if is_immediate or kind == "unspecified" else Fit.LIKELY
-        summary += (
-            f", {'an' if kind == 'unspecified' else 'a'} {kind} address that peers cannot reach"
-        )
-        return Judgement(fit, summary, fault, joins[:1])
-    summary += ", and probes of that address have failed since it joined"
-    if kind and is_immediate and (is_alive or not others):
-        return Judgement(Fit.LIKELY, summary, fault, joins[:1])
-    networks = {_network(one) for one in others}
-    if is_immediate and len(networks) == 1 and _network(host) not in networks:
-        return Judgement(
-            Fit.LIKELY if is_alive or not trouble.log else Fit.PLAUSIBLE, summary, fault, joins[:1]
-        )
-    return Judgement(Fit.POSSIBLE, summary, fault, joins[:1]) if is_immediate and is_alive else None
+        return Assessment(fit, summary, fault, joins[:1])
+    if not is_immediate or not trouble.inbound(Sign.SUSPECT, Sign.FAILED, Sign.REFUTED):
+        return None
+    summary = f"{trouble.name} advertises {host}, and has failed its probes since it joined"
+    networks = set(map(_network, others))
+    is_odd = (kind and not others) or (len(networks) == 1 and _network(host) not in networks)
+    if is_odd:
+        return Assessment(Fit.LIKELY, summary, fault, joins[:1])
+    may_run = trouble.log is None or trouble.outbound(Sign.TCP_ONLY)
+    return Assessment(Fit.POSSIBLE, summary, fault, joins[:1]) if may_run else None
+
+
+def _hosts_of_others(case: PoolCase, node: str) -> list[str]:
+    return [hosts[-1] for name, hosts in case.logs.members.items() if name != node and hosts]
 
 
 def _kind(host: str) -> str:
@@ -77,7 +99,7 @@ def _kind(host: str) -> str:
     return ""
 
 
-def _network(host: str) -> list[str] | tuple[str, ...]:
+def _network(host: str) -> tuple[str, ...]:
     """Return the first two groups of an address: its /16 in IPv4."""
     return tuple(host.replace(":", ".").split(".")[:2])
 
@@ -85,6 +107,7 @@ def _network(host: str) -> list[str] | tuple[str, ...]:
 RULE = Rule(
     cause="bad-advertise-address",
     order=10,
+    searches=((SearchStage.MESSAGES, search),),
     judge=judge,
     advice=(
         "On {node}, set {advertise} to an address that every peer can reach. In a container, that"

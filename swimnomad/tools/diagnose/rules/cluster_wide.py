@@ -12,8 +12,8 @@ from statistics import median
 
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.case import Case
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Judgement, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     PROBE_FAILURES,
     Sign,
@@ -30,7 +30,7 @@ SCATTERED_MIN = 3
 """The number of unrelated pairs of nodes from which occasional failures are reported."""
 
 
-def search(case: Case) -> Iterator[Explanation]:
+def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the bursts in which most nodes both accuse and are accused."""
     found: list[list[Symptom]] = []
     for burst in bursts(having(case.unexplained(), *PROBE_FAILURES), case.gap):
@@ -43,7 +43,7 @@ def search(case: Case) -> Iterator[Explanation]:
         yield _explanation(case, found)
 
 
-def search_leftovers(case: Case) -> Iterator[Explanation]:
+def search_leftovers(case: PoolCase) -> Iterator[Explanation]:
     """Yield one explanation for occasional failures between unrelated nodes."""
     leftovers = having(case.unexplained(), *PROBE_FAILURES, Sign.REFUTED)
     if min(len(accusers(leftovers)) or math.inf, len(targets(leftovers))) >= SCATTERED_MIN:
@@ -53,39 +53,52 @@ def search_leftovers(case: Case) -> Iterator[Explanation]:
         yield explanation._replace(fit=Fit.LIKELY if is_many else Fit.PLAUSIBLE)
 
 
-def _without_hubs(case: Case, burst: list[Symptom]) -> list[Symptom]:
+def _involvement(symptoms: Sequence[Symptom]) -> Counter[str]:
+    return Counter(node for one in symptoms for node in (one.accuser, one.target) if node)
+
+
+def _hubs_max(case: PoolCase) -> int:
+    return min(1 + len(case.writers) // 6, 4)
+
+
+def _without_hubs(case: PoolCase, burst: list[Symptom]) -> list[Symptom]:
     """Remove the few nodes with the most failures, which may have faults of their own."""
-    for _ in range(min(1 + len(case.members) // 6, 4)):
-        counts = Counter(node for one in burst for node in (one.accuser, one.target) if node)
-        if counts:
+    for _ in range(_hubs_max(case)):
+        if counts := _involvement(burst):
             ((hub, _),) = counts.most_common(1)
             burst = [one for one in burst if hub not in (one.accuser, one.target)]
     return burst
 
 
-def _is_widespread(case: Case, part: list[Symptom], burst: list[Symptom]) -> bool:
+def _is_widespread(case: PoolCase, part: list[Symptom], burst: list[Symptom]) -> bool:
     start, end = part[0].time, part[-1].time
     if not accusers(part):  # The logs are merged, so only the targets are known.
         counts = Counter(one.target for one in burst)
         is_even = max(counts.values()) <= 3 * median(counts.values())
         return is_even and len(counts) > 2 and len(burst) >= 2 * len(counts)
-    running = {
-        *accusers(burst),
-        *targets(having(case.unexplained(start, end + case.gap), Sign.REFUTED)),
-    }
+    nearby = [one for one in burst if start - case.gap <= one.time <= end + case.gap]
+    if len(having(nearby, Sign.SUSPECT)) > len(nearby) / 2:
+        part, nearby = having(part, Sign.SUSPECT), having(nearby, Sign.SUSPECT)
+    # Next to a faulty node, occasional failures elsewhere are background loss.
+    if len(part) < 0.3 * max(_involvement(nearby).values()):
+        return False
+    refutations = having(case.unexplained(start, end + case.gap), Sign.REFUTED)
+    running = {*accusers(burst), *accusers(refutations), *targets(refutations)}
     # Nodes that only others accuse may simply be down.
     mutual = [one for one in part if one.target in running or one.sign is Sign.TCP_ONLY]
     observers = len(case.observers(start))
-    needed = max(2, (observers - min(1 + len(case.members) // 6, 4)) / 2)
-    if observers == 2:  # Removing a hub leaves one log, and the other must look the same.
-        is_alike = all(
-            len(targets(o for o in burst if o.accuser == a)) > 2 for a in accusers(burst)
-        )
-        return len(accusers(burst)) == 2 and is_alike
+    needed = max(2, (observers - _hubs_max(case)) / 2)
+    # With few logs, little is left without the hub, but every log accuses several peers.
+    accused = Counter(accuser for accuser, _ in {(one.accuser, one.target) for one in nearby})
+    if observers == 2:
+        is_mutual = set(accused) <= set(targets(nearby))
+        return len(accused) == 2 and min(accused.values()) > (1 if is_mutual else 2)
+    if mutual and len(accused) == observers > 2 and min(accused.values()) > 1:
+        return True
     return len(accusers(mutual)) >= needed and len(targets(mutual)) >= max(2, needed / 2)
 
 
-def _explanation(case: Case, windows: Sequence[list[Symptom]]) -> Explanation:
+def _explanation(case: PoolCase, windows: Sequence[list[Symptom]]) -> Explanation:
     symptoms = [one for window in windows for one in window]
     failures = having(symptoms, *PROBE_FAILURES) or symptoms
     spans = [having(window, *PROBE_FAILURES) or window for window in windows]
@@ -121,18 +134,18 @@ def _loss_for(failure_rate: float) -> float:
     return min((percent / 100 for percent in range(1, 100)), key=error)
 
 
-def judge(trouble: Trouble) -> Judgement | None:
+def judge(trouble: Trouble) -> Assessment | None:
     """Offer this cause as an alternative if only the log of the node itself shows trouble."""
     is_alone = len(trouble.case.writers) == 1 and trouble.log is not None
     if is_alone and len(targets(trouble.outbound(*PROBE_FAILURES))) > 1:
-        return Judgement(Fit.POSSIBLE, f"{trouble.name} cannot reach several peers")
+        return Assessment(Fit.POSSIBLE, f"{trouble.name} cannot reach several peers")
     return None
 
 
 RULE = Rule(
     cause="cluster-wide",
     order=80,
-    searches=((Stage.GROUPS, search), (Stage.LEFTOVERS, search_leftovers)),
+    searches=((SearchStage.GROUPS, search), (SearchStage.LEFTOVERS, search_leftovers)),
     judge=judge,
     advice=(
         "Look at what all nodes share: the network, an overlay or CNI plugin, the hypervisor, or a"

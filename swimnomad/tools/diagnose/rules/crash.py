@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from swimnomad.scenario.spec.prose import times
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Fit, Judgement, Rule
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     Sign,
 )
@@ -16,19 +16,19 @@ from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
 
-def judge(trouble: Trouble) -> Judgement | None:
+def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether the node's process died."""
     case, name, log = trouble.case, trouble.name, trouble.log
     fault = InferredFault(intervals=tuple(trouble.outages))
     is_hung = trouble.unanswered_rate >= 0.5
-    accusations = trouble.outbound(Sign.SUSPECT, Sign.TCP_ONLY)
+    accusations = trouble.outbound(Sign.SUSPECT)
     if trouble.restarts and trouble.outages:
         # A node that hung or was cut off may have been restarted to fix that.
         fit = Fit.PLAUSIBLE if is_hung or len(accusations) > 1 else Fit.CERTAIN
         count = times(len(trouble.restarts))
         summary = f"{name} stopped responding, and its log shows that it restarted {count}"
-        return Judgement(fit, f"{summary} without a shutdown, so the process crashed", fault)
-    if len(accusations) > 1 or trouble.heard_accusations or len(trouble.inbound(Sign.TCP_ONLY)) > 1:
+        return Assessment(fit, f"{summary} without a shutdown, so the process crashed", fault)
+    if len(accusations) > 1 or trouble.heard_accusations or len(trouble.both(Sign.TCP_ONLY)) > 3:
         return None
     if trouble.inbound(Sign.REFUTED) and not trouble.is_gone:
         return None
@@ -37,28 +37,29 @@ def judge(trouble: Trouble) -> Judgement | None:
             return None
         fit = Fit.PLAUSIBLE if trouble.inbound(Sign.REFUSED) else Fit.POSSIBLE
         fault = InferredFault(intervals=((trouble.start, None),))
-        return Judgement(fit, f"Connections to {name} fail, so it may be down", fault)
+        return Assessment(fit, f"Connections to {name} fail, so it may be down", fault)
     if is_hung:
-        return Judgement(Fit.POSSIBLE, f"{name} stopped responding", fault)
+        return Assessment(Fit.POSSIBLE, f"{name} stopped responding", fault)
     start, end = trouble.outages[0]
     happened = f"{name} stopped responding" + (
         " and did not come back" if trouble.is_gone else lasting(case, (end or start) - start)
     )
     if log and any(abs(stop - trouble.start) <= case.gap for stop in log.stops):
         summary = f"{name} was shut down without leaving the cluster, so its peers marked it failed"
-        return Judgement(Fit.LIKELY, summary, fault)
+        return Assessment(Fit.PLAUSIBLE, summary, fault)
     if trouble.inbound(Sign.REFUSED) and not trouble.outbound(Sign.REFUTED):
         summary = f"{happened}; its host refuses connections, so the process died"
-        return Judgement(Fit.CERTAIN, summary, fault)
-    if log and log.last <= trouble.outages[-1].start + case.slack and trouble.inbound(Sign.FAILED):
-        return Judgement(Fit.CERTAIN, f"{happened}; its own log ends then, so it crashed", fault)
+        return Assessment(Fit.CERTAIN, summary, fault)
+    if log and log.last <= trouble.outages[-1].start + case.slack and trouble.is_gone:
+        return Assessment(Fit.CERTAIN, f"{happened}; its own log ends then, so it crashed", fault)
     summary = f"{happened}, as if it had crashed"
-    if trouble.outbound(Sign.REFUTED, Sign.SUSPECT) or (log and not trouble.is_gone):
-        return Judgement(Fit.POSSIBLE, summary, fault)
+    has_run = trouble.backlash or trouble.outbound(Sign.REFUTED, Sign.SUSPECT)
+    if has_run or (log and not trouble.is_gone):
+        return Assessment(Fit.POSSIBLE, summary, fault)
     # A paused process would have left TCP pings unanswered.
     is_closed = case.has_tcp_pings and trouble.inbound(Sign.SUSPECT)
     is_likely = trouble.is_gone or (is_closed and trouble.inbound(Sign.FAILED))
-    return Judgement(Fit.LIKELY if is_likely else Fit.PLAUSIBLE, summary, fault)
+    return Assessment(Fit.LIKELY if is_likely else Fit.PLAUSIBLE, summary, fault)
 
 
 RULE = Rule(

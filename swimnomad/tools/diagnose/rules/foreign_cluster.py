@@ -10,13 +10,13 @@ from collections.abc import Iterator
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rejections import outsiders
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
 
 
-def search(case: Case) -> Iterator[Explanation]:
+def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node that is in contact with another cluster."""
     events = [
         event
@@ -45,11 +45,13 @@ def search(case: Case) -> Iterator[Explanation]:
         yield Explanation("foreign-cluster", (node,), fit, summary, lines, fault, alternatives)
 
 
-def _is_foreign(case: Case, event: LogEvent) -> bool:
+def _is_foreign(case: PoolCase, event: LogEvent) -> bool:
     if event.kind is MessageKind.MERGE_REFUSED:
         return "wrong datacenter" in event.detail or "is not a server" in event.detail
     if event.kind is MessageKind.WRONG_LABEL:
         return True
+    if event.address.startswith(("127.", "[::1]")):
+        return False
     # Within one cluster, such pings are for the previous process at this address. Loki and its
     # relatives restart under the same name with a new random suffix.
     stem, _, suffix = event.subject.rpartition("-")
@@ -60,17 +62,18 @@ def _is_foreign(case: Case, event: LogEvent) -> bool:
     if not starts:
         return event.subject not in case.members and sender not in case.members
     # The log lists every member since its start. A sender that joins later came with a merge.
-    known_by = max(event.time, starts[-1] + case.gap)
-    return not any(
-        join.log == event.log and starts[-1] <= join.time <= known_by
-        for join in case.about(sender, MessageKind.JOINED)
-    ) and (case.product.serf or not {event.subject, sender} & case.members)
+    own = [join for join in case.joins_in(event.log) if join.time >= starts[-1]]
+    joined = next((join.time for join in own if join.subject != event.writer), starts[-1])
+    if any(join.subject == sender and join.time <= max(event.time, joined + 2) for join in own):
+        return False
+    # Without Serf, most products do not log joins.
+    return bool(own) or not {event.subject, sender} & case.members
 
 
 RULE = Rule(
     cause="foreign-cluster",
     order=2,
-    searches=((Stage.MESSAGES, search),),
+    searches=((SearchStage.MESSAGES, search),),
     advice=(
         "{isolate}, so that a reused address cannot merge two clusters.",
         "Look for foreign names in {members}. If the clusters have merged, separate them first.",

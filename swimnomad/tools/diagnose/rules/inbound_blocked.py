@@ -7,7 +7,7 @@ a stateful firewall its own connections still work, so it reaches its accusers o
 from __future__ import annotations
 
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Fit, Judgement, Rule
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     Sign,
     targets,
@@ -16,7 +16,7 @@ from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import nodes_text
 
 
-def judge(trouble: Trouble) -> Judgement | None:
+def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether traffic to the node is blocked."""
     case, name = trouble.case, trouble.name
     accused = targets(trouble.outbound(Sign.SUSPECT))
@@ -33,7 +33,7 @@ def judge(trouble: Trouble) -> Judgement | None:
             return None
         summary = f"{name} reaches its peers over TCP, but they cannot reach it at all"
         fit = Fit.LIKELY if suspicions else Fit.PLAUSIBLE
-        return Judgement(fit, f"{summary}, so inbound traffic is blocked", fault)
+        return Assessment(fit, f"{summary}, so inbound traffic is blocked", fault)
     if heard:
         victims = nodes_text(case, accused or targets(heard))
         summary = (
@@ -42,17 +42,16 @@ def judge(trouble: Trouble) -> Judgement | None:
         )
         # A node that keeps refuting does receive.
         if len(trouble.inbound(Sign.REFUTED)) > max(len(heard) / 2, 1):
-            return Judgement(Fit.PLAUSIBLE, summary, fault)
+            return Assessment(Fit.PLAUSIBLE, summary, fault)
         is_clear = len(targets(heard)) > 1 and len(suspicions) > 1
-        return Judgement(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+        return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
     if len(accused) > 1:
-        # Peers would have logged a refutation.
-        if len(set(accused[:-1]) & set(case.writers)) > 0 and suspicions:
+        if trouble.unheard_accusations and suspicions:
             return None
         summary = f"{name} got no acks from {nodes_text(case, accused)}, and no peer confirmed that"
-        return Judgement(Fit.LIKELY, f"{summary}, so it probably receives nothing", fault)
+        return Assessment(Fit.LIKELY, f"{summary}, so it probably receives nothing", fault)
     if trouble.log is None and trouble.outages:
-        return Judgement(Fit.POSSIBLE, f"Peers cannot reach {name}", fault)
+        return Assessment(Fit.POSSIBLE, f"Peers cannot reach {name}", fault)
     return None
 
 

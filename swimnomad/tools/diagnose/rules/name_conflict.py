@@ -11,16 +11,16 @@ from collections.abc import Iterator
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
 from swimnomad.tools.diagnose.model import LogEvent
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.conflicts import (
     claimed_addresses,
     conflicts_by_name,
     is_old_address_dead,
 )
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 
 
-def search(case: Case) -> Iterator[Explanation]:
+def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each name that two running nodes claim."""
     for node, events in conflicts_by_name(case).items():
         if is_old_address_dead(case, node, events):
@@ -47,7 +47,7 @@ def search(case: Case) -> Iterator[Explanation]:
     yield from _duplicate_ids(case)
 
 
-def _duplicate_ids(case: Case) -> Iterator[Explanation]:
+def _duplicate_ids(case: PoolCase) -> Iterator[Explanation]:
     by_node: dict[str, list[LogEvent]] = defaultdict(list)
     for event in case.of_kind(MessageKind.MERGE_REFUSED):
         if "conflicting node ID" in event.detail and event.subject:
@@ -61,7 +61,7 @@ def _duplicate_ids(case: Case) -> Iterator[Explanation]:
 RULE = Rule(
     cause="name-conflict",
     order=3,
-    searches=((Stage.MESSAGES, search),),
+    searches=((SearchStage.MESSAGES, search),),
     advice=(
         "Stop one of the two, or give it a unique value of {name}. A cloned VM, image or data"
         " directory is the usual source, and may also have copied the node ID.",

@@ -9,7 +9,7 @@ import math
 
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Fit, Judgement, Rule
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     Sign,
 )
@@ -17,7 +17,7 @@ from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
 
-def judge(trouble: Trouble) -> Judgement | None:
+def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether the node's link is lossy."""
     case = trouble.case
     tcp_only, suspicions = trouble.both(Sign.TCP_ONLY), trouble.both(Sign.SUSPECT)
@@ -25,7 +25,7 @@ def judge(trouble: Trouble) -> Judgement | None:
     failures, rate = len(tcp_only) + len(suspicions), trouble.udp_failure_rate
     if (trouble.is_gone and not tcp_only) or not (failures or timeouts or refutations):
         return None
-    loss = loss_for(rate if rate is not None else 0.1)
+    loss = _loss_for(rate if rate is not None else 0.1)
     fault = InferredFault(intervals=trouble.periods, loss=loss)
     count = plural(failures or len(timeouts) or len(refutations), "probe")
     summary = (
@@ -33,33 +33,30 @@ def judge(trouble: Trouble) -> Judgement | None:
         " while others succeeded, so its link loses packets"
     )
     is_partial = rate is not None and rate < 0.7
+    # At debug level, the direct pings that indirect ones made up for are logged too.
     is_recovered = len(timeouts) > 1.5 * failures + 2
-    if len(tcp_only) > 1 and len(tcp_only) >= len(suspicions) / 4:
-        is_two_way = trouble.inbound(Sign.TCP_ONLY) or not trouble.inbound(Sign.SUSPECT)
-        is_mixed = len(suspicions) > 1 and len(suspicions) >= len(tcp_only) / 10
-        if is_two_way and (is_partial or is_recovered or is_mixed):
-            is_clear = failures >= 8 and (
-                is_recovered or (is_partial and (is_mixed or rate_low(rate)))
-            )
-            return Judgement(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
-        if rate is None:
-            return Judgement(Fit.PLAUSIBLE, summary, fault)
-    if is_recovered and not trouble.inbound(Sign.FAILED):
-        return Judgement(Fit.LIKELY, summary, fault)
-    # Without TCP pings, loss shows as suspicions in both directions that are refuted at once.
-    is_refuted = len(trouble.inbound(Sign.REFUTED)) > 1 and len(trouble.outbound(Sign.REFUTED)) > 1
-    if is_refuted and is_partial:
-        return Judgement(Fit.LIKELY, summary, fault)
-    if tcp_only and failures < 3:
-        return Judgement(Fit.PLAUSIBLE, summary, fault)
-    return Judgement(Fit.POSSIBLE, summary, fault)
+    is_two_way = trouble.inbound(Sign.TCP_ONLY) or not trouble.inbound(Sign.SUSPECT)
+    is_mixed = len(suspicions) > 1 and len(suspicions) >= len(tcp_only) / 10
+    fit = Fit.POSSIBLE
+    if len(tcp_only) > 1 and len(tcp_only) >= len(suspicions) / 4 and is_two_way:
+        is_clear = is_recovered or (rate is not None and rate < (0.7 if is_mixed else 0.5))
+        if is_clear and failures >= 10 and trouble.stands_out:
+            fit = Fit.CERTAIN
+        elif (is_partial or is_recovered or is_mixed) and failures >= 5:
+            fit = Fit.LIKELY
+        elif is_partial or rate is None:
+            fit = Fit.PLAUSIBLE
+    elif (is_recovered and not trouble.inbound(Sign.FAILED)) or (
+        is_partial
+        and min(map(len, (trouble.inbound(Sign.REFUTED), trouble.outbound(Sign.REFUTED)))) > 1
+    ):
+        fit = Fit.LIKELY
+    elif tcp_only and failures < 3:
+        fit = Fit.PLAUSIBLE
+    return Assessment(fit, summary, fault)
 
 
-def rate_low(rate: float | None) -> bool:
-    return rate is not None and rate < 0.5
-
-
-def loss_for(failure_rate: float) -> float:
+def _loss_for(failure_rate: float) -> float:
     """Return the loss on a node's link at which this fraction of its probes gets no UDP ack.
 
     The direct ping and each of three indirect pings cross the link twice.

@@ -12,10 +12,9 @@ from collections.abc import Iterator, Sequence
 
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
-from swimnomad.tools.diagnose.reasoning.case import Case
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Judgement, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.symptoms import (
-    HEARSAY,
     Sign,
     Symptom,
     accusers,
@@ -33,7 +32,7 @@ CHECKS_MIN = 3
 _Sides = dict[str, bool]
 
 
-def search(case: Case) -> Iterator[Explanation]:
+def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield the partitions with at least two nodes on each side."""
     for burst in bursts(having(case.unexplained(), Sign.SUSPECT), case.gap):
         probes = [one for one in burst if one.accuser and not one.is_explained]
@@ -41,7 +40,7 @@ def search(case: Case) -> Iterator[Explanation]:
             yield explanation
 
 
-def _explain(case: Case, probes: list[Symptom]) -> Explanation | None:
+def _explain(case: PoolCase, probes: list[Symptom]) -> Explanation | None:
     start, end = probes[0].time, probes[-1].time
     window = case.unexplained(start - case.slack, end + 2 * case.gap)
     pairs = list(dict.fromkeys((one.accuser, one.target) for one in probes))
@@ -77,7 +76,11 @@ def _explain(case: Case, probes: list[Symptom]) -> Explanation | None:
             f"{plural(len(lost), 'node')} became unreachable at once, and their logs are missing"
         )
     large = sorted({*large, *case.members} - set(small))
-    own = [one for one in window if one.target in sides and _crosses(one, set(small))]
+    side = set(small)
+    own = [one for one in window if _crosses(one, side)]
+    # Each side goes on marking the other's nodes failed, one by one.
+    later = case.unexplained(window[-1].time, (healed or math.inf) + case.gap)
+    own += [one for one in later[1:] if (one.event.writer in side) != (one.target in side)]
     case.explain_with_aftermath(own)
     summary = (
         f"The network split{lasting(case, (healed or start) - start)} between"
@@ -89,12 +92,12 @@ def _explain(case: Case, probes: list[Symptom]) -> Explanation | None:
 
 
 def _crosses(symptom: Symptom, side: set[str]) -> bool:
-    if symptom.sign in HEARSAY or not symptom.accuser:
+    if symptom.sign is Sign.REFUTED or (symptom.sign is Sign.FAILED and not symptom.is_confirmed):
         return True
-    return (symptom.accuser in side) != (symptom.target in side)
+    return (symptom.event.writer in side) != (symptom.target in side)
 
 
-def _healed(case: Case, window: Sequence[Symptom], suspected: set[str]) -> float | None:
+def _healed(case: PoolCase, window: Sequence[Symptom], suspected: set[str]) -> float | None:
     """Return when the suspected nodes first refuted or rejoined."""
     joins = [case.next_join(node, window[0].time + case.slack) for node in suspected]
     refutations = [one.time for one in having(window, Sign.REFUTED) if one.target in suspected]
@@ -106,7 +109,7 @@ def _is_hung(window: Sequence[Symptom], probes: Sequence[Symptom]) -> bool:
     return len(having(window, Sign.UNANSWERED, Sign.REFUSED)) >= len(probes) / 2
 
 
-def _failed_together(case: Case, probes: Sequence[Symptom], window: Sequence[Symptom]) -> bool:
+def _failed_together(case: PoolCase, probes: Sequence[Symptom], window: Sequence[Symptom]) -> bool:
     """Return whether several nodes without logs failed at once, in the view of several peers."""
     lost = targets(probes)
     confirmed = targets(one for one in probes if one.is_confirmed)
@@ -146,7 +149,7 @@ def _two_sides(pairs: Sequence[tuple[str, str]]) -> tuple[_Sides, int]:
     return sides, components
 
 
-def judge(trouble: Trouble) -> Judgement | None:
+def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether the node alone was cut off."""
     case, name = trouble.case, trouble.name
     accused, suspicions = targets(trouble.outbound(Sign.SUSPECT)), trouble.inbound(Sign.SUSPECT)
@@ -160,25 +163,27 @@ def judge(trouble: Trouble) -> Judgement | None:
     summary = f"{name} was cut off from the network{duration}"
     if trouble.heard_accusations:
         is_few = len(trouble.heard_accusations) == 1
-        return Judgement(Fit.PLAUSIBLE, summary, fault) if is_few else None
+        return Assessment(Fit.PLAUSIBLE, summary, fault) if is_few else None
     if accused and suspicions:
-        is_clear = len(suspicions) > 1 and set(accused[:-1]) & set(case.writers)
+        is_clear = len(suspicions) > 1 and len(trouble.unheard_accusations) > 1
         summary += "; it and its peers suspected each other, and neither heard the other"
-        return Judgement(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+        return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
     if len(accused) > 1:
-        return Judgement(Fit.PLAUSIBLE, summary, fault)
-    if trouble.log is None and trouble.outbound(Sign.REFUTED) and trouble.outages:
+        return Assessment(Fit.PLAUSIBLE, summary, fault)
+    if trouble.log is None and trouble.backlash:
         summary += "; when it came back, it had suspected its peers too"
-        return Judgement(Fit.LIKELY, summary, fault)
+        return Assessment(Fit.LIKELY, summary, fault)
+    if trouble.log is None and trouble.was_fetched:
+        return Assessment(Fit.LIKELY, f"{summary}; it was back once a peer reconnected", fault)
     if trouble.log is None and trouble.inbound(Sign.SUSPECT, Sign.FAILED, Sign.UNREACHABLE):
-        return Judgement(Fit.POSSIBLE, summary, fault)
+        return Assessment(Fit.POSSIBLE, summary, fault)
     return None
 
 
 RULE = Rule(
     cause="partition",
     order=70,
-    searches=((Stage.GROUPS, search),),
+    searches=((SearchStage.GROUPS, search),),
     judge=judge,
     advice=(
         "Find what separated {node} from the rest: a switch, zone, VPN, route or firewall change.",

@@ -11,7 +11,7 @@ from statistics import median
 
 from swimnomad.scenario.spec.prose import plural, times
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Fit, Judgement, Rule
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     PROBE_FAILURES,
     Sign,
@@ -21,7 +21,7 @@ from swimnomad.tools.diagnose.reasoning.trouble import Trouble
 from swimnomad.tools.diagnose.reasoning.wording import lasting
 
 
-def judge(trouble: Trouble) -> Judgement | None:
+def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether the node was paused or starved."""
     case, name, outages = trouble.case, trouble.name, trouble.outages
     refutations = trouble.inbound(Sign.REFUTED)
@@ -39,6 +39,7 @@ def judge(trouble: Trouble) -> Judgement | None:
     tcp_only = trouble.both(Sign.TCP_ONLY)
     if trouble.unanswered_rate >= 0.6 and len(tcp_only) <= len(unanswered):
         is_clear = len(unanswered) > 1 + 3 * len(tcp_only) and trouble.unanswered_rate >= 0.8
+        is_clear &= len(unanswered) > 2 or bool(trouble.inbound(Sign.FAILED))
         fit = Fit.CERTAIN if is_clear and (is_quiet or len(unanswered) > 4) else Fit.LIKELY
         if not is_quiet:
             reason = "it accepts connections but answers late, so the process is starved of CPU"
@@ -46,21 +47,27 @@ def judge(trouble: Trouble) -> Judgement | None:
             reason = "its own log is silent then, so the process was paused"
         else:
             reason = "its host still accepted connections, so the process was paused or starved"
-        return Judgement(fit, f"{happened}; {reason}", fault)
+        return Assessment(fit, f"{happened}; {reason}", fault)
     if trouble.restarts or len(tcp_only) > 2 * count:
         return None
-    suspicions = trouble.inbound(Sign.SUSPECT)
-    if case.has_tcp_pings and len(suspicions) > 1 and not unanswered:
-        return None
+    is_unaware = bool(refutations) and not trouble.is_gone
+    is_unaware &= not trouble.outbound(*PROBE_FAILURES)
+    if is_unaware and len(accusers(trouble.inbound(Sign.SUSPECT))) > 1 and _is_silent(trouble):
+        # If a whole VM is paused, its kernel accepts no connections either.
+        fit = Fit.CERTAIN if trouble.inbound(Sign.FAILED) else Fit.LIKELY
+        return Assessment(fit, f"{happened}; its own log is silent then, so it was paused", fault)
+    if case.has_tcp_pings and len(trouble.inbound(Sign.SUSPECT)) > 1 and not unanswered:
+        may_be_vm = is_quiet and not trouble.is_gone and (refutations or trouble.log is None)
+        return Assessment(Fit.POSSIBLE, f"{happened}, as if paused", fault) if may_be_vm else None
     if not refutations:
         is_flapping = count > 1 and is_quiet and not trouble.is_gone
         fit = Fit.LIKELY if is_flapping and trouble.inbound(Sign.FAILED) else Fit.POSSIBLE
-        return Judgement(fit, f"{happened}, as if it had been paused", fault)
+        return Assessment(fit, f"{happened}, as if it had been paused", fault)
     summary = f"{name} had to refute {plural(len(refutations), 'suspicion')}"
     if not is_quiet:
-        return Judgement(Fit.PLAUSIBLE, f"{summary} and missed acks, as if short of CPU", fault)
+        return Assessment(Fit.PLAUSIBLE, f"{summary} and missed acks, as if short of CPU", fault)
     fit = Fit.LIKELY if len(accusers(trouble.symptoms)) > 1 else Fit.PLAUSIBLE
-    return Judgement(fit, f"{summary} but saw no trouble itself, as if it had been paused", fault)
+    return Assessment(fit, f"{summary} but saw no trouble itself, as if it had been paused", fault)
 
 
 def _is_silent(trouble: Trouble) -> bool:

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from swimnomad.scenario.spec.prose import plural
 from swimnomad.tools.diagnose.findings import InferredFault
-from swimnomad.tools.diagnose.reasoning.rule import Fit, Judgement, Rule
+from swimnomad.tools.diagnose.reasoning.rule import Assessment, Fit, Rule
 from swimnomad.tools.diagnose.reasoning.symptoms import (
     Sign,
     accusers,
@@ -21,10 +21,13 @@ BLOCKED_RATE = 0.7
 """The estimated rate of failed probes above which UDP counts as blocked rather than lossy."""
 
 
-def judge(trouble: Trouble) -> Judgement | None:
+def judge(trouble: Trouble) -> Assessment | None:
     """Rate whether UDP to or from the node is blocked."""
     tcp_only = trouble.both(Sign.TCP_ONLY)
     if len(tcp_only) <= 2 * len(trouble.both(Sign.SUSPECT)):
+        return None
+    # Peers would reach the node over TCP too.
+    if len(trouble.inbound(Sign.SUSPECT)) > 1 + len(trouble.inbound(Sign.TCP_ONLY)):
         return None
     name, rate = trouble.name, trouble.udp_failure_rate
     peers = accusers(trouble.inbound(Sign.TCP_ONLY)) + targets(trouble.outbound(Sign.TCP_ONLY))
@@ -40,11 +43,11 @@ def judge(trouble: Trouble) -> Judgement | None:
     if len(trouble.both(Sign.PING_TIMEOUT)) > 1.3 * len(in_debug) + 2:
         return None
     if rate is None:
-        return Judgement(Fit.LIKELY if len(tcp_only) > 1 else Fit.PLAUSIBLE, summary, fault)
+        return Assessment(Fit.LIKELY if len(tcp_only) > 1 else Fit.PLAUSIBLE, summary, fault)
     if rate < BLOCKED_RATE:
-        return Judgement(Fit.POSSIBLE, summary, fault) if len(tcp_only) < 20 else None
+        return Assessment(Fit.POSSIBLE, summary, fault) if len(tcp_only) < 20 else None
     is_clear = len(tcp_only) >= 10 and rate >= 0.85
-    return Judgement(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
+    return Assessment(Fit.CERTAIN if is_clear else Fit.LIKELY, summary, fault)
 
 
 RULE = Rule(

@@ -10,17 +10,16 @@ from collections.abc import Iterator
 
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.tools.diagnose.findings import Alternative, InferredFault
-from swimnomad.tools.diagnose.reasoning.case import Case
+from swimnomad.tools.diagnose.reasoning.case import PoolCase
 from swimnomad.tools.diagnose.reasoning.rejections import outsiders
-from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, Stage
+from swimnomad.tools.diagnose.reasoning.rule import Explanation, Fit, Rule, SearchStage
 from swimnomad.tools.diagnose.reasoning.wording import node_text, nodes_text
 
 
-def search(case: Case) -> Iterator[Explanation]:
+def search(case: PoolCase) -> Iterator[Explanation]:
     """Yield each node whose key differs."""
-    for node, peers, events, is_corroborated in outsiders(
-        case, case.of_kind(MessageKind.WRONG_KEY)
-    ):
+    errors = case.of_kind(MessageKind.WRONG_KEY)
+    for node, peers, events, is_corroborated in outsiders(case, errors, spares_seeds=True):
         is_plain = any("remote state is" in event.detail.lower() for event in events)
         reason = "only one side encrypts gossip" if is_plain else "their gossip keys differ"
         summary = (
@@ -40,7 +39,7 @@ def search(case: Case) -> Iterator[Explanation]:
 RULE = Rule(
     cause="wrong-key",
     order=1,
-    searches=((Stage.MESSAGES, search),),
+    searches=((SearchStage.MESSAGES, search),),
     advice=(
         "On {node} and on a healthy peer, compare {keys}.",
         "A node that was down during a key rotation still has the old key.",

@@ -1,0 +1,1 @@
+"""Measures how often `swimnomad diagnose` is right; see docs/explanation/diagnosis.md."""

@@ -1,0 +1,27 @@
+"""Incidents recorded on real clusters: an archive of logs each, and `truth.json` for all."""
+
+from __future__ import annotations
+
+import json
+import tarfile
+from collections.abc import Iterator
+from pathlib import Path
+
+from reproduce.diagnosis.scoring import Incident
+
+DIRECTORY = Path(__file__).resolve().parents[2] / "tests" / "tools" / "diagnose" / "incidents"
+
+
+def recorded_incidents() -> Iterator[Incident]:
+    """Yield the incidents that are stored with the tests."""
+    for name, truth in json.loads((DIRECTORY / "truth.json").read_bytes()).items():
+        with tarfile.open(DIRECTORY / f"{name}.tar.gz") as archive:
+            files = [(member.name, archive.extractfile(member)) for member in archive]
+            texts = {path: file.read().decode() for path, file in files if file}
+        yield Incident(name, truth["cause"], tuple(truth["nodes"]), texts)
+
+
+def single_logs(incident: Incident) -> Iterator[Incident]:
+    """Yield the incident once for each of its logs, with only that log."""
+    for path, text in incident.texts.items():
+        yield incident._replace(title=f"{incident.title}/{path}", texts={path: text})

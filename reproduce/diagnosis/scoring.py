@@ -1,0 +1,113 @@
+"""Compares diagnoses with the known causes, and formats the result."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from swimnomad.errors import UsageError
+from swimnomad.tools.diagnose.analysis import analyse
+from swimnomad.tools.diagnose.findings import Finding
+from swimnomad.tools.diagnose.reading.reader import read_texts
+
+HEALTHY = "none"
+"""The cause of an incident without a fault."""
+_WARNING = re.compile(
+    r"(?i)(?:WARN|ERR).*(?:memberlist|serf):|has failed, no acks|EventMemberFailed|as failed"
+)
+
+
+class Incident(NamedTuple):
+    """Logs by file name, and the truth about them."""
+
+    title: str
+    cause: str
+    nodes: tuple[str, ...]
+    texts: Mapping[str, str]
+
+
+class Diagnosed(NamedTuple):
+    """An incident's truth and its findings."""
+
+    title: str
+    cause: str
+    nodes: tuple[str, ...]
+    has_warning: bool
+    findings: Sequence[Finding]
+
+    def is_right(self, finding: Finding) -> bool:
+        """Return whether a finding has the right cause and nodes.
+
+        Without some logs, not every node of a side can be known, so a subset of it counts.
+        """
+        if self.cause == finding.cause == "partition":
+            return set() < set(finding.nodes) <= set(self.nodes)
+        return finding.cause == self.cause and set(finding.nodes) == set(self.nodes)
+
+    @property
+    def is_top_right(self) -> bool:
+        """Whether the first finding is right, or there is rightly none."""
+        return self.is_right(self.findings[0]) if self.findings else self.cause == HEALTHY
+
+    @property
+    def confident(self) -> list[Finding]:
+        """The findings with high confidence."""
+        return [finding for finding in self.findings if finding.confidence == "high"]
+
+    def __str__(self) -> str:
+        found = [
+            f"{one.cause} {' '.join(one.nodes[:3])} ({one.confidence})" for one in self.findings
+        ]
+        truth = f"{self.cause} {' '.join(self.nodes[:3])}"
+        return f"{self.title}: {truth} -> {', '.join(found[:4]) or 'no finding'}"
+
+
+def diagnose(incident: Incident) -> Diagnosed:
+    """Read and analyse an incident's logs."""
+    try:
+        findings = analyse(read_texts(incident.texts))
+    except UsageError:  # No log has a gossip line.
+        findings = []
+    has_warning = any(map(_WARNING.search, incident.texts.values()))
+    return Diagnosed(incident.title, incident.cause, incident.nodes, has_warning, findings)
+
+
+def summary(results: Sequence[Diagnosed]) -> str:
+    """Return the totals and the confusion matrix as Markdown."""
+    faults = [one for one in results if one.cause != HEALTHY]
+    warned = [one for one in faults if one.has_warning]
+    right = sum(one.is_top_right for one in warned)
+    confident = [one.is_right(finding) for one in results for finding in one.confident]
+    wrong = confident.count(False)
+    lines = [
+        f"{len(faults)} incidents with a fault, of which {len(warned)} left a warning;"
+        f" {len(results) - len(faults)} without a fault",
+        f"top finding right: {right} of {len(warned)} ({right / max(len(warned), 1):.1%})",
+        f"high-confidence findings wrong: {wrong} of {len(confident)}"
+        f" ({wrong / max(len(confident), 1):.1%})",
+        "",
+        *_matrix([one for one in results if one.has_warning or one.cause == HEALTHY]),
+    ]
+    return "\n".join(lines)
+
+
+def _matrix(results: Sequence[Diagnosed]) -> list[str]:
+    """Return a row for each true cause, with a column for the cause of the top finding."""
+    cells = Counter((one.cause, _column(one)) for one in results)
+    rows = sorted({one.cause for one in results}, key=lambda cause: (cause == HEALTHY, cause))
+    causes = sorted({cause for cell in cells for cause in cell} - {HEALTHY, "wrong node"})
+    columns = [*causes, HEALTHY, "wrong node"]
+    numbers = {cause: str(number) for number, cause in enumerate(causes, 1)}
+    table = [["True cause", *(numbers.get(column, column) for column in columns)]]
+    table.append(["---"] + ["--:"] * len(columns))
+    for row in rows:
+        title = f"{numbers[row]} `{row}`" if row in numbers else row
+        table.append([title, *(str(cells[row, column] or "") for column in columns)])
+    return [f"| {' | '.join(row)} |" for row in table]
+
+
+def _column(result: Diagnosed) -> str:
+    cause = result.findings[0].cause if result.findings else HEALTHY
+    return "wrong node" if cause == result.cause and not result.is_top_right else cause

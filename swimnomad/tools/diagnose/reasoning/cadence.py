@@ -1,0 +1,79 @@
+"""Reads the rhythm of a node's probes from the times at which they failed."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Sequence
+from itertools import pairwise
+from statistics import fmean, median, variance
+
+from swimnomad.scenario.logs.messages import MessageKind
+from swimnomad.tools.diagnose.model import LogEvent, NodeLog
+
+INTERVALS = (10.0, 5.0, 3.0, 2.0, 1.0)
+"""The probe intervals that are tried, in seconds."""
+JITTER = 0.3
+"""Seconds by which a line may miss its tick."""
+REGULAR_GAPS_MIN = 5
+"""Number of gaps between warnings from which their regularity means something."""
+_ROUND_ENDS = (MessageKind.SUSPECT, MessageKind.TCP_ONLY)
+
+
+def probe_interval(events: Sequence[LogEvent], logs: Sequence[NodeLog], default: float) -> float:
+    """Return the product's default probe interval, unless the logs show another.
+
+    A node's probes end on the ticks of one timer, so the gaps are multiples of the interval.
+    """
+    gaps: list[tuple[float, float]] = []
+    previous: dict[int, float] = {}
+    for event in events:
+        if event.kind in _ROUND_ENDS and not logs[event.log].mixed:
+            gap = event.time - previous.get(event.log, -math.inf)
+            previous[event.log] = event.time
+            if gap < 300:
+                gaps.append((gap, logs[event.log].resolution))
+
+    def ticks(interval: float, *, is_strict: bool) -> list[int]:
+        return [
+            round(gap / interval)
+            for gap, resolution in gaps
+            if abs(math.remainder(gap, interval)) < JITTER + (0 if is_strict else resolution)
+            and gap > interval / 2
+        ]
+
+    is_refuted = len(gaps) - len(ticks(default, is_strict=False)) > len(gaps) / 3
+    for interval in INTERVALS:
+        aligned = ticks(interval, is_strict=True)
+        # Equal gaps are no coincidence: a node in trouble probes on every eighth tick.
+        coincidences = len(set(aligned)) + (len(aligned) > 10 and interval > 2)
+        odds = (interval / (1.0 if is_refuted else default)) ** coincidences
+        if len(aligned) >= 0.9 * len(gaps) and odds > 20:
+            return interval
+    return min(default, INTERVALS[-1]) if is_refuted else default
+
+
+def is_regular(times: Sequence[float], resolution: float) -> bool:
+    """Return whether times follow a fixed beat, as failures do if every probe fails."""
+    gaps = [later - earlier for earlier, later in pairwise(times)]
+    if len(gaps) < REGULAR_GAPS_MIN:
+        return False
+    beat = median(gaps)
+    tolerance = beat / 4 + (resolution if beat > 2 * resolution else 0.0)
+    return sum(abs(gap - beat) <= tolerance for gap in gaps) >= 0.85 * len(gaps)
+
+
+def failure_rate_from_gaps(failures: Sequence[tuple[str, float]]) -> float | None:
+    """Estimate the fraction of failed probes of one node from each prober's failure times.
+
+    A prober visits the node once per pass, at a random position. If every probe fails, the gaps
+    have a relative variance of 1/6. The fewer fail, the closer it gets to 1.
+    """
+    gaps: list[float] = []
+    previous: dict[str, float] = {}
+    for prober, time in failures:
+        if prober in previous:
+            gaps.append(time - previous[prober])
+        previous[prober] = time
+    if len(gaps) < 2 * REGULAR_GAPS_MIN or not any(gaps):
+        return None
+    return min(max((1 - variance(gaps) / fmean(gaps) ** 2) * 6 / 5, 0.01), 1.0)

@@ -1,0 +1,58 @@
+"""The rules on logs of real Consul, Nomad, Serf and Alertmanager clusters."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+
+from reproduce.diagnosis.recorded import recorded_incidents, single_logs
+from reproduce.diagnosis.scoring import HEALTHY, diagnose
+
+INCIDENTS = {incident.title: incident for incident in recorded_incidents()}
+each_incident = pytest.mark.parametrize("incident", INCIDENTS.values(), ids=INCIDENTS)
+
+
+@each_incident
+def test_the_only_finding_has_the_injected_cause_and_node(incident):
+    found = [(one.cause, one.nodes, one.confidence) for one in diagnose(incident).findings]
+    assert found == ([] if incident.cause == HEALTHY else [(*incident[1:3], "high")])
+
+
+@each_incident
+def test_a_single_log_never_gives_a_confident_wrong_answer(incident):
+    for result in map(diagnose, single_logs(incident)):
+        assert all(map(result.is_right, result.confident)), str(result)
+        # Only when every node is cut off can a log make its healthy writer look guilty.
+        if result.findings and incident.cause != "cluster-wide":
+            assert result.findings[0].nodes == incident.nodes, str(result)
+        for finding in result.findings:
+            assert bool(finding.decide) == (finding.confidence != "high")
+
+
+@pytest.mark.parametrize(
+    "name", ["consul-deaf", "consul-udp", "consul-kill", "consul-blackout", "consul-freeze-debug"]
+)
+def test_logs_merged_without_their_writers_still_give_the_cause(name):
+    incident = INCIDENTS[name]
+    lines = [line.strip() for text in incident.texts.values() for line in text.splitlines()]
+    merged = "\n".join(sorted(line for line in lines if re.search("memberlist:|serf:", line)))
+    result = diagnose(incident._replace(texts={"all.log": merged}))
+    assert result.is_top_right, str(result)
+    assert all(map(result.is_right, result.confident)), str(result)
+
+
+def test_a_finding_quotes_its_lines_and_names_the_products_port():
+    incident = INCIDENTS["consul-udp"]
+    (finding,) = diagnose(incident).findings
+    for event in finding.evidence:
+        assert "Was able to connect" in incident.texts[event.file].splitlines()[event.line - 1]
+    assert "port 8301, to and from n4" in finding.advice[0]
+    assert not finding.is_tunable
+
+
+def test_the_inferred_faults_are_close_to_the_injected_ones():
+    (pauses,) = diagnose(INCIDENTS["serf-freeze-debug"]).findings
+    assert [end - start for start, end in pauses.fault.intervals] == pytest.approx([10] * 3, abs=2)
+    (loss,) = diagnose(INCIDENTS["serf-loss-debug"]).findings
+    assert loss.fault.loss == pytest.approx(0.3, abs=0.08)

@@ -1,0 +1,109 @@
+"""The rules on the simulator's logs."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+
+import pytest
+
+from reproduce.diagnosis.incidents import FAULTS, simulate
+from reproduce.diagnosis.scoring import HEALTHY, diagnose
+from swimnomad.scenario.backends.sim.node_logs import NodeLogs
+from swimnomad.scenario.files.loader import load_text
+from swimnomad.scenario.run import run_scenario
+from swimnomad.tools.diagnose.analysis import analyse
+from swimnomad.tools.diagnose.reading.reader import read_texts
+from swimnomad.tools.diagnose.rules import RULES
+
+
+def findings_of(steps, nodes=7, duration="2m", cluster="profile: lan, compat: upstream"):
+    lines = defaultdict(list)
+    text = f"cluster: {{nodes: {nodes}, {cluster}}}\nduration: {duration}\nsteps: [{steps}]"
+    logs = NodeLogs(lambda node, line: lines[f"{node}.log"].append(line))
+    run_scenario(load_text(text, source="test"), has_journal=False, logs=logs)
+    return analyse(read_texts({path: "\n".join(own) for path, own in lines.items()}))
+
+
+def blamed(findings):
+    return sorted((one.cause, *(n.removesuffix(".global") for n in one.nodes)) for one in findings)
+
+
+def test_every_rule_has_a_simulated_fault():
+    assert {*RULES, HEALTHY} == set(FAULTS)
+
+
+def test_a_sample_of_random_incidents_meets_the_targets():
+    results = [diagnose(simulate(seed, size_max=12)) for seed in range(1000, 1039)]
+    warned = [result for result in results if result.has_warning and result.cause != HEALTHY]
+    assert len(warned) > 30
+    assert sum(result.is_top_right for result in warned) >= 0.9 * len(warned)
+    assert [str(one) for one in results if not all(map(one.is_right, one.confident))] == []
+
+
+@pytest.mark.parametrize(
+    ("steps", "expected"),
+    [
+        (
+            "{at: 10s, block: {target: node-2, transport: udp}}, {at: 40s, kill: node-5}",
+            [("crash", "node-5"), ("udp-blocked", "node-2")],
+        ),
+        (
+            "{at: 10s, kill: [node-2, node-3]}, {at: 12s, pause: {target: node-4, for: 15s}}",
+            [("crash", "node-2"), ("crash", "node-3"), ("pause", "node-4")],
+        ),
+        (
+            "{at: 10s, pause: {target: node-4, for: 10s}}, {at: 60s, kill: node-4}",
+            [("crash", "node-4"), ("pause", "node-4")],
+        ),
+        (
+            "{at: 10s, block: {target: node-2, direction: in, for: 60s}}, {at: 30s, kill: node-5}",
+            [("crash", "node-5"), ("inbound-blocked", "node-2")],
+        ),
+        (
+            "{at: 10s, stall: {for: 12s}}, {at: 90s, kill: node-5}",
+            [("cluster-wide",), ("crash", "node-5")],
+        ),
+        (
+            "{at: 10s, partition: {side: [node-1, node-2], for: 20s}}, {at: 100s, kill: node-5}",
+            [("crash", "node-5"), ("partition", "node-1", "node-2")],
+        ),
+        (
+            "{at: 10s, block: {target: [node-2, node-6], transport: udp}}",
+            [("udp-blocked", "node-2"), ("udp-blocked", "node-6")],
+        ),
+        ("{at: 10s, block: {transport: udp}}", [("udp-blocked",)]),
+        (
+            "{at: 10s, partition: {side: node-3, one-way: true, for: 40s}}",
+            [("partition", "node-3")],
+        ),
+        ("{at: 10s, kill: {target: node-3, for: 8s, every: 30s, times: 3}}", [("crash", "node-3")]),
+    ],
+)
+def test_each_incident_gets_one_finding(steps, expected):
+    assert blamed(findings_of(steps)) == expected
+
+
+def test_a_rolling_restart_is_not_a_fault():
+    steps = "[{leave: each}, {after: 2s, restart: {target: each, address: new}}]"
+    assert findings_of(f"{{at: 10s, rolling: {{wait: converged, steps: {steps}}}}}") == []
+
+
+def test_a_partition_names_both_sides_and_its_duration():
+    (finding,) = findings_of("{at: 10s, partition: {side: [node-1, node-2, node-3], for: 20s}}", 9)
+    assert [len(side) for side in finding.fault.sides] == [3, 6]
+    ((start, end),) = finding.fault.intervals
+    assert end - start == pytest.approx(20, abs=3)
+
+
+def test_a_raised_probe_interval_does_not_turn_a_block_into_loss():
+    cluster = "product: consul, overrides: {probe_interval: 3s}"
+    findings = findings_of("{at: 10s, block: {target: node-2, transport: udp}}", cluster=cluster)
+    assert blamed(findings) == [("udp-blocked", "node-2")]
+
+
+def test_faults_are_found_without_tcp_pings():
+    steps = (
+        "{at: 30s, pause: {target: node-4, for: 40s, every: 3m, times: 2}}, {at: 8m, kill: node-2}"
+    )
+    findings = findings_of(steps, duration="10m", cluster="product: loki")
+    assert blamed(findings) == [("crash", "node-2"), ("pause", "node-4")]

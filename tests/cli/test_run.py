@@ -102,6 +102,22 @@ def test_a_scenario_that_holds_prints_a_report_and_is_status_0(
     assert "journal: sha256" in swimnomad("run", scenario(tmp_path, HOLDS), "--verbose").out
 
 
+def test_the_journal_is_rendered_only_if_its_hash_is_shown_or_stored(
+    swimnomad: CommandLine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    hashes = []
+    original = SimBackend.journal_sha256
+
+    def noted(backend: SimBackend) -> str | None:
+        hashes.append(original(backend))
+        return hashes[-1]
+
+    monkeypatch.setattr(SimBackend, "journal_sha256", noted)
+    for options in ((), ("--seeds", "1..2", "--jobs", "1"), ("--json", "-")):
+        assert swimnomad("run", scenario(tmp_path, HOLDS), *options).status == 0
+    assert [one is not None for one in hashes] == [False, False, False, True]
+
+
 def test_a_name_that_looks_like_markup_is_shown_as_it_is(
     swimnomad: CommandLine, tmp_path: Path
 ) -> None:

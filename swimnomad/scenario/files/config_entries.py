@@ -138,7 +138,7 @@ class _Flattener:
         elif isinstance(node, yaml.MappingNode):
             for key, value in _merged_pairs(node):
                 if isinstance(key, yaml.ScalarNode):
-                    yield from self._yaml_entries(value, (*path, key.value.lower()))
+                    yield from self._yaml_entries(value, (*path, key.value.strip().lower()))
                 else:  # A template action such as `{{ .Values.x }}` parses as a mapping.
                     yield ConfigEntry(line, path, "{{ … }}")
         elif not path and self.has_block(node.value):

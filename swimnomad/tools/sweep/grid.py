@@ -219,6 +219,8 @@ def _parts(key: str) -> list[str | int]:
 def _value_node(key: str, text: str) -> yaml.Node:
     """Parse a value as YAML if it has brackets or quotes, and as a plain scalar otherwise."""
     if text[0] not in "\"'" + _OPENING:
+        if key == "cluster.config":  # Relative to the working directory, not to the scenario.
+            text = str(Path(text).absolute())
         return yaml.ScalarNode("tag:yaml.org,2002:str", text, _MARK, _MARK)
     try:
         node = compose(f"value: {text}".encode(errors="surrogatepass"), key).value[0][1]

@@ -274,6 +274,7 @@ def test_assumptions_are_reported(read, text, settings, note):
             ":1: Consul has no setting 'indirect_checks'",
         ),
         ("a.hcl", "gossip_lan { anything = 1 }", None, "Consul has no setting 'anything'"),
+        ("a.yaml", "memberlist:\n\u00a0\u00a0gossip_nodes: 1", "loki", "must be inside memberlist"),
         ("a.hcl", "suspicion_mult = 6", "consul", "suspicion_mult must be inside gossip_lan"),
         (
             "a.hcl",

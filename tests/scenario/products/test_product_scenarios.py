@@ -156,3 +156,10 @@ def test_a_sweep_over_products_replaces_the_profile_of_the_file(tmp_path):
     grid = Grid(tmp_path / "crash.yaml", [parse_setting("cluster.product=consul,nomad")])
     clusters = [grid.scenario(values).cluster for values in grid]
     assert [(one.profile, one.scale) for one in clusters] == [("lan", 1), ("wan", 1)]
+
+
+def test_a_sweep_finds_configuration_files_in_the_working_directory(tmp_path, monkeypatch):
+    load_file(tmp_path, "profile: local")
+    monkeypatch.chdir(INPUTS)
+    grid = Grid(tmp_path / "crash.yaml", [parse_setting("cluster.config=consul.hcl,tempo.yaml")])
+    assert [grid.scenario(values).cluster.product for values in grid] == ["consul", "tempo"]

@@ -32,7 +32,7 @@ async def reach(lab: LabTab, lesson: Lesson, number: int) -> None:
 async def fill_in_settings(lab: LabTab, settings: dict[str, object]) -> None:
     """Enter values in the settings panel."""
     for name, value in settings.items():
-        field = select(f"[data-part='setting {name}'] input")
+        field = select(f"[data-part='setting {name}'] :is(input, select)")
         attribute = "checked" if isinstance(value, bool) else "value"
         await lab.tab.evaluate(f"{field}.{attribute} = {json.dumps(value)}")
 

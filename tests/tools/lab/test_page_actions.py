@@ -132,6 +132,10 @@ async def test_settings_are_compared_and_applied_by_their_real_names(tmp_path: P
             await lab.tab.until("document.querySelectorAll('#outcome .timeline svg').length === 2")
             await lab.click_button("Apply")
             await lab.shows_node("node-2", "suspect to 4 peers")
+            await lab.click_button("Settings")
+            await fill_in_settings(lab, {"product": "nomad"})
+            await lab.click_button("Apply")
+            await lab.reads("#sentences", "running Nomad (default settings)")
 
 
 async def test_a_saved_session_runs_the_same(tmp_path: Path) -> None:

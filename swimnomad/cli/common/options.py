@@ -89,7 +89,8 @@ def positive_seconds(text: str) -> float:
 
 
 @option_reader
-def _check_token(value: str) -> str:
+def check_token(value: str) -> str:
+    """Return an ACL token as it is sent in an HTTP header."""
     if not (value.isascii() and (value.isprintable() or not value)):
         # The value itself stays out of the message: it may be a secret with a stray newline.
         raise click.BadParameter("a token must be printable ASCII (a 36-character UUID)")
@@ -120,7 +121,7 @@ _AGENT_OPTIONS: tuple[Decorator, ...] = (
         metavar="URL",
         callback=option_reader(read_agent_url),
     ),
-    _shared("--token", "NOMAD_TOKEN", "ACL token", metavar="UUID", callback=_check_token),
+    _shared("--token", "NOMAD_TOKEN", "ACL token", metavar="UUID", callback=check_token),
     _shared(
         "--region",
         "NOMAD_REGION",

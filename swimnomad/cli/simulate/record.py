@@ -10,12 +10,22 @@ from typing import TYPE_CHECKING
 import click
 
 from swimnomad.cli.common.addresses import read_serf_address
-from swimnomad.cli.common.options import agent_options, option, option_reader, positive_seconds
+from swimnomad.cli.common.options import (
+    agent_options,
+    check_token,
+    option,
+    option_reader,
+    positive_seconds,
+)
 
 if TYPE_CHECKING:
+    from collections.abc import Awaitable, Callable
+
+    import httpx
+
     from swimnomad.base.names import Address
     from swimnomad.cli.common.client import AgentClient, Answers
-    from swimnomad.tools.report.following import Following, Source
+    from swimnomad.tools.report.following import Following, Look, Source
     from swimnomad.tools.report.recorder import Recorder
 
 ANSWER_TIME = 10.0
@@ -51,6 +61,14 @@ def _read_place(value: str) -> Address | None:
     metavar="KEY",
     help="Serf RPC auth token (the agents' -rpc-auth). [env: SERF_RPC_AUTH]",
 )
+@option(
+    "--consul-token",
+    default="",
+    envvar="CONSUL_HTTP_TOKEN",
+    metavar="TOKEN",
+    callback=check_token,
+    help="Consul ACL token, with agent:read and node:read. [env: CONSUL_HTTP_TOKEN]",
+)
 @option("--alone", is_flag=True, help="Record only the given agent, without discovering others.")
 @option(
     "--for", "length", metavar="TIME", callback=positive_seconds, help="Stop after this duration."
@@ -62,14 +80,16 @@ def command(
     path: Path | None,
     serf: Address | None,
     serf_auth: str,
+    consul_token: str,
     alone: bool,
     length: float | None,
 ) -> Answers:
     """Record the events of a running cluster.
 
-    Discovers the other agents through the one at --address, and connects to each on the same port.
-    The record also shows when an agent stops responding, exits or returns. Press Ctrl-C to stop,
-    then run `swimnomad report` to generate an HTML report.
+    The agent at --address can be swimnomad's, a Nomad server or a Consul agent. The command
+    discovers the other agents through it, and connects to each on the same port. The record also
+    shows when an agent stops responding, exits or returns. Press Ctrl-C to stop, then run
+    `swimnomad report` to generate an HTML report.
     """
     from datetime import datetime
 
@@ -85,8 +105,9 @@ def command(
     recorder = Recorder(path)
     following = Following(recorder, partial(echo_line, err=True), finds_others=not alone)
     first = f"serf at {serf}" if serf else agent.address
+    find = partial(_find_source, agent.address, serf, serf_auth, consul_token)
     with writing(path):
-        trio.run(_record, following, recorder, agent, serf, serf_auth, length or math.inf)
+        trio.run(_record, following, recorder, agent, find, length or math.inf)
         if recorder.problem is not None:
             raise recorder.problem
     seconds, names = round(following.now, 1), following.followed
@@ -100,8 +121,7 @@ async def _record(
     following: Following,
     recorder: Recorder,
     agent: AgentClient,
-    serf: Address | None,
-    serf_auth: str,
+    find: Callable[[httpx.AsyncClient], Awaitable[tuple[Source, Look]]],
     length: float,
 ) -> None:
     """Record the agents until a signal arrives or `length` seconds have passed.
@@ -112,27 +132,11 @@ async def _record(
     """
     import trio
 
-    from swimnomad.cli.common.failures import ReadFailed
     from swimnomad.cli.common.interrupts import cancelled_by_signals
-    from swimnomad.tools.report.agent_source import AgentSource
-    from swimnomad.tools.report.following import NotThere, describe_recording
-    from swimnomad.tools.report.nomad_source import NomadSource
-    from swimnomad.tools.report.serf_source import SerfSource
+    from swimnomad.tools.report.following import describe_recording
 
     async with agent.for_many(ANSWER_TIME) as http:
-        source: Source = AgentSource(http, agent.address)
-        if serf is not None:
-            source = SerfSource(serf, serf_auth)
-        try:
-            try:
-                look = await source.look()
-            except NotThere as error:
-                if not error.is_unknown:
-                    raise
-                source = NomadSource(http, agent.address)
-                look = await source.look()
-        except NotThere as error:
-            raise ReadFailed(f"cannot record {source.address}: {error}") from None
+        source, look = await find(http)
         count = sum(member.status == "alive" for member in look.members)
         recorder.start(describe_recording(source.address, count))
         try:
@@ -142,3 +146,38 @@ async def _record(
             recorder.stop(following.now)
         finally:
             recorder.close()
+
+
+async def _find_source(
+    address: str, serf: Address | None, serf_auth: str, consul_token: str, http: httpx.AsyncClient
+) -> tuple[Source, Look]:
+    """Identify the product of the first agent; return its source and its current state.
+
+    Raises:
+        ReadFailed: The agent is unreachable or refuses the requests.
+    """
+    from swimnomad.cli.common.failures import ReadFailed
+    from swimnomad.tools.report.agent_source import AgentSource
+    from swimnomad.tools.report.consul_source import TOKEN_HEADER, ConsulSource, is_consul
+    from swimnomad.tools.report.following import NotThere
+    from swimnomad.tools.report.nomad_source import NomadSource
+    from swimnomad.tools.report.serf_source import SerfSource
+
+    source: Source = AgentSource(http, address) if serf is None else SerfSource(serf, serf_auth)
+    try:
+        try:
+            return source, await source.look()
+        except NotThere as error:
+            if not error.is_unknown:
+                raise
+        source = NomadSource(http, address)
+        if await is_consul(http, address):
+            source = ConsulSource(http, address)
+            http.headers.pop("X-Nomad-Token", None)
+            if consul_token:
+                http.headers[TOKEN_HEADER] = consul_token
+        return source, await source.look()
+    except NotThere as error:
+        needs_token = isinstance(source, ConsulSource) and str(error).startswith("403")
+        hint = "; pass a token with agent:read and node:read as --consul-token" * needs_token
+        raise ReadFailed(f"cannot record {source.address}: {error}{hint}") from None

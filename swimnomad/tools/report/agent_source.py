@@ -29,9 +29,9 @@ def leader_of(own: Self) -> str | None:
     return own.stats.get("nomad", {}).get("leader_addr") or None
 
 
-def figure(own: Self, section: str, name: str) -> int:
+def figure(stats: Mapping[str, Mapping[str, str]], section: str, name: str) -> int:
     """Return one of an agent's statistics, or 0 if it is missing."""
-    text = own.stats.get(section, {}).get(name, "")
+    text = stats.get(section, {}).get(name, "")
     return int(text) if text.isdecimal() and len(text) < NUMBER_DIGITS_MAX else 0
 
 
@@ -92,7 +92,7 @@ class AgentSource:
             health=gossip.health_score,
             counters=gossip.counters,
             leader=leader_of(own),
-            term=figure(own, "raft", "term"),
+            term=figure(own.stats, "raft", "term"),
             process=gossip.time - gossip.clock if gossip.time else None,
             # Clock skew smaller than the request's round-trip time cannot be measured.
             clock_ahead=ahead if abs(ahead) > (after - before) / 2 else 0.0,

@@ -71,7 +71,7 @@ class NotThere(SwimnomadError):
 
 
 class ListedMember(Value, frozen=True):
-    """An entry in an agent's member list. `servers` holds its Nomad server addresses."""
+    """An entry in an agent's member list. `servers` holds its addresses as a Raft server."""
 
     name: str
     status: str
@@ -94,6 +94,7 @@ class Look(Value, frozen=True):
         process: A value that identifies the process to within one second and changes on restart;
             None if unknown.
         clock_ahead: Seconds by which its clock is ahead of the local one.
+        suspicion_max: The longest that its suspicions last, in seconds; 0 if unknown.
     """
 
     name: str
@@ -105,6 +106,7 @@ class Look(Value, frozen=True):
     term: int = 0
     process: float | None = None
     clock_ahead: float = 0.0
+    suspicion_max: float = 0.0
 
 
 class Source(Protocol):
@@ -144,6 +146,7 @@ class _Agent:
     """Whether the agent's event stream is open."""
     process: float | None = None
     clock_ahead: float = 0.0
+    suspicion_max: float = 0.0
     trouble: str = ""
     """The last reported reason why the agent could not be followed."""
     suspected: dict[str, float] = field(default_factory=dict)
@@ -298,6 +301,7 @@ class Following:
 
     def _take_members(self, agent: _Agent, look: Look) -> None:
         """Register the members in an agent's list, and start following the new ones."""
+        agent.suspicion_max = look.suspicion_max
         for member in look.members:
             if member.name not in self._regions and len(self._regions) < MEMBERS_MAX:
                 self._regions[member.name] = member.region
@@ -382,7 +386,7 @@ class Following:
     def _expire_suspicions(self, agent: _Agent) -> None:
         """Expire the logged suspicions that would have timed out by now."""
         # The margin lets the failure's log line arrive first.
-        limit = longest_suspicion(len(self._regions)) + SILENCE_MAX
+        limit = (agent.suspicion_max or longest_suspicion(len(self._regions))) + SILENCE_MAX
         for subject, since in list(agent.suspected.items()):
             if agent.heard - since > limit:
                 self._recover(agent.heard, agent, subject)

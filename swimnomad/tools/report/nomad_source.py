@@ -61,9 +61,9 @@ class NomadSource(AgentSource):
         return Look(
             self._name,
             members,
-            health=figure(own, "serf", "health_score"),
+            health=figure(own.stats, "serf", "health_score"),
             leader=leader_of(own),
-            term=figure(own, "raft", "term"),
+            term=figure(own.stats, "raft", "term"),
         )
 
     async def counters(self) -> Mapping[str, int]:

@@ -78,4 +78,5 @@ nav:
       - reference/jobs.md
       - reference/lists.md
       - reference/http-limits.md
+      - reference/platforms.md
       - reference/glossary.md

@@ -86,6 +86,8 @@ MARKED = {
 """The Python type for each marker of `scenario/spec/quantities.py`."""
 DEPENDS_ON_PRODUCT = {("loss", "transport")}
 """The arguments whose default the loader chooses."""
+OMITTED = ("nodes", "program", "programs", "kind")
+"""The keys of `cluster` that `Simulation` declares itself, or that only apply to real hosts."""
 CLASSES = {Latency: "Delay", Condition: "CheckSpec", TimedStep: "StepSpec", type(None): "None"}
 
 
@@ -194,7 +196,7 @@ def fill(text: str, margin: str) -> str:
 def cluster_options() -> str:
     """Return the source of the keyword arguments for the `cluster` section."""
     hints = typing.get_type_hints(ScenarioCluster, include_extras=True)
-    fields = {key: one for key, one in fields_of(ScenarioCluster).items() if key != "nodes"}
+    fields = {key: one for key, one in fields_of(ScenarioCluster).items() if key not in OMITTED}
     lines = [
         f"    {python_name(key)}: {annotation(hints[one.name])}" for key, one in fields.items()
     ]

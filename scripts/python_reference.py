@@ -51,12 +51,18 @@ def entry(name: str) -> Iterator[str]:
 
 
 def annotated_fields(kind: type) -> list[str]:
-    """Return the public fields of a class, as they are declared."""
+    """Return the public fields of a class, as they are declared, with their docstrings."""
     (node,) = ast.parse(inspect.getsource(kind)).body
     assert isinstance(node, ast.ClassDef)
-    fields = [one for one in node.body if isinstance(one, ast.AnnAssign)]
-    lines = [f"{ast.unparse(one.target)}: {ast.unparse(one.annotation)}" for one in fields]
-    return [line.replace("'", '"') for line in lines if not line.startswith("_")]
+    lines = []
+    for field, below in pairwise([*node.body, None]):
+        if isinstance(field, ast.AnnAssign) and not ast.unparse(field.target).startswith("_"):
+            if isinstance(below, ast.Expr):
+                text = " ".join(ast.literal_eval(below.value).split())
+                lines += textwrap.wrap(text, 100, initial_indent="# ", subsequent_indent="# ")
+            line = f"{ast.unparse(field.target)}: {ast.unparse(field.annotation)}"
+            lines.append(line.replace("'", '"'))
+    return lines
 
 
 def members(owner: str, kind: type) -> Iterator[str]:

@@ -25,6 +25,8 @@ _EXPORTS = {
         "tools.library.builders": "steps checks",
         "tools.library.arguments": "StepOptions StepSpec CheckSpec Duration Rate Targets Delay",
         "tools.library.sweeping": "sweep SweepResult",
+        "tools.diagnose.diagnosis": "diagnose Diagnosis",
+        "tools.diagnose.findings": "Finding",
         "live.embed.api": "join PendingMember LocalMember AsyncMember BlockingMember",
         "live.embed.records": "PoolMember MemberStatus PoolEvent MembershipEvent BroadcastEvent "
         "QueryEvent QueryResult",
@@ -55,6 +57,9 @@ __all__ = [  # noqa: RUF022 - in the order of the reference
     "Delay",
     "sweep",
     "SweepResult",
+    "diagnose",
+    "Diagnosis",
+    "Finding",
     "join",
     "PendingMember",
     "LocalMember",
@@ -90,6 +95,8 @@ if TYPE_CHECKING:
     )
     from swimnomad.nomad.process.events_lost import EventsLost
     from swimnomad.scenario.runtime.result import CheckResult, Result
+    from swimnomad.tools.diagnose.diagnosis import Diagnosis, diagnose
+    from swimnomad.tools.diagnose.findings import Finding
     from swimnomad.tools.library.arguments import (
         CheckSpec,
         Delay,

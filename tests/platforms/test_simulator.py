@@ -113,6 +113,37 @@ def test_measure(machine):
 
 
 @slow
+def test_diagnose(machine, scenario):
+    machine.swimnomad("run", scenario, "--logs", "logs")
+    words = "--report", "out", "--scenario", "incident.yaml", "--json", "findings.json"
+    machine.swimnomad("diagnose", "logs", *words)
+    first = json.loads((machine.directory / "findings.json").read_bytes())["findings"][0]
+    assert first["nodes"][0].startswith("node-1")
+    log = (machine.directory / "logs" / "node-2.log").read_bytes()
+    assert "node-1" in machine.swimnomad("diagnose", "-", given=log)
+
+
+@slow
+def test_wildcards_are_expanded_on_windows(windows):
+    for name in "ab":
+        (windows.directory / f"{name}.yaml").write_text(SCENARIO, encoding="utf-8")
+    text = windows.swimnomad("run", "*.yaml", "--jobs", "1")
+    assert "a.yaml" in text or "2 scenarios" in text, text
+
+
+@slow
+@pytest.mark.live
+def test_embedded_members(machine):
+    code = """
+import swimnomad
+with swimnomad.join([], name="a", bind="127.0.0.1:0") as a:
+    with swimnomad.join([a.address], name="b", bind="127.0.0.1:0") as b:
+        print(sorted(one.name for one in b.members()))
+"""
+    assert machine.python("-c", code) == "['a', 'b']\n"
+
+
+@slow
 @pytest.mark.live
 def test_the_simulated_lab(machine):
     with machine.start("-m", "swimnomad", "lab", "--no-open", "--port", "0") as process:

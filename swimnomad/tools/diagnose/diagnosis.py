@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import msgspec
@@ -15,7 +15,7 @@ from swimnomad.scenario.products.catalog import product_named
 from swimnomad.tools.diagnose.analysis import analyse
 from swimnomad.tools.diagnose.findings import Finding
 from swimnomad.tools.diagnose.model import Logs, NodeLog
-from swimnomad.tools.diagnose.reading.reader import Progress, read_logs
+from swimnomad.tools.diagnose.reading.reader import Progress, read_logs, read_texts
 
 _RANKS = {"high": 0, "medium": 1, "low": 2}
 
@@ -67,7 +67,7 @@ class Diagnosis(Value, frozen=True):
 
 
 def diagnose(
-    paths: Iterable[str | os.PathLike[str]] | str | os.PathLike[str],
+    paths: Iterable[str | os.PathLike[str]] | str | os.PathLike[str] | Mapping[str, str],
     *,
     product: str | None = None,
     progress: Progress | None = None,
@@ -75,7 +75,8 @@ def diagnose(
     """Find the causes of gossip trouble in logs.
 
     Args:
-        paths: Log files, directories, compressed files or archives; `-` is standard input.
+        paths: Log files, directories, compressed files or archives; `-` is standard input. A mapping
+            gives the text of each log by name, as `Simulation.logs` returns it.
         product: The product that wrote the logs. By default it is recognised from the lines.
         progress: Called with the bytes read so far and the total, which is 0 if unknown.
 
@@ -88,7 +89,10 @@ def diagnose(
     name = None if product is None else product_named(product).name
     # Both of Consul's pools are in one log.
     name = "consul" if name == "consul-wan" else name
-    found = read_logs(listed, product=name, progress=progress)
+    if isinstance(paths, Mapping):
+        found = [read_texts(paths, product=name)]
+    else:
+        found = read_logs(listed, product=name, progress=progress)
     clusters = [DiagnosedLogs(logs, tuple(analyse(logs))) for logs in found]
     clusters.sort(key=lambda each: _RANKS[each.findings[0].confidence] if each.findings else 3)
     findings = [finding for each in clusters for finding in each.findings]

@@ -43,3 +43,14 @@ def test_sweep_repeats_a_simulation_and_returns_the_values_as_given(tmp_path):
 def test_sweep_rejects_invalid_arguments(arguments, error, message):
     with pytest.raises(error, match=message):
         swimnomad.sweep(**{"scenario": "kill-one", "settings": {"cluster.nodes": [4]}, **arguments})
+
+
+def test_diagnose_reads_the_logs_of_a_simulation_from_memory_and_from_files(tmp_path):
+    sim = swimnomad.Simulation(4, product="serf", start="converged")
+    sim.block("node-2", transport="udp", after=5)
+    sim.run(30)
+    for node, text in sim.logs().items():
+        (tmp_path / f"{node}.log").write_text(text)
+    for logs in (sim.logs(), tmp_path):
+        finding = swimnomad.diagnose(logs).findings[0]
+        assert (finding.cause, finding.nodes[0][:6]) == ("udp-blocked", "node-2")

@@ -65,9 +65,10 @@ class Checker:
         """Return the names of the running checks that must finish before the run ends."""
         return [one.expectation.word for one in self._pending if one.is_open and one.check]
 
-    def has_open(self) -> bool:
-        """Return whether a timed check has no result yet, even if it has not started."""
-        return any(one.is_open for one in self._pending)
+    @property
+    def last(self) -> Pending:
+        """The state of the scenario's last check."""
+        return self._pending[-1]
 
     def next_deadline(self) -> float:
         """Return the next time at which a check is due; infinity if there is none."""

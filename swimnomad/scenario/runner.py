@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import math
 import random
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import NoReturn
@@ -210,14 +210,15 @@ class Runner:
         result = msgspec.structs.replace(await self._result(), checks=checks, passed=passed)
         return msgspec.structs.replace(result, summary=self._summarize(result, is_over=False))
 
-    def awaits_checks(self, *, has_tasks: bool) -> bool:
-        """Return whether a timed check is running, or may still be started.
+    async def wait_for_last_check(self, has_tasks: Callable[[], bool]) -> None:
+        """Advance until the last check, which is timed, has a result or can no longer start.
 
         Args:
-            has_tasks: Whether a background step is still running.
+            has_tasks: Returns whether a background step is still running.
         """
-        may_start = has_tasks or self._agenda.next_time < math.inf
-        return bool(self._checker.undecided()) or (may_start and self._checker.has_open())
+        last = self._checker.last
+        while last.is_open and (last.check or has_tasks() or self._agenda.next_time < math.inf):
+            await self._poll(math.inf)
 
     def partitions(self) -> list[tuple[tuple[str, ...], tuple[str, ...]]]:
         """Return the two sides of each active partition."""
@@ -381,12 +382,15 @@ class Runner:
 
     async def wait_until(self, time: float) -> None:
         """Advance to `time`, running the agenda and evaluating checks along the way."""
+        while self._backend.now < time - EPSILON:
+            await self._poll(time)
+
+    async def _poll(self, limit: float) -> None:
         backend = self._backend
-        while backend.now < time - EPSILON:
-            due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
-            await backend.wait_until(min(time, backend.now + POLL, *due))
-            await self._do_agenda()
-            await self._checker.judge()
+        due = self._checker.next_deadline(), max(self._agenda.next_time, backend.now)
+        await backend.wait_until(min(limit, backend.now + POLL, *due))
+        await self._do_agenda()
+        await self._checker.judge()
 
     async def _do_agenda(self) -> None:
         while entry := self._agenda.take(self._backend.now + EPSILON):

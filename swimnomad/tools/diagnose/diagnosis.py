@@ -75,8 +75,8 @@ def diagnose(
     """Find the causes of gossip trouble in logs.
 
     Args:
-        paths: Log files, directories, compressed files or archives; `-` is standard input. A mapping
-            gives the text of each log by name, as `Simulation.logs` returns it.
+        paths: Log files, directories, compressed files or archives; `-` is standard input.
+            A mapping gives the text of each log by name, as `Simulation.logs` returns it.
         product: The product that wrote the logs. By default it is recognised from the lines.
         progress: Called with the bytes read so far and the total, which is 0 if unknown.
 

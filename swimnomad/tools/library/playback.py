@@ -11,7 +11,7 @@ import msgspec
 from swimnomad.scenario.backends.sim.backend import SimBackend
 from swimnomad.scenario.backends.sim.node_logs import NodeLogs
 from swimnomad.scenario.run import excuse_grace, expects_invariants
-from swimnomad.scenario.runner import POLL, Runner, StepFailed
+from swimnomad.scenario.runner import Runner, StepFailed
 from swimnomad.scenario.runtime.backend import run_to_end
 from swimnomad.scenario.runtime.facts import Facts
 from swimnomad.scenario.runtime.kinds import Condition, Scenario, TimedStep
@@ -29,13 +29,21 @@ T = TypeVar("T")
 class Playback:
     """The runner of scenario files, held between steps.
 
-    It starts by replaying the steps and the duration of `scenario`.
+    It starts by replaying the steps and the duration of `scenario`. With `has_new_limit`, it also
+    waits for the result of the last check, which has `within`.
 
     Attributes:
         failures: The steps and checks that have failed, in order.
     """
 
-    def __init__(self, scenario: Scenario, seed: int, logs: NodeLogs | None = None) -> None:
+    def __init__(
+        self,
+        scenario: Scenario,
+        seed: int,
+        logs: NodeLogs | None = None,
+        *,
+        has_new_limit: bool = False,
+    ) -> None:
         self._lines: list[RecordLine] = []
         self._line_maker = LineMaker(self._lines.append)
         self.failures: list[CheckResult] = []
@@ -57,6 +65,9 @@ class Playback:
         self._run(self._runner.open())
         for number, step in enumerate(scenario.steps, 1):
             self.do(step, number)
+        # Poll at the same times as a file would; stopping at the duration first would shift them.
+        if has_new_limit:
+            self._run(self._runner.wait_for_last_check(lambda: self._tasks.is_busy))
         self.wait_until(scenario.duration)
 
     @property
@@ -85,11 +96,6 @@ class Playback:
             return self.failures.pop()
 
         return self._run(wait())
-
-    def wait_for_checks(self) -> None:
-        """Advance until every check with a time limit has a result."""
-        while self._runner.awaits_checks(has_tasks=self._tasks.is_busy):
-            self.wait_until(self.now + POLL)
 
     def do(self, step: TimedStep, number: int) -> tuple[str, ...] | None:
         """Run a step, and return the nodes that it acted on, or None if it failed."""

@@ -33,8 +33,7 @@ class Script:
     now: float = 0.0
     _steps: list[tuple[TimedStep, float]] = field(default_factory=list)
     """Each step with its start time."""
-    _checks: list[tuple[Expectation, float]] = field(default_factory=list)
-    """Each check with the time at which `expect` returned."""
+    _checks: list[Expectation] = field(default_factory=list)
     _step_ended: float = 0.0
     _condition: tuple[Condition, float] | None = None
     """The condition and its timeout, if the script waited for nothing else since the last step."""
@@ -72,14 +71,16 @@ class Script:
 
     def add_check(self, expectation: Expectation, decided: float) -> None:
         """Record a check, and the wait for its result."""
-        self._checks.append((expectation, decided))
+        self._checks.append(expectation)
         self.waited(decided)
 
     def scenario(self) -> Scenario:
         """Return the scenario that leads to the current state."""
-        expect = tuple(self._fixed(*one) for one in self._checks)
         return replace(
-            self.setup, steps=self.steps, expect=expect, duration=round(self.now, PLACES)
+            self.setup,
+            steps=self.steps,
+            expect=tuple(self._checks),
+            duration=round(self.now, PLACES),
         )
 
     def finished(self) -> Scenario:
@@ -91,12 +92,6 @@ class Script:
                 step = replace(step, args=replace(step.args, times=rounds))
             steps.append(step)
         return replace(self.scenario(), steps=tuple(steps))
-
-    def _fixed(self, expectation: Expectation, decided: float) -> Expectation:
-        """Keep a time limit from before the first step from being tied to the last one."""
-        if self._steps and expectation.within is not None and not expectation.of:
-            return replace(expectation, within=None, at=round(decided, PLACES))
-        return expectation
 
 
 def is_endless(step: TimedStep) -> bool:

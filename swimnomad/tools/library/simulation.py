@@ -11,7 +11,7 @@ import html
 import operator
 import os
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from time import perf_counter  # noqa: TID251 - measures the run; nothing in it depends on this
 from typing import Literal, NamedTuple, Unpack, get_args
@@ -184,7 +184,7 @@ class Simulation(StepMethods[StepResult]):
         start = self._script.now
         limit = STEP_TIMEOUT if timeout is None else _seconds("timeout", timeout)
         if isinstance(until, CheckSpec):
-            self._wait_for(self._condition(until), limit)
+            self._wait_for(self._condition(until, "until"), limit)
         elif callable(until):
             self._poll(until, limit)
         elif timeout is not None:
@@ -212,7 +212,8 @@ class Simulation(StepMethods[StepResult]):
         Args:
             check: A check from `checks`.
             within: Instead, run until it passes, at most this long after the step `of`. `"bound"`
-                is the convergence bound of the cluster's settings.
+                is the convergence bound of the cluster's settings. Before the first step, the
+                limit counts from now.
             always: Instead, require that it has always passed and continues to.
             of: The ID of the step at which the check starts. The default is the last step with
                 `within`, and otherwise the start of the run.
@@ -229,6 +230,14 @@ class Simulation(StepMethods[StepResult]):
         (expectation,) = self._parse(
             "expect", {check.name: given(check.arguments), **timing}
         ).expect
+        if expectation.within is not None and not of and not always:
+            # In a scenario, the limit would count from a step that is added later.
+            limit = expectation.within
+            if limit == "bound":
+                limit = expectation.args.time_needed(script.setup.cluster, len(self.nodes))
+            with suppress(ExpectationFailed):  # The check below fails as well.
+                self._wait_for(self._condition(check, "check"), limit)
+            within, expectation = None, replace(expectation, within=None)
         # In a scenario, a check at the time of a step is evaluated before the step.
         end = self.now if script.has_waited or within else round(self.now + MOMENT, PLACES)
         if within is None and not always:
@@ -242,8 +251,7 @@ class Simulation(StepMethods[StepResult]):
                     text = f"{step.word} recurs without end, and `within` counts from its end"
                     raise ConfigError(f"within: {text}; pass `times` to the step")
         self._playback, start = None, perf_counter()
-        playback = Playback(scenario, self._seed)
-        playback.wait_for_checks()
+        playback = Playback(scenario, self._seed, has_new_limit=within is not None)
         script.add_check(expectation, playback.now)
         self._playback = playback
         self._wall_seconds += perf_counter() - start
@@ -354,12 +362,12 @@ class Simulation(StepMethods[StepResult]):
         self._raise_failures()
         return StepResult(step.id, start, nodes or ())
 
-    def _condition(self, check: CheckSpec) -> Condition:
+    def _condition(self, check: CheckSpec, argument: str) -> Condition:
         try:
             (step,) = self._parse("steps", {"heal": {}, "after": check}).steps
             self._validate(step)
         except ConfigError as error:
-            raise ConfigError(f"until{str(error).removeprefix('after')}") from None
+            raise ConfigError(f"{argument}{str(error).removeprefix('after')}") from None
         assert isinstance(step.after, Condition)
         return step.after
 

@@ -67,6 +67,7 @@ class ClusterOptions(TypedDict, total=False):
     """The keys of the `cluster` section, as keyword arguments of `Simulation`."""
 
 {fields}
+    config: str | os.PathLike[str]
 
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:
@@ -81,7 +82,6 @@ MARKED = {
     "nodes": "int | Sequence[str]",
     "settings": "Mapping[str, object]",
     "product": "str",
-    "path": "str | os.PathLike[str]",
 }
 """The Python type for each marker of `scenario/spec/quantities.py`."""
 DEPENDS_ON_PRODUCT = {("loss", "transport")}

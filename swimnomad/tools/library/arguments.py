@@ -6,6 +6,7 @@ and one validation. Only the errors are reworded, to use the Python names.
 
 from __future__ import annotations
 
+import json
 import keyword
 import os
 import re
@@ -20,12 +21,13 @@ from typing import TypeAlias, TypedDict
 import yaml
 
 from swimnomad.base.suggestions import did_you_mean
-from swimnomad.errors import ConfigError
+from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.errors import InvalidFile
 from swimnomad.scenario.files.loader import load_tree
 from swimnomad.scenario.files.validate import problems
 from swimnomad.scenario.files.yaml_nodes import DEPTH_MAX
 from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.scenario.spec.units import parse_duration
 
 Duration: TypeAlias = str | float | timedelta
 """A time span: text with a unit, such as `"200ms"` or `"1m30s"`, a number of seconds, or a
@@ -159,6 +161,24 @@ def yaml_node(value: object, depth: int = 0) -> yaml.Node:
             return yaml.SequenceNode("tag:yaml.org,2002:seq", nodes, _MARK, _MARK)
         case _:
             return yaml.ScalarNode("tag:yaml.org,2002:str", scalar_text(value), _MARK, _MARK, '"')
+
+
+def flow_text(value: object) -> str:
+    """Return a value as one line of YAML in which every scalar is quoted."""
+    plain = yaml.load(yaml.serialize(yaml_node(value)), yaml.BaseLoader)
+    return json.dumps(plain, ensure_ascii=False)
+
+
+def seconds_of(name: str, duration: object) -> float:
+    """Return the seconds of a `Duration` argument.
+
+    Raises:
+        ConfigError: If it is invalid.
+    """
+    try:
+        return parse_duration(scalar_text(timed(duration)))
+    except UsageError as error:
+        raise ConfigError(f"{name}: {error}") from None
 
 
 def given(arguments: Mapping[str, object]) -> dict[str, object]:

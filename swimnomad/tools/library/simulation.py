@@ -32,7 +32,7 @@ from swimnomad.scenario.runtime.kinds import STEP_TIMEOUT, Condition, Scenario, 
 from swimnomad.scenario.runtime.observer import Life
 from swimnomad.scenario.runtime.result import CheckResult, Result
 from swimnomad.scenario.spec.prose import plural
-from swimnomad.scenario.spec.units import DURATION_MAX, parse_duration, show_seconds
+from swimnomad.scenario.spec.units import DURATION_MAX, show_seconds
 from swimnomad.scenario.steps.loops import all_steps
 from swimnomad.tools.library.arguments import (
     CheckSpec,
@@ -42,7 +42,7 @@ from swimnomad.tools.library.arguments import (
     parse,
     python_name,
     reject_unknown,
-    scalar_text,
+    seconds_of,
     timed,
     validate,
 )
@@ -182,7 +182,7 @@ class Simulation(StepMethods[StepResult]):
         if (duration is None) == (until is None):
             raise TypeError("run() needs either a duration or `until`")
         start = self._script.now
-        limit = STEP_TIMEOUT if timeout is None else _seconds("timeout", timeout)
+        limit = STEP_TIMEOUT if timeout is None else seconds_of("timeout", timeout)
         if isinstance(until, CheckSpec):
             self._wait_for(self._condition(until, "until"), limit)
         elif callable(until):
@@ -190,9 +190,9 @@ class Simulation(StepMethods[StepResult]):
         elif timeout is not None:
             raise TypeError("run() takes a timeout only if `until` is a condition or a function")
         elif until is not None:
-            self._wait_until(_seconds("until", until))
+            self._wait_until(seconds_of("until", until))
         else:
-            self._wait_until(start + _seconds("duration", duration))
+            self._wait_until(start + seconds_of("duration", duration))
         self._raise_failures()
         return round(self._script.now - start, PLACES)
 
@@ -322,8 +322,8 @@ class Simulation(StepMethods[StepResult]):
     def scenario(self) -> str:
         """Return the calls so far as the text of a scenario file.
 
-        With the same seed, the file gives the same events. If a fault with a duration is still
-        active, the file runs until it has ended.
+        With the same seed, the file gives the same events, though simultaneous ones may be in
+        another order. If a fault with a duration is still active, the file runs until it has ended.
         """
         comment = f"Saved from Python. To replay: swimnomad run FILE --seed {self._seed}"
         return to_yaml(self._script.finished(), comment)
@@ -437,10 +437,3 @@ class Simulation(StepMethods[StepResult]):
     def _write(self, path: str | os.PathLike[str], text: str) -> None:
         check_outputs(self._inputs, {"path": Path(path)})
         Path(path).write_text(text, encoding="utf-8", newline="\n")
-
-
-def _seconds(name: str, value: object) -> float:
-    try:
-        return parse_duration(scalar_text(timed(value)))
-    except UsageError as error:
-        raise ConfigError(f"{name}: {error}") from None

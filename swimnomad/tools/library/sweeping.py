@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import os
 import tempfile
 from collections.abc import Iterable, Iterator, Mapping
@@ -16,7 +15,7 @@ import yaml
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.shipped import find_scenario, suggest_scenario
 from swimnomad.tools.engines import Engine, open_engine
-from swimnomad.tools.library.arguments import yaml_node
+from swimnomad.tools.library.arguments import flow_text, yaml_node
 from swimnomad.tools.library.simulation import Simulation
 from swimnomad.tools.sweep.conclusion import conclusion
 from swimnomad.tools.sweep.grid import checked_setting
@@ -119,9 +118,7 @@ def _values(key: str, values: Iterable[object]) -> dict[str, object]:
     found: dict[str, object] = {}
     for value in values:
         node = yaml_node(value)
-        text = node.value
-        if not isinstance(node, yaml.ScalarNode):
-            text = json.dumps(yaml.load(yaml.serialize(node), yaml.BaseLoader), ensure_ascii=False)
+        text = node.value if isinstance(node, yaml.ScalarNode) else flow_text(value)
         if text in found:
             raise UsageError(f"{key}: duplicate value {value!r}")
         found[text] = value

@@ -264,6 +264,13 @@ def test_servers_elect_a_new_leader():
     assert first["node"] == leader != last["node"]
 
 
+def test_settings_come_from_a_configuration_file(tmp_path):
+    config = tmp_path / "consul.hcl"
+    config.write_text("gossip_lan {\n  suspicion_mult = 9\n}\n")
+    cluster = load_text(Simulation(2, config=config).scenario()).cluster
+    assert (cluster.product, cluster.overrides) == ("consul", {"suspicion_mult": 9})
+
+
 def test_numpy_values_are_accepted():
     sim = Simulation(np.int64(3), seed=np.int64(2), network={"loss": np.float64(1e-5)})
     sim.pause(np.array(["node-1"]), duration=np.float32(0.5))

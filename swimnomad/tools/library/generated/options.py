@@ -29,6 +29,7 @@ class ClusterOptions(TypedDict, total=False):
     cleanup: bool
     encrypt: bool
     start: Literal["empty", "converged"]
+    config: str | os.PathLike[str]
 
 
 def cluster_section(options: ClusterOptions) -> dict[str, object]:

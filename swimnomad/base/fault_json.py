@@ -1,4 +1,4 @@
-"""Parses link faults from hand-written JSON, with helpful error messages."""
+"""Encodes link faults as JSON, and parses hand-written ones with helpful error messages."""
 
 from __future__ import annotations
 
@@ -16,6 +16,11 @@ EXAMPLE = '{"hosts": ["127.0.0.2"], "loss": 0.2, "latency": {"a": 0.05}}'
 """The example shown in error messages: 20% packet loss and 50 ms of latency."""
 
 _PARTS: Mapping[str, type[Value]] = {"latency": Latency, "burst": Burst, "bandwidth": Bandwidth}
+
+
+def fault_to_json(fault: LinkFault) -> bytes:
+    """Encode a fault as JSON with all fields, in the format that `fault_from_json` reads."""
+    return msgspec.json.encode(fault)
 
 
 def fault_from_json(data: bytes) -> LinkFault:

@@ -40,10 +40,6 @@ LINES_MAX = 65_536
 """Maximum number of per-host link states in a fault. Additional hosts share one state."""
 RETRANSMISSION_TIMEOUT = 0.2
 """TCP's initial retransmission timeout in seconds (Linux's minimum). Doubles on each loss."""
-SYN_TIMEOUT = 1.0
-"""Seconds before an unanswered SYN is retransmitted; doubles each time, as on Linux."""
-PACKET_DIAL_TIMEOUT = 2.0
-"""Seconds after which a packet sent over TCP is dropped for lack of a connection, as in dskit."""
 LOSSES_IN_A_ROW_MAX = 5
 MTU_MIN = 68
 """The smallest MTU that every link must support, in bytes (RFC 791)."""
@@ -575,11 +571,6 @@ def _flip_bit(data: bytes, rng: random.Random) -> bytes:
 def _check_range(field: str, value: float, low: float, high: float) -> None:
     if not low <= value <= high:  # Also rejects NaN.
         raise UsageError(f"{field} must be {low:g} to {high:g}, got {value:g}")
-
-
-def fault_to_json(fault: LinkFault) -> bytes:
-    """Encode a fault as JSON with all fields, in the format that `fault_from_json` reads."""
-    return msgspec.json.encode(fault)
 
 
 def partition_faults(

@@ -15,12 +15,14 @@ from collections import deque
 from enum import Enum
 from typing import ClassVar, Protocol
 
-from swimnomad.base.faults import RETRANSMISSION_TIMEOUT, SYN_TIMEOUT
+from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
 from swimnomad.base.names import Address, Stream
 from swimnomad.protocol.swim.inputs import StreamEnded, StreamFailed, StreamOpened, StreamReceived
 from swimnomad.sim.network import Endpoint, Network
 from swimnomad.sim.packet_log import Way
 
+SYN_TIMEOUT = 1.0
+"""Seconds before an unanswered SYN is retransmitted; doubles each time, as on Linux."""
 DIAL_ATTEMPTS_MAX = 7
 SEGMENT_ATTEMPTS_MAX = 15
 SEGMENT_WAIT_MAX = 120.0

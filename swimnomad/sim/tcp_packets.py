@@ -9,10 +9,13 @@ Source: grafana/dskit, kv/memberlist/tcp_transport.go, writeTo.
 
 from __future__ import annotations
 
-from swimnomad.base.faults import PACKET_DIAL_TIMEOUT, RETRANSMISSION_TIMEOUT, SYN_TIMEOUT
+from swimnomad.base.faults import RETRANSMISSION_TIMEOUT
 from swimnomad.base.names import Address, Value
 from swimnomad.sim.network import Endpoint, Network
+from swimnomad.sim.streams import SYN_TIMEOUT
 
+PACKET_DIAL_TIMEOUT = 2.0
+"""Seconds after which a packet is dropped for lack of a connection."""
 RETRANSMISSIONS_MAX = 8
 """How often Linux retransmits the data of a closed socket (`tcp_orphan_retries`)."""
 

@@ -11,7 +11,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from swimnomad.base import faults
-from swimnomad.base.fault_json import EXAMPLE, fault_from_json
+from swimnomad.base.fault_json import EXAMPLE, fault_from_json, fault_to_json
 from swimnomad.base.faults import (
     DELAY_MAX,
     FAULTS_MAX,
@@ -23,7 +23,6 @@ from swimnomad.base.faults import (
     Latency,
     LinkFault,
     Transport,
-    fault_to_json,
     find_simulated_only,
 )
 from swimnomad.errors import UsageError

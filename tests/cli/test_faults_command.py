@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 import trio
 
+from swimnomad.base.fault_json import fault_to_json
 from swimnomad.base.faults import (
     Bandwidth,
     Burst,
     Latency,
     LinkFault,
-    fault_to_json,
 )
 from swimnomad.live.agent.agent import open_agent
 from swimnomad.nomad.config.agent import AgentConfig

@@ -107,7 +107,7 @@ def set_fault(
 
     For example: swimnomad faults set slow --loss 20% --delay 50ms --to 127.0.0.2
     """
-    from swimnomad.base.faults import fault_to_json
+    from swimnomad.base.fault_json import fault_to_json
     from swimnomad.cli.operate.fault_text import effects_of, hosts_of
 
     path = _path(name)

@@ -9,7 +9,7 @@ import msgspec
 import yaml
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.files.configuration import Configuration, read_configuration
+from swimnomad.scenario.files.configuration import ProductConfig, read_configuration
 from swimnomad.scenario.files.reading import Reader, is_empty
 from swimnomad.scenario.products.catalog import product_named
 from swimnomad.scenario.products.product import Product
@@ -24,7 +24,7 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
     found = reader.pairs(node, "cluster") if isinstance(node, yaml.MappingNode) else {}
     if "product" in found and not is_empty(found["product"]):
         reader.product = reader.quantity(found["product"], "cluster.product", product_named)
-    config: Configuration | None = None
+    config: ProductConfig | None = None
     if "config" in found:
         read = partial(_read_named, folder=folder, product=reader.product)
         config = reader.quantity(found["config"], "cluster.config", read)
@@ -41,7 +41,7 @@ def read_cluster(reader: Reader, node: yaml.Node, folder: Path | None) -> Scenar
     )
 
 
-def _read_named(name: str, folder: Path | None, product: Product | None) -> Configuration:
+def _read_named(name: str, folder: Path | None, product: Product | None) -> ProductConfig:
     if folder is None:
         text = f"cannot load {name!r}, because the scenario is not in a file"
         raise UsageError(f"{text}; use product and overrides")

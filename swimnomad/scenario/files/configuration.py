@@ -31,11 +31,12 @@ _GOSSIP_NAMES = {
     for product in PRODUCTS
     if product is not SWIMNOMAD  # Some of its names, such as `verify_incoming`, have other uses.
     for name in (*product.settings, *product.synonyms)
+    if name != "compression"  # Too common a key.
 }
 _VARIABLE = re.compile(r"\$[({]?(\w+)(?::-?([^)}]*))?[)}]?")
 
 
-class Configuration(Value, frozen=True):
+class ProductConfig(Value, frozen=True):
     """The gossip settings of a product's configuration."""
 
     product: Product
@@ -58,7 +59,7 @@ class _Found(Value, frozen=True):
     is_flag: bool = False
 
 
-def read_configuration(path: Path, product: Product | None = None) -> Configuration:
+def read_configuration(path: Path, product: Product | None = None) -> ProductConfig:
     """Read a configuration file, or a directory of HCL and JSON files in which later ones win.
 
     Args:
@@ -70,7 +71,7 @@ def read_configuration(path: Path, product: Product | None = None) -> Configurat
     """
     documents = [read_document(file, _BLOCKS) for file in _files(path)]
     notes: list[str] = []
-    product = product or _detect(path, documents)
+    product = product or _detect(path, documents, notes)
     layout = product.layout
     if layout is None:
         raise ConfigError(f"{path}: the configuration of {product.title} cannot be read")
@@ -85,7 +86,7 @@ def read_configuration(path: Path, product: Product | None = None) -> Configurat
     if not settings and profile == (layout.profile or product.profile):
         notes.insert(0, f"{path} has no gossip settings, so the defaults of {product.title} apply.")
     selected = next(one for one in product.profiles if one == profile)
-    return Configuration(product, selected, settings, tuple(map(printable, dict.fromkeys(notes))))
+    return ProductConfig(product, selected, settings, tuple(map(printable, dict.fromkeys(notes))))
 
 
 def _files(path: Path) -> list[Path]:
@@ -101,7 +102,7 @@ def _files(path: Path) -> list[Path]:
     return files
 
 
-def _detect(path: Path, documents: Sequence[ConfigDocument]) -> Product:
+def _detect(path: Path, documents: Sequence[ConfigDocument], notes: list[str]) -> Product:
     """Return the product with the most evidence; the catalog's order breaks ties."""
     in_name = set(re.findall("[a-z]+", path.name.lower()))
     in_text = {word for one in documents for word in re.findall("[a-z]+", one.text.lower())}
@@ -111,11 +112,16 @@ def _detect(path: Path, documents: Sequence[ConfigDocument]) -> Product:
         found = [one for document in documents for one in _find(product, layout, document)]
         strong = len(set(re.findall(layout.markers, keys, re.MULTILINE)))
         strong += any(one.setting for one in found) + bool(in_name & set(layout.programs))
-        scores[product] = 2 * strong + bool(found) + bool(in_text & set(layout.programs))
+        weak = bool(found) + bool(in_text & set(layout.programs))
+        scores[product] = 2 * strong + weak, len(found)
     best = max(scores, key=scores.__getitem__)
-    if not scores[best]:
+    if not any(scores[best]):
         names = ", ".join(product.name for product in scores)
         raise ConfigError(f"{path}: cannot detect the product; specify one of {names}")
+    programs = {product: layout.programs for product, layout in _READABLE}
+    for other, score in scores.items():
+        if score == scores[best] and programs[other] != programs[best]:
+            notes.append(f"Assumed {best.title}; specify the product if it is {other.title}.")
     return best
 
 

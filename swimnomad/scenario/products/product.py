@@ -106,6 +106,10 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
             UsageError: If the product lacks one of the settings, or the profile.
         """
         ours = {self.setting(name): value for name, value in changed.items()}
+        defaults = self.values()
+        for name, value in ours.items():
+            if isinstance(defaults[name], float) and isinstance(value, int):
+                ours[name] = float(value)  # Only floats are formatted as durations.
         self.check_profile(profile or self.profile)
         return self.syntax(self, ours, profile or self.profile) if self.syntax else ""
 

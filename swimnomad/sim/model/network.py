@@ -13,13 +13,10 @@ from typing import Literal, NamedTuple
 
 import numpy as np
 
-from swimnomad.base.faults import (
-    LOSSES_IN_A_ROW_MAX,
-    PACKET_DIAL_TIMEOUT,
-    RETRANSMISSION_TIMEOUT,
-    SYN_TIMEOUT,
-)
+from swimnomad.base.faults import LOSSES_IN_A_ROW_MAX, RETRANSMISSION_TIMEOUT
 from swimnomad.sim.model.arrays import Ints, Mask, Times, where
+from swimnomad.sim.streams import SYN_TIMEOUT
+from swimnomad.sim.tcp_packets import PACKET_DIAL_TIMEOUT
 
 Delay = Callable[[np.random.Generator, int], Times]
 """A function that samples the given number of one-way delays."""

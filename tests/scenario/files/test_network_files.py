@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.base.fault_json import fault_from_json
-from swimnomad.base.faults import Latency, LinkFault, fault_to_json
+from swimnomad.base.fault_json import fault_from_json, fault_to_json
+from swimnomad.base.faults import Latency, LinkFault
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files.loader import load_scenario, load_text
 from swimnomad.scenario.files.network_file import read_network

@@ -8,7 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from swimnomad.base.faults import Latency, fault_to_json
+from swimnomad.base.fault_json import fault_to_json
+from swimnomad.base.faults import Latency
 from swimnomad.errors import ConfigError, UsageError
 from swimnomad.scenario.files import traces
 from swimnomad.scenario.files.loader import load_scenario, load_text

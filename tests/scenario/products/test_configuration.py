@@ -166,7 +166,14 @@ def test_the_product_is_detected_and_unrelated_keys_are_ignored(
 ):
     for data in (text, text.replace("\n", "\r\n").encode("utf-16"), text.encode("utf-8-sig")):
         found = read(name, data)
-        assert (found.product.name, found.settings, found.notes) == (product, settings, ())
+        assert (found.product.name, found.settings) == (product, settings)
+        assert all(note.startswith("Assumed ") for note in found.notes)
+
+
+def test_a_file_that_fits_two_products_says_which_one_was_assumed(read):
+    note = "Assumed Loki/Mimir; specify the product if it is Tempo."
+    assert read("config.yaml", MERGED).notes == (note,)
+    assert read("loki.yaml", MERGED).notes == read("config.yaml", MERGED, "tempo").notes == ()
 
 
 @pytest.mark.parametrize(

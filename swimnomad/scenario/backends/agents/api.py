@@ -9,7 +9,8 @@ from urllib.parse import quote
 import httpx
 import msgspec
 
-from swimnomad.base.faults import LinkFault, fault_to_json
+from swimnomad.base.fault_json import fault_to_json
+from swimnomad.base.faults import LinkFault
 from swimnomad.errors import OperationError
 
 

@@ -31,7 +31,11 @@ def programs_of(scenario: Scenario) -> list[Program]:
 
 def check_commands_allowed(scenario: Scenario, remedy: str) -> None:
     """Raise `UsageError` with the commands that a scenario names, if there are any."""
-    commands = [line for program in programs_of(scenario) for line in program.commands]
+    commands = [
+        f"{line}  (in {program.directory or '.'})"
+        for program in programs_of(scenario)
+        for line in program.commands
+    ]
     if commands:
         lines = "".join(f"\n    {printable(line)}" for line in dict.fromkeys(commands))
         raise UsageError(
@@ -91,7 +95,8 @@ def program_notes(scenario: Scenario) -> list[str]:
         if PROFILES[real.profile] != PROFILES[cluster.profile] or cluster.scale != 1:
             notes.append(
                 f"{product.title} always has the timings of the {real.profile} profile, "
-                f"so the scenario's {cluster.profile} profile was not applied."
+                f"so the scenario's {cluster.profile} profile was not applied and its time limits "
+                "may not fit."
             )
         return notes
     values = product.values(real.overrides, real.profile)

@@ -79,6 +79,6 @@ def with_files(cluster: ScenarioCluster, folder: Path | None, reader: Reader) ->
 
 
 def _located(program: Program, folder: Path) -> Program:
-    if not (program.commands or program.directory):
+    if not program.commands:
         return program
     return replace(program, directory=str((folder / program.directory).absolute()))

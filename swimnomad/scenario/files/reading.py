@@ -291,7 +291,7 @@ class Reader:
     def quantity(self, node: _Node, key: str, parse: Callable[[str], Any]) -> Any:  # noqa: ANN401 - what `parse` returns
         """Parse a scalar with `parse`, adding the file, line and key to its errors."""
         if not isinstance(node, yaml.ScalarNode):
-            self.fail(node, key, f"expected a single value, got {show(node)}")
+            self.fail(node, key, f"expected a single value, got {show(node)}{_quote_advice(node)}")
         try:
             return parse(node.value)
         except InvalidFile as error:  # from a file that this value names
@@ -439,6 +439,15 @@ def show(node: _Node) -> str:
     if isinstance(node, yaml.ScalarNode):
         return repr(node.value[:80])
     return "a list" if isinstance(node, yaml.SequenceNode) else "a mapping"
+
+
+def _quote_advice(node: _Node) -> str:
+    """Return advice for a placeholder such as `{name}`, which YAML reads as a mapping."""
+    if isinstance(node, yaml.MappingNode) and node.flow_style and len(node.value) == 1:
+        name, value = node.value[0]
+        if isinstance(name, yaml.ScalarNode) and is_empty(value):
+            return f'; if it is text, write "{{{name.value[:80]}}}" in quotes'
+    return ""
 
 
 def parse_or(parse: Callable[[str], float], others: str) -> Callable[[str], float]:

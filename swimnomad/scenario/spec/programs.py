@@ -74,7 +74,8 @@ class Program(Value, frozen=True, kw_only=True, rename="kebab"):
     @property
     def commands(self) -> list[str]:
         """The command lines that the program's author controls, quoted for display."""
-        is_custom = self.binary or self.args or self.env
+        # A directory alone can substitute code: Python imports from its working directory.
+        is_custom = self.binary or self.args or self.env or self.directory
         start = self.command or ((self.binary or self.product, *self.args) if is_custom else ())
         lines = [
             (*(f"{name}={value}" for name, value in self.env.items()), *start),

@@ -46,6 +46,7 @@ def built_in(name, program):
         ("cluster: {program: {product: consul, port: 1}}", "port: allowed only with `command`"),
         ("cluster: {program: {command: ./node --fast}}", "is not run by a shell"),
         ("cluster: {program: {command: [./node, '{adress}']}}", "did you mean 'address'"),
+        ("cluster: {program: {command: [./node, {name}]}}", 'write "{name}" in quotes'),
         ("cluster: {program: {command: [./node]}, raft: true}", "its definition needs `leader`"),
         (OWN % "members: {url: 'http://localhost/'}", "expected a URL such as http://{address}"),
         (OWN % "members: {path: peers}", "expected exactly one of"),
@@ -130,14 +131,16 @@ def test_a_program_runs_in_the_directory_of_its_file(tmp_path):
 def test_python_runs_no_command_without_permission(tmp_path, text):
     path = tmp_path / "test.yaml"
     path.write_text(text + CHECK)
-    with pytest.raises(UsageError, match=r"(?s)    touch started\n.*allow_commands=True"):
+    with pytest.raises(UsageError, match=r"(?s)    touch started  .*allow_commands=True"):
         run_file(path, "hosts")
     with pytest.raises(UsageError, match="touch started"):
         run_scenario(load_scenario(path, "hosts"), on="hosts")
     assert not (tmp_path / "started").exists()
 
 
-@pytest.mark.parametrize("key", ["args: [-ui]", "env: {LD_PRELOAD: x.so}", "binary: ./consul"])
+@pytest.mark.parametrize(
+    "key", ["args: [-ui]", "env: {LD_PRELOAD: x.so}", "binary: ./consul", "directory: x"]
+)
 def test_every_change_to_a_product_needs_permission(key):
     scenario = load_text(f"cluster: {{program: {{product: consul, {key}}}}}" + CHECK, "hosts")
     with pytest.raises(UsageError, match="Nothing was started"):
@@ -147,7 +150,7 @@ def test_every_change_to_a_product_needs_permission(key):
 @pytest.mark.parametrize(
     ("words", "error"),
     [
-        ("run FILE --on hosts", "    touch started\n"),
+        ("run FILE --on hosts", "    touch started  (in /"),
         ("run FILE --on hosts --seeds 1..2", "add --allow-commands"),
         ("run kill-one --on hosts --program PROGRAM", "add --allow-commands"),
         ("compare FILE --on sim,hosts --where-possible", "add --allow-commands"),

@@ -226,8 +226,7 @@ class HostNode:
                 signal_host(self.number, signal.SIGKILL)  # Its children keep the pipe open.
                 nursery.cancel_scope.deadline = trio.current_time() + _DRAIN_TIME
             if not self._is_stopping:
-                how = f"was killed by signal {-status}" if status < 0 else ""
-                self.failure = self.error(how or f"exited with status {status}")
+                self.failure = self.error(_exit_text(status))
         finally:
             ended.set()
 
@@ -245,7 +244,7 @@ class HostNode:
             if patterns:
                 member = listings.member_in_line(line, patterns)
             else:
-                member = message and listings.member_in_message(message)
+                member = listings.member_in_message(message) if message else None
             if member and (member.name in self.logged or len(self.logged) < MEMBERS_MAX):
                 self.logged[member.name] = member
             if member or message:
@@ -329,7 +328,7 @@ class HostNode:
             async with await trio.open_tcp_stream(self.host, self.port) as stream:
                 await stream.send_all(codec.pack(PushPull(is_join=False, nodes=()), dialer=True))
                 async for chunk in stream:
-                    if isinstance(reply := reader.feed(chunk), PushPull):
+                    if isinstance(reply := reader.feed(bytes(chunk)), PushPull):
                         return listings.members_in_state(reply)
         except (OSError, trio.BrokenResourceError):
             why = "cannot connect"
@@ -456,7 +455,13 @@ class HostNode:
         tail = "".join(f"\n    {line.strip()[:TAIL_WIDTH]}" for line in lines)
         text = printable(f"{self.name}: {self.program.title} {problem}")
         ending = f"The end of its log:{tail}" if lines else "Its log is empty."
-        return ProgramFailed(f"{text}\n{ending}", may_have_happened=True)
+        return ProgramFailed(f"{text}\n{ending}", may_have_happened=False)
+
+
+def _exit_text(status: int) -> str:
+    if status < 0:
+        return f"was killed by signal {-status}"
+    return f"exited with status {status}" + ("" if status else "; it must stay in the foreground")
 
 
 def _gossip_message(line: str) -> LogMessage | None:

@@ -44,7 +44,8 @@ class ParsedLine(msgspec.Struct, gc=False):
         return found[1] == "wan" if found else None
 
 
-_COLOURS: Final = re.compile(r"(?:\x1b|#033|\\u001b|\^\[)\[[0-9;]*[mK]")
+_ESCAPES: Final = ("\x1b", "#033", "\\u001b", "^[")
+_COLOURS: Final = re.compile(rf"(?:{'|'.join(map(re.escape, _ESCAPES))})\[[0-9;]*[mK]")
 _POOL: Final = re.compile(r"\b(?:memberlist|serf)\.(lan|wan)\b")
 _LEVEL: Final = r"(?i:trace|debug?|info|warn(?:ing)?|err(?:or)?|fatal)\b"
 _HOST: Final = rf"(?!{_LEVEL})(?P<source>\w[\w.-]*)"
@@ -66,6 +67,8 @@ _WORDS: Final = re.compile(  # stern, kubetail, pdsh: names in front of a comple
     r"(?=\d{4}[-/]\d\d[-/]|[A-Z][a-z]{2} [ \d]\d \d\d:|\{\"|(?:level|ts|time)=|==> )"
 )
 _SPACE: Final = re.compile(r"[\s\]\ufeff]*")
+_BODIES: Final = ("[INFO]", "[DEBUG]", "[WARN]", "[ERR", '{"', "level=", "ts=", "time=")
+"""Common starts of a line without prefixes, which save trying every pattern."""
 _LOGFMT: Final = re.compile(r"[\w.@-]+=")
 _PAIR: Final = re.compile(r'(?<![^ ])([\w.@-]+)=("[^"\\]*(?:\\.[^"\\]*)*"?|[^ ]*)')
 _ESCAPE: Final = re.compile(r'\\([nt"\\])')
@@ -84,7 +87,7 @@ _LAYERS_MAX: Final = 8
 
 def without_colours(line: str) -> str:
     """Remove terminal colour codes, also in the forms in which syslog and JSON escape them."""
-    return _COLOURS.sub("", line)
+    return _COLOURS.sub("", line) if any(map(line.__contains__, _ESCAPES)) else line
 
 
 def parse_line(line: str) -> ParsedLine:
@@ -108,6 +111,8 @@ def _without_prefixes(line: str, parsed: ParsedLine) -> str:
     position, has_time = 0, False
     for _ in range(_LAYERS_MAX):
         position = space.end() if (space := _SPACE.match(line, position)) else position
+        if line.startswith(_BODIES, position):
+            break
         if stamped := match_timestamp(line, position):
             _add_time(parsed, stamped[0])
             position, is_first, has_time = stamped[1], not has_time, True

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import enum
 import re
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -226,6 +227,7 @@ _WITH_ERROR: Final = frozenset(
 )
 
 
+@lru_cache(maxsize=4096)  # A troubled cluster repeats the same few messages.
 def parse_message(text: str, *, from_memberlist: bool = False) -> LogMessage | None:
     """Return the gossip message in `text`, which may start with a timestamp or other prefixes.
 

@@ -20,10 +20,10 @@ COMPLETE_BYTES: Final = 16 << 20
 """Inputs up to this total size are parsed line by line."""
 LINE_BYTES_MAX: Final = 8192
 """Longer lines are truncated."""
-_SAMPLE_BYTES: Final = 32 << 10
+_SAMPLE_BYTES: Final = 128 << 10
 _HEAD_BYTES: Final = 8 << 10
-_CONTEXT_BYTES: Final = 4 << 10
-_CONTEXT_BUDGET: Final = 4 << 20
+_CONTEXT_BYTES: Final = 2 << 10
+_CONTEXT_BUDGET: Final = 1 << 20
 
 Visitor = Callable[[str, int, int], None]
 """Receives a line, its number and its run. No line was skipped within a run."""
@@ -39,7 +39,7 @@ def _keywords() -> Callable[[bytes], Iterator[re.Match[bytes]]]:
     options.encoding = re2.Options.Encoding.LATIN1
     options.never_capture = True
     find: Callable[[bytes], Iterator[re.Match[bytes]]]
-    find = re2.compile(pattern.encode(), options).finditer
+    find = re2.compile(f"(?:{pattern}).*".encode(), options).finditer
     return find
 
 
@@ -72,16 +72,18 @@ class Scanner:
     def _select(self, chunk: bytes, lines_before: int) -> Iterator[tuple[int, int]]:
         """Yield ascending ranges of whole lines, the last of which ends the chunk."""
         last = len(chunk) - 1
-        wanted = [(at, at) for at in (*range(0, last, _SAMPLE_BYTES), last)]
+        wanted = [(at, at) for at in (*range(_SAMPLE_BYTES // 2, last, _SAMPLE_BYTES), last)]
         if lines_before == 0:
             wanted.append((0, min(_HEAD_BYTES, last)))
         for found in _keywords()(chunk):
             start, end = found.span()
-            if self._context > 0 and chunk.find(b"Refuting", start, end + 24) >= 0:
+            first = start
+            if chunk.find(b"Refuting", start, end) >= 0:
+                # Past the budget, the previous line is still enough to show most pauses.
                 self._context -= _CONTEXT_BYTES
-                wanted.append((max(0, start - _CONTEXT_BYTES), start))
-            else:
-                wanted.append((start, start))
+                previous = chunk.rfind(b"\n", 0, start)
+                first = max(0, start - _CONTEXT_BYTES if self._context > 0 else previous)
+            wanted.append((first, start))
         position = 0
         for first, final in sorted(wanted):
             if final >= position:

@@ -20,7 +20,10 @@ BENCHMARKS = (
     "monitors",
     "records",
 )
-BY_NAME_ONLY = ("large",)
+BY_NAME_ONLY = (
+    "large",
+    "diagnose",
+)
 """These take too long to run with the others."""
 
 if __name__ == "__main__":

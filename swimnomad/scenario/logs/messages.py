@@ -13,7 +13,8 @@ from typing import Final
 
 import msgspec
 
-from swimnomad.scenario.products.log_format import LOG_FORMATS, without_fields
+from swimnomad.scenario.products.catalog import LOG_FORMATS
+from swimnomad.scenario.products.log_format import without_fields
 
 
 class MessageKind(enum.StrEnum):

@@ -14,6 +14,7 @@ from swimnomad.scenario.products.launch import (
     NodeSetup,
 )
 from swimnomad.scenario.products.layout import ConfigLayout
+from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import bare
 
@@ -58,6 +59,18 @@ _LAUNCHER = Launcher(
     ),
 )
 
+_LOGS = LogFormat(
+    marks=r'component(?:=|": ?")cluster\b|Starting Alertmanager',
+    starting="Starting Alertmanager",
+    stopping="Received SIGTERM, exiting gracefully",
+    events={
+        "joined": r"NotifyJoin node=(?P<subject>\S+) addr=(?P<address>\S+)",
+        "gone": r"NotifyLeave node=(?P<subject>\S+) addr=(?P<address>\S+)",
+    },
+    random_names=True,
+    hint="Alertmanager logs gossip only with --log.level=debug",
+)
+
 ALERTMANAGER = Product(
     name="alertmanager",
     title="Alertmanager",
@@ -82,4 +95,5 @@ ALERTMANAGER = Product(
     ),
     syntax=_syntax,
     launcher=_LAUNCHER,
+    logs=_LOGS,
 )

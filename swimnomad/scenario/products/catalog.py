@@ -11,6 +11,7 @@ from swimnomad.scenario.products.alertmanager import ALERTMANAGER
 from swimnomad.scenario.products.consul import CONSUL, CONSUL_WAN
 from swimnomad.scenario.products.dskit import DSKIT, TEMPO
 from swimnomad.scenario.products.go_libraries import MEMBERLIST, SERF_LIBRARY
+from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.metallb import METALLB
 from swimnomad.scenario.products.nomad import NOMAD
 from swimnomad.scenario.products.product import Product
@@ -39,6 +40,15 @@ BY_NAME: Mapping[str, Product] = MappingProxyType(
     {name: product for product in PRODUCTS for name in (product.name, *product.aliases)}
 )
 """The products by name and by alias."""
+
+LOG_FORMATS: Mapping[str, LogFormat] = MappingProxyType(
+    {
+        product.name: product.logs
+        for index, product in enumerate(PRODUCTS)
+        if product.logs and all(product.logs is not other.logs for other in PRODUCTS[:index])
+    }
+)
+"""The log formats by product name. Of products that share a format, only the first is listed."""
 
 
 def product_named(name: str) -> Product:

@@ -19,6 +19,7 @@ from swimnomad.scenario.products.launch import (
     NodeSetup,
 )
 from swimnomad.scenario.products.layout import ConfigLayout
+from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import hcl_block, hcl_lines
 
@@ -100,6 +101,15 @@ _LAYOUT = ConfigLayout(
     zero_is_default=("reconnect_timeout",),
 )
 
+_LOGS = LogFormat(
+    marks=r"agent\.(?:server|client)|Consul agent|[ /]consul(?:\[\d+\]:|\])"
+    r"|\] consul: |:8301\b",
+    starting="Starting Consul agent",
+    started="started state syncer",
+    stopping=f"{SIGNALLED}|Graceful shutdown disabled",
+    name="Node name: '(?P<name>.+)'",
+)
+
 CONSUL = Product(
     name="consul",
     title="Consul",
@@ -110,6 +120,7 @@ CONSUL = Product(
     serf=True,
     syntax=_syntax,
     launcher=_LAUNCHER,
+    logs=_LOGS,
 )
 
 CONSUL_WAN = Product(

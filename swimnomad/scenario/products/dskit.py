@@ -12,6 +12,7 @@ import msgspec
 
 from swimnomad.protocol.swim.config import DATAGRAM_BYTES_MAX
 from swimnomad.scenario.products.layout import ConfigLayout
+from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
 from swimnomad.scenario.products.syntax import bare
 
@@ -40,6 +41,15 @@ _LAYOUT = ConfigLayout(
     not_simulated=("packet_dial_timeout", "max_concurrent_writes", "acquire_writer_timeout"),
 )
 
+_LOGS = LogFormat(
+    marks=r"memberlist_(?:logger|client)\.go|memberlist TCPTransport|caller=log\.go:\d+ level="
+    r"|Starting (?:Loki|Tempo)",
+    stopping="received SIGINT/SIGTERM|leaving memberlist cluster",
+    name=r"Using memberlist cluster (?:label and )?node name n(?:am|od)e=(?P<name>\S+)",
+    events={"send-failed": r"WriteTo failed addr=(?P<address>\S+) err=(?P<detail>.*)"},
+    random_names=True,
+)
+
 DSKIT = Product(
     name="dskit",
     title="Loki/Mimir",
@@ -66,6 +76,7 @@ DSKIT = Product(
     packets="tcp",
     syntax=_syntax,
     layout=_LAYOUT,
+    logs=_LOGS,
 )
 
 TEMPO = msgspec.structs.replace(

@@ -16,6 +16,7 @@ from swimnomad.scenario.products.launch import (
     NodeSetup,
 )
 from swimnomad.scenario.products.layout import ConfigLayout
+from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
 from swimnomad.scenario.products.product import Product
 
 
@@ -64,6 +65,12 @@ NOMAD_LAUNCHER = Launcher(
     features=frozenset({"encrypt"}),
 )
 
+_LOGS = LogFormat(
+    marks=r'\] +(?:\S+\.go:\d+: )?nomad[.:]|"@module": ?"nomad|Nomad agent|\.global\b|:4648\b',
+    starting="Starting Nomad agent",
+    stopping=SIGNALLED,
+)
+
 NOMAD = Product(
     name="nomad",
     title="Nomad",
@@ -75,4 +82,5 @@ NOMAD = Product(
     ),
     serf=True,
     launcher=NOMAD_LAUNCHER,
+    logs=_LOGS,
 )

@@ -20,6 +20,7 @@ from swimnomad.protocol.serf.config import SerfConfig
 from swimnomad.protocol.swim.config import PROFILES
 from swimnomad.scenario.products.launch import Launcher
 from swimnomad.scenario.products.layout import ConfigLayout
+from swimnomad.scenario.products.log_format import LogFormat
 
 Profile = Literal["lan", "wan", "local", "nomad", "paper"]
 
@@ -50,6 +51,8 @@ class Product(Value, frozen=True, kw_only=True, eq=False):
     """Formats settings and a profile as configuration; None if nothing can be configured."""
     layout: ConfigLayout | None = None
     """Where the settings are in the product's configuration; None if that cannot be read."""
+    logs: LogFormat | None = None
+    """How to recognise the product's logs; None for a library."""
     launcher: Launcher | None = None
     """How to run the product on the `hosts` backend; None if that is not supported."""
 

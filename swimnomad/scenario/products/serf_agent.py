@@ -17,6 +17,7 @@ from swimnomad.scenario.products.launch import (
     NodeSetup,
 )
 from swimnomad.scenario.products.layout import ConfigLayout
+from swimnomad.scenario.products.log_format import SIGNALLED, LogFormat
 from swimnomad.scenario.products.product import Product, Profile
 from swimnomad.scenario.products.syntax import plain
 
@@ -73,6 +74,13 @@ _LAUNCHER = Launcher(
     features=frozenset({"encrypt", "event-delivered", "query-answered"}),
 )
 
+_LOGS = LogFormat(
+    marks=r"Serf agent|agent: Received event: |agent\.ipc: ",
+    starting="Starting Serf agent|Serf agent starting",
+    stopping=f"{SIGNALLED}|requesting graceful leave from Serf",
+    name="Node name: '(?P<name>.+)'",
+)
+
 SERF_AGENT = Product(
     name="serf",
     title="the Serf agent",
@@ -89,4 +97,5 @@ SERF_AGENT = Product(
     serf=True,
     syntax=_syntax,
     launcher=_LAUNCHER,
+    logs=_LOGS,
 )

@@ -5,11 +5,24 @@ Source: moby/moby, libnetwork/networkdb/cluster.go, clusterInit.
 
 from __future__ import annotations
 
+from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import Product
+
+_LOGS = LogFormat(
+    marks=r'dockerd|\btime="[^"]+" level=\w+ msg="(?:memberlist: |Node |New memberlist)',
+    stopping="Processing signal '(?:terminated|interrupt)'",
+    name=r"(?:will use memberlist nodeID:|Gossip cluster hostname )(?P<name>\S+)",
+    events={
+        "joined": r"Node (?P<subject>[\w.-]+)/(?P<address>\S+), joined gossip cluster",
+        "gone": r"Node (?P<subject>[\w.-]+)/(?P<address>\S+), left gossip cluster",
+    },
+    random_names=True,
+)
 
 SWARM = Product(
     name="swarm",
     title="Docker Swarm",
     aliases=("docker-swarm", "docker"),
     defaults={"reconnect_interval": 1.0},
+    logs=_LOGS,
 )

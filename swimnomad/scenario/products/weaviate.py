@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from swimnomad.scenario.products.log_format import LogFormat
 from swimnomad.scenario.products.product import WITHOUT_RECONNECT, Product, Profile
 
 
@@ -15,10 +16,17 @@ def _syntax(_product: Product, _changed: Mapping[str, object], profile: Profile)
     return "CLUSTER_ADVERTISE_ADDR=<the node's IP address>\n" if profile == "wan" else ""
 
 
+_LOGS = LogFormat(
+    marks=r'msg"?[:=] ?" memberlist: |Serving weaviate|"build_wv_version"',
+    started="Serving weaviate at",
+    stopping="Stopped serving weaviate",
+)
+
 WEAVIATE = Product(
     name="weaviate",
     title="Weaviate",
     profiles=("lan", "wan"),
     defaults={**WITHOUT_RECONNECT, "dead_node_reclaim_time": 60.0},
     syntax=_syntax,
+    logs=_LOGS,
 )

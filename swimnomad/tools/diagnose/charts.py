@@ -34,7 +34,7 @@ MARKS: Final = {
 }
 """The CSS class of each timeline mark, with its legend and its messages."""
 _CLASSES: Final = {kind: name for name, (_, kinds) in MARKS.items() for kind in kinds}
-_ROWS: Final = {"seen-suspect": 0, "is-paused": 0, "seen-failed": 1, "is-cut": 1}
+_ROWS: Final = {"seen-suspect": 0, "is-paused": 0, "seen-failed": 1, "is-cut": 1, "refutation": 1}
 _ACCUSATIONS: Final = (_K.SUSPECT, _K.TCP_ONLY, _K.MARKED_FAILED)
 
 
@@ -69,7 +69,8 @@ def timeline(logs: Logs, findings: Sequence[Finding], pool: str) -> Element:
     parts = list(_axis(start, end, x, height, timed=logs.timed))
     by_lane = defaultdict(list)
     for event in logs.events:
-        if event.kind in _CLASSES and event.pool == pool and start <= event.time <= end:
+        is_shown = event.kind in _CLASSES and event.pool == pool and not event.startup
+        if is_shown and start <= event.time <= end:
             by_lane[_lane_of(event)].append(event)
     for row, name in enumerate(nodes):
         top = _TOP + row * _LANE

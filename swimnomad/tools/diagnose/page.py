@@ -58,13 +58,18 @@ def _finding(finding: Finding, logs: Logs) -> Element:
         tag("h3", finding.summary),
         tag("p", " · ".join([*facts, *descriptions.facts(finding)]), class_="quiet"),
         tag("p", tag("b", "Also possible: "), ", ".join(others)) if others else None,
-        tag("p", tag("b", "To decide: "), finding.decide) if finding.decide else None,
+        tag("p", tag("b", "To decide: "), *_with_code(finding.decide)) if finding.decide else None,
         tag("h4", "Logged evidence"),
         table(("Time (UTC)", "Writer", "Line", "Message"), evidence),
         tag("h4", "What to do"),
-        tag("ul", *(tag("li", advice) for advice in finding.advice)),
+        tag("ul", *(tag("li", *_with_code(advice)) for advice in finding.advice)),
         class_=f"finding {finding.confidence}",
     )
+
+
+def _with_code(text: str) -> list[Element | str]:
+    """Format the parts of a text that are in backticks as code."""
+    return [tag("code", part) if index % 2 else part for index, part in enumerate(text.split("`"))]
 
 
 def _key(heading: str, *entries: tuple[str, str]) -> Element:

@@ -41,7 +41,7 @@ Sighting = tuple[MessageKind, str, str]
 """A message's kind, writer and subject, in the scenario's names."""
 
 
-class Symptom(Value, frozen=True):
+class SymptomCount(Value, frozen=True):
     """How often a kind of message appears in the logs, and in the same nodes' simulated logs."""
 
     name: str
@@ -62,7 +62,7 @@ class Reproduction(Value, frozen=True):
     incident: Incident
     yaml: str
     runs: int
-    symptoms: tuple[Symptom, ...]
+    symptoms: tuple[SymptomCount, ...]
     remedy: str
     """Whether gossip settings can help."""
     tune_command: str
@@ -86,7 +86,7 @@ def reproduce(logs: Logs, findings: Sequence[Finding], members: int | None = Non
     has_failures = incident.product.serf or any(event.kind is _K.GONE for event in logs.events)
     faulty = name_list(names) if (names := _faulty(incident)) else ""
     symptoms = [
-        Symptom(
+        SymptomCount(
             text.format(faulty if is_faulty else "other nodes" if faulty else "any node"),
             logged[kind, is_faulty],
             tuple(run[kind, is_faulty] for run in simulated),

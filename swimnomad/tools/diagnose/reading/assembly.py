@@ -9,7 +9,7 @@ from typing import Final
 
 from swimnomad.base.durations import duration_text
 from swimnomad.scenario.logs.messages import MessageKind, host_of
-from swimnomad.scenario.products.log_format import LOG_FORMATS
+from swimnomad.scenario.products.catalog import BY_NAME
 from swimnomad.tools.diagnose.model import Gap, LogEvent, Logs, NodeLog
 from swimnomad.tools.diagnose.reading import writers
 from swimnomad.tools.diagnose.reading.clocks import complete_times, remove_skew
@@ -37,7 +37,8 @@ def assemble(product: str, streams: Sequence[LogStream], collector: Collector) -
     if product in ("consul", "serf", "memberlist"):
         separate_pools(streams)
     members = _members(streams, collector.members)
-    stable_names = product not in LOG_FORMATS or not LOG_FORMATS[product].random_names
+    log_format = BY_NAME[product].logs
+    stable_names = log_format is None or not log_format.random_names
     by_stream = [split_lives(stream) for stream in streams if stream.records]
     for lives in by_stream:
         writers.name_by_clues(lives, members, collector.owners, stable_names=stable_names)

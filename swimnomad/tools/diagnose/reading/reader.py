@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from swimnomad.errors import UsageError
-from swimnomad.scenario.products.log_format import LOG_FORMATS
+from swimnomad.scenario.products.catalog import LOG_FORMATS
 from swimnomad.tools.diagnose.model import Logs
 from swimnomad.tools.diagnose.reading.assembly import assemble
 from swimnomad.tools.diagnose.reading.sources import STDIN, UnreadableFile, list_files, read_source

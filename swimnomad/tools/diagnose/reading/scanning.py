@@ -14,7 +14,8 @@ from typing import Final
 import re2
 
 from swimnomad.scenario.logs.messages import keyword_pattern
-from swimnomad.scenario.products.log_format import LOG_FORMATS, without_fields
+from swimnomad.scenario.products.catalog import LOG_FORMATS
+from swimnomad.scenario.products.log_format import without_fields
 
 COMPLETE_BYTES: Final = 16 << 20
 """Inputs up to this total size are parsed line by line."""

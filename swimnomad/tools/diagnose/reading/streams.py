@@ -14,7 +14,7 @@ from swimnomad.errors import UsageError
 from swimnomad.scenario.logs.lines import ParsedLine, parse_line, without_colours
 from swimnomad.scenario.logs.messages import MessageKind
 from swimnomad.scenario.logs.timestamps import Precision
-from swimnomad.scenario.products.log_format import LOG_FORMATS
+from swimnomad.scenario.products.catalog import LOG_FORMATS
 from swimnomad.tools.diagnose.model import LogEvent
 from swimnomad.tools.diagnose.reading.scanning import Scanner
 

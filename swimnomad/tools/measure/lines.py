@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import codecs
+import re
 import sys
 from collections.abc import Iterator
 from contextlib import nullcontext
@@ -18,6 +19,7 @@ FILE_BYTES_MAX = 2**31
 DOCUMENT_MAX = 2**24
 """Maximum number of characters held in memory: one line, or a whole JSON or mtr file."""
 _CHUNK_BYTES = 2**18
+_COLOUR = re.compile(r"\x1b\[[\d;]{0,20}[mK]")
 
 
 def name_of(path: Path) -> str:
@@ -29,7 +31,8 @@ def read_lines(path: Path) -> Iterator[str]:
     """Yield the lines of a file, or of standard input if `path` is `-`.
 
     Bytes that are not UTF-8 become U+FFFD. Windows consoles write translated words in a legacy code
-    page, and only the ASCII parts of a line carry data.
+    page, and only the ASCII parts of a line carry data. Terminal colours are removed, and no-break
+    spaces become spaces.
 
     Raises:
         UsageError: If the file is unreadable, is not text, or exceeds a limit.
@@ -58,6 +61,7 @@ def _split(file: BinaryIO, source: str) -> Iterator[str]:
         if "\0" in text:
             problem = "the file contains NUL characters, so it is compressed or not plain text"
             raise UsageError(f"{source}: {problem}; {SAVE_AS}")
+        text = _COLOUR.sub("", text).replace("\xa0", " ").replace("\u202f", " ")
         # A final CR may be the first half of a CRLF.
         *lines, rest = plain_lines(text.removesuffix("\r")).split("\n")
         rest += "\r" if text.endswith("\r") else ""

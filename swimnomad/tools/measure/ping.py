@@ -147,7 +147,7 @@ class _Parser:
         if "DUP" in line:
             return True
         if (trip := _TRIP.match(line, found.end())) and "CHECKSUM" not in line:
-            address = line[: found.start()].rstrip(" :,)\xa0").rpartition(" ")[2].lstrip("(")
+            address = line[: found.start()].rstrip(" :,)").rpartition(" ")[2].lstrip("(")
             if address not in self._open and current and current.is_whole and not current.sent:
                 self._open[address] = current  # the header spelled the address differently
             self._reply(address, sequence, _seconds(trip[1]), stamp)

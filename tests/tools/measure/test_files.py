@@ -114,6 +114,12 @@ def test_lines_are_the_same_across_chunk_boundaries(tmp_path, monkeypatch, encod
     assert list(lines.read_lines(tmp_path / "a")) == expected
 
 
+def test_colours_and_no_break_spaces_do_not_matter(tmp_path):
+    plain = (INPUTS / "ping-summary-not-matched/french.txt").read_text(encoding="utf-8")
+    coloured = plain.replace("temps", "\x1b[01;31m\x1b[Ktemps\x1b[m").replace(" ", "\xa0")
+    assert study(tmp_path, coloured) == study(tmp_path, plain)
+
+
 def test_a_file_over_the_limit_is_refused_unread(tmp_path, monkeypatch):
     monkeypatch.setattr(lines, "FILE_BYTES_MAX", 10)
     with pytest.raises(UsageError, match="exceeds the limit of 10 bytes"):

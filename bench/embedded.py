@@ -3,8 +3,9 @@
     pip install kinship    # optional
     python -m bench embedded --members 100
 
-Each library gets a new process with an asyncio loop, its LAN profile and encryption. All members
-join the first one at the same time, over loopback.
+Each library gets a new process with an asyncio loop, its LAN profile and encryption. The members
+join the first one over loopback, one after another: kinship rejects part of a burst of joins, and
+retries those much later.
 """
 
 from __future__ import annotations
@@ -73,7 +74,7 @@ async def measure(library: str, count: int, watch: float) -> dict[str, float]:
     members = [await blocks[0].__aenter__()]
     blocks += [create(f"m{number}", [address_of(members[0])]) for number in range(1, count)]
     start, cpu = time.monotonic(), time.process_time()
-    members += await asyncio.gather(*(block.__aenter__() for block in blocks[1:]))
+    members += [await block.__aenter__() for block in blocks[1:]]
     incomplete = list(members)
     while incomplete and time.monotonic() < start + CONVERGE_SECONDS_MAX:
         if len(incomplete[-1].members()) == count:

@@ -15,8 +15,6 @@ from swimnomad.errors import OperationError, SwimnomadError, UsageError, error_t
 OPERATION_FAILED = 1
 BAD_USAGE = 2
 STDOUT = Path("-")
-_HELP_AS_ERROR = getattr(click.exceptions, "NoArgsIsHelpError", None)
-"""What a group raises when called without arguments. Click 8.1 prints the help by itself."""
 
 
 class ReadFailed(SwimnomadError):
@@ -102,7 +100,7 @@ def describe(error: Exception, words: Sequence[str] = ()) -> str:
         words: The command-line arguments, used to recover options that Click split up.
     """
     match error:
-        case click.UsageError() if type(error) is _HELP_AS_ERROR:
+        case click.exceptions.NoArgsIsHelpError():
             return error.format_message()
         case click.UsageError():
             command = error.ctx.command_path if error.ctx else "swimnomad"
@@ -138,7 +136,7 @@ def _usage_text(error: click.UsageError, words: Sequence[str]) -> str:
             close = did_you_mean(name, known)
             text = f"unknown command {name!r}: expected one of {', '.join(known)}{close}"
         case click.MissingParameter(param=click.Argument() as argument):
-            text = f"{argument.get_usage_pieces(error.ctx or _BARE)[0]} is missing"
+            text = f"{argument.make_metavar(error.ctx or _BARE)} is missing"
         case click.MissingParameter(param=click.Option() as option):
             text = f"{max(option.opts, key=len)} is missing"
         case click.BadParameter(param=click.Parameter() as parameter):

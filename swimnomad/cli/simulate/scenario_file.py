@@ -29,7 +29,7 @@ class ScenarioFile:
         return self.path.stem
 
 
-class ScenarioType(click.ParamType):  # type: ignore[type-arg]  # not generic in Click 8.1
+class ScenarioType(click.ParamType):  # type: ignore[type-arg]  # not generic in Click 8.2
     """A parameter type for a path or a built-in scenario name. An existing path wins."""
 
     name = "scenario"

@@ -43,7 +43,7 @@ name_argument = click.argument(
 )
 
 
-@click.group("scenarios", invoke_without_command=True)
+@click.group("scenarios", invoke_without_command=True, subcommand_metavar="[COMMAND] [ARGS]...")
 @json_option
 @click.pass_context
 def command(ctx: click.Context, *, as_json: bool) -> None:

@@ -1,4 +1,4 @@
-"""`swimnomad tune`: find the best gossip settings for a network."""
+"""`swimnomad tune`: find gossip settings for a product and its network."""
 
 from __future__ import annotations
 
@@ -19,9 +19,16 @@ from swimnomad.cli.simulate.run import FILE, check_parent, simulator_option
 
 if TYPE_CHECKING:
     from swimnomad.tools.tune.advice import Advice
-    from swimnomad.tools.tune.search import SettingsSearch, TuneProgress
+    from swimnomad.tools.tune.search import TuneProgress
+    from swimnomad.tools.tune.targets import Targets
 
-FORMATS = ("consul", "memberlist", "serf", "swimnomad")
+FORMATS = {
+    "consul": "consul",
+    "memberlist": "memberlist",
+    "serf": "serf-library",
+    "swimnomad": "swimnomad",
+}
+"""The product that each value of `--format` stands for."""
 SEED_MAX = 1_000_000_000
 TIME = "10m"
 
@@ -32,9 +39,14 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
 
 
 @click.command("tune")
-@click.argument(
-    "file", metavar="[FILE]", required=False, type=click.Path(path_type=Path, dir_okay=False)
+@click.argument("file", metavar="[FILE]", required=False, type=click.Path(path_type=Path))
+@_input(
+    "product",
+    "NAME",
+    "Product to tune, such as consul, nomad, loki or alertmanager."
+    " [default: detected from --current, or consul]",
 )
+@_input("current", "FILE", "The product's current configuration: HCL, JSON, YAML or flags.")
 @_input("members", "N", "Cluster size.")
 @_input("latency", "TIME", "One-way latency, such as 80ms or {normal: [80ms, 5ms]}.")
 @_input("loss", "RATE", "Packet loss rate, such as 1%.")
@@ -49,14 +61,12 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
     help="Maximum rate at which live nodes are marked failed, such as 1/month.",
 )
 @_input("bandwidth", "BYTES", "Maximum idle traffic per member per second, such as 2kB.")
-@_input("profile", "lan|wan", "Base profile for all other settings. [default: chosen by latency]")
+@_input("profile", "lan|wan", "Current timing profile, or Consul's pool. [default: the product's]")
 @option(
     "--format",
     "form",
     type=click.Choice([*FORMATS, "all"]),
-    default="consul",
-    show_default=True,
-    help="Configuration format of the printed settings.",
+    help="Older form of --product, in which serf is the Go library; all prints all four formats.",
 )
 @option(
     "--time",
@@ -101,7 +111,7 @@ def _input(name: str, metavar: str, text: str) -> Callable[..., Callable[..., ob
 def command(
     *,
     file: Path | None,
-    form: str,
+    form: str | None,
     limit: float,
     seed: int,
     save: Path | None,
@@ -113,11 +123,11 @@ def command(
     json_path: Path | None,
     **options: str | None,
 ) -> int:
-    """Find the best gossip settings for a network.
+    """Find gossip settings that your product accepts and that meet your targets.
 
-    Describe the network and your targets with options, or in a YAML FILE with the same keys. The
-    search simulates many candidate settings and gives more runs to the best ones. It reports the
-    detection time, false positive rate and traffic per member, and prints settings ready to paste.
+    FILE is the product's current configuration, or a YAML file with the options below as keys. If
+    the current settings meet the targets on your network, the answer is to keep them. Otherwise it
+    compares them with better ones, and prints those in the product's syntax.
 
     Ctrl-C stops the search and prints the best result so far.
 
@@ -132,48 +142,33 @@ def command(
         saved,
         saved_path,
     )
-    from swimnomad.tools.tune.advice import advice_of
     from swimnomad.tools.tune.limits import check_possible
-    from swimnomad.tools.tune.search import SettingsSearch
     from swimnomad.tools.tune.targets import read_targets
+    from swimnomad.tools.tune.tuning import find_settings
 
     given = {name.replace("_", "-"): text for name, text in options.items() if text is not None}
     with files_read(file) as inputs:
-        targets = read_targets(file, given)
-    for name in ("recommended", f"profile {targets.profile}"):
+        targets = read_targets(file, given, FORMATS.get(form or "", "consul"))
+    if form in FORMATS and not targets.product.startswith(FORMATS[form]):
+        raise click.UsageError(f"--format {form} does not match the product {targets.product}")
+    for name in ("recommended", targets.baseline):
         check_outputs(inputs, {"--json": json_path, "--save": save and saved_path(save, name)})
     check_possible(targets)
     if check is not None:
         check_real(targets, check)
     if save is not None:
         make_directory(save)
-    start = monotonic()
     store = open_store(cache_dir, "tune")
-    was_interrupted = False
     try:
-        with opened_engine(jobs, cluster) as engine, _progress(limit) as show:
-            search = SettingsSearch(
-                targets,
-                engine,
-                store,
-                seed=seed,
-                on=on,
-                used=lambda: (monotonic() - start) / limit,
-                on_progress=lambda progress: show(search, progress),
+        with opened_engine(jobs, cluster) as engine, _progress(targets, limit) as show:
+            advice = find_settings(
+                targets, engine, store, seed=seed, on=on, time_limit=limit, on_progress=show
             )
-            try:
-                search.run()
-            except KeyboardInterrupt:
-                was_interrupted = True
     finally:
         if store is not None:
             store.close()
-    advice = advice_of(search, was_interrupted=was_interrupted)
-    if advice is None:
-        click.echo("swimnomad tune: stopped before any result was available", err=True)
-        return OPERATION_FAILED
     if json_path != STDOUT:
-        _print(advice, form)
+        _print(advice, has_all_formats=form == "all")
     if json_path is not None:
         write_json(advice.to_json(), json_path)
     differs = False
@@ -183,27 +178,33 @@ def command(
     return OPERATION_FAILED if advice.recommended.unmet or differs else 0
 
 
-def _print(advice: Advice, form: str) -> None:
+def _print(advice: Advice, *, has_all_formats: bool) -> None:
     from swimnomad.cli.common.output import echo_table
-    from swimnomad.tools.tune.formats import FORMATS as WRITERS
-    from swimnomad.tools.tune.showing import HEADINGS, rows
+    from swimnomad.scenario.products.catalog import product_named
+    from swimnomad.tools.tune.showing import HEADINGS, change_rows, rows
 
+    targets, product = advice.targets, advice.targets.definition
     echo_table(HEADINGS, rows(advice))
+    if changes := list(change_rows(advice)):
+        click.echo()
+        echo_table(("setting", targets.baseline, "recommended"), changes)
     click.echo()
     for note in advice.notes:
         click.echo(note)
-    if advice.state != "complete":
-        cause = "Interrupted" if advice.state == "interrupted" else "Time limit reached"
-        click.echo(f"{cause}; this is the best result so far.")
-    for name in FORMATS if form == "all" else (form,):
-        click.echo(f"\n{WRITERS[name](advice.recommended.timings, advice.profile)}", nl=False)
+    if advice.configuration:
+        click.echo(f"\nFor {product.title}:\n\n{advice.configuration}", nl=False)
+    if has_all_formats and targets.baseline.startswith("profile"):
+        timings = advice.recommended.timings
+        for other in map(product_named, list(FORMATS.values())[1:]):
+            text = other.render(timings.common_settings, timings.profile)
+            click.echo(f"\nFor {other.title}:\n\n{text}", nl=False)
 
 
 @contextmanager
-def _progress(limit: float) -> Iterator[Callable[[SettingsSearch, TuneProgress], None]]:
-    """Yield a callback that shows the best result so far, if standard error is a terminal."""
+def _progress(targets: Targets, limit: float) -> Iterator[Callable[[TuneProgress], None]]:
+    """Yield a callback that shows what is being simulated, if standard error is a terminal."""
     if not sys.stderr.isatty():
-        yield lambda search, progress: None
+        yield lambda progress: None
         return
     from rich.progress import SpinnerColumn, TextColumn
     from rich.table import Column
@@ -216,11 +217,11 @@ def _progress(limit: float) -> Iterator[Callable[[SettingsSearch, TuneProgress],
     with progress_bar(SpinnerColumn(), text) as bar:
         task = bar.add_task("starting")
 
-        def show(search: SettingsSearch, progress: TuneProgress) -> None:
+        def show(progress: TuneProgress) -> None:
             nonlocal shown_at
             if (now := monotonic()) - shown_at >= 1:
                 shown_at = now
                 left = max(limit - (now - start), 0)
-                bar.update(task, description=progress_text(search, progress, left))
+                bar.update(task, description=progress_text(targets, progress, left))
 
         yield show

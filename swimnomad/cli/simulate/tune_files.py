@@ -29,10 +29,9 @@ def check_real(targets: Targets, backend: str) -> None:
     from swimnomad.scenario.files.loader import check_scenario
     from swimnomad.scenario.run import check_machine
     from swimnomad.tools.tune.saving import demonstration
-    from swimnomad.tools.tune.timings import timings_of
 
     check_machine(backend)
-    check_scenario(demonstration("--check", targets, timings_of(targets.profile)), backend)
+    check_scenario(demonstration("--check", targets, targets.current), backend)
 
 
 def make_directory(directory: Path) -> None:
@@ -59,7 +58,7 @@ def saved(advice: Advice, directory: Path | None) -> Iterator[Sequence[Path]]:
     from swimnomad.scenario.files.writing import to_yaml
     from swimnomad.tools.tune.saving import demonstration
 
-    shown = [one for one in advice.options if one.name.startswith(("recommended", "profile"))]
+    shown = [one for one in advice.options if one.name in ("recommended", advice.targets.baseline)]
     with TemporaryDirectory() as other:
         files = [saved_path(directory or Path(other), one.name) for one in shown]
         for file, one in zip(files, shown, strict=True):

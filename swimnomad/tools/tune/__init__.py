@@ -1,5 +1,5 @@
-"""`swimnomad tune`: search for the gossip settings that best meet a user's targets.
+"""`swimnomad tune`: find gossip settings that a product accepts and that meet a user's targets.
 
-Start with `search.py`. `trials.py` builds the scenarios that evaluate a candidate, `choices.py`
-ranks the candidates, and `advice.py` turns the ranking into a recommendation.
+Start with `tuning.py`. `candidates.py` picks settings with the closed forms in `estimates.py`,
+`search.py` simulates them, and `advice.py` turns the results into a recommendation.
 """

@@ -1,31 +1,36 @@
-"""The result of a search: the recommended settings, the rationale and any missed targets."""
+"""The result of a search: the recommended settings, their figures and the limits of those."""
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterator, Sequence
-from typing import Literal
+from collections import Counter
+from collections.abc import Iterator, Sequence
 
 import msgspec
 
 from swimnomad.base.names import Value
-from swimnomad.tools.tune.choices import SPARE, Choice, Figures, missed_targets
+from swimnomad.scenario.products.product import Profile
+from swimnomad.scenario.spec.prose import listed, plural
+from swimnomad.scenario.spec.units import show_seconds
+from swimnomad.tools.tune.assessment import Assessment, Figures
 from swimnomad.tools.tune.limits import rounded
-from swimnomad.tools.tune.search import SettingsSearch
-from swimnomad.tools.tune.targets import MONTH, Targets, display_name
-from swimnomad.tools.tune.timings import Base, Timings
-from swimnomad.tools.tune.trials import FULL_MEMBERS_MAX
+from swimnomad.tools.tune.search import SearchState, SettingsSearch
+from swimnomad.tools.tune.targets import MONTH, PERIODS, UNSEEN_FRACTION_MAX, Targets, display_name
+from swimnomad.tools.tune.timings import Timings
+
+TRIAL_NAMES = {"stall": "stall", "burst": "loss burst", "suspicion": "failed probe"}
 
 
 class Option(Value, frozen=True):
     """A set of gossip settings and its measured results.
 
     Attributes:
-        name: `recommended`, an advantage over the recommended settings, or a profile name.
+        name: `recommended`, `current`, `defaults` or a profile.
         timings: The settings.
         figures: The results; infinite and unknown values are null in JSON.
-        unmet: Names of the targets that these settings miss.
-        is_rough: Whether the results come only from the short screening runs.
+        unmet: Names of the targets that these settings miss, or that could not be confirmed.
+        is_rough: Whether the search was stopped before these settings had all their runs.
+        storm_members: The cluster size in the trials of cluster-wide stalls and loss bursts.
     """
 
     name: str
@@ -33,31 +38,40 @@ class Option(Value, frozen=True):
     figures: Figures
     unmet: tuple[str, ...]
     is_rough: bool
+    storm_members: int
 
 
 class Advice(Value, frozen=True):
-    """The settings recommended for a network, with alternatives and caveats.
+    """The settings recommended for a product on a network.
 
     Attributes:
-        profile: Base profile for the settings that are not searched.
-        targets: The user's network and targets.
-        options: The recommended settings first, the base profile's last.
-        notes: Explanations of missed targets and of the uncertainty in the results.
+        profile: The recommended timing profile.
+        targets: The user's product, network and targets.
+        options: The recommended settings first and, if they differ, the current ones last.
+        notes: The conclusion, then the assumptions and limits of the figures.
         runs: Number of simulated runs.
         state: Whether the search finished, reached its time limit or was interrupted.
         backend: `model` if the large-cluster model was used, otherwise `sim`.
+        keep: Whether the recommended settings are the current ones.
+        changes: The settings to change, under swimnomad's names.
+        configuration: Text in the product's syntax: the changes if the user gave a configuration,
+            otherwise all recommended settings.
     """
 
-    profile: Base
+    profile: Profile
     targets: Targets = msgspec.field(name="wishes")  # the released JSON key
     options: tuple[Option, ...]
     notes: tuple[str, ...]
     runs: int
-    state: Literal["complete", "time is over", "interrupted"]
-    backend: str = "sim"
+    state: SearchState
+    backend: str
+    keep: bool
+    changes: dict[str, object]
+    configuration: str
 
     @property
     def recommended(self) -> Option:
+        """The recommended settings and their results."""
         return self.options[0]
 
     def to_json(self) -> bytes:
@@ -65,160 +79,210 @@ class Advice(Value, frozen=True):
         return msgspec.json.encode(self)
 
 
-def advice_of(search: SettingsSearch, *, was_interrupted: bool = False) -> Advice | None:
-    """Return the best result so far, or None if no candidate has been evaluated."""
-    ranked = search.finalists
-    if not ranked:
-        return None
-    best, targets = ranked[0], search.targets
-    shown = [("recommended", best)]
-    shown += _others(best, [one for one in ranked if one is not search.usual], targets)
-    if search.usual in ranked and search.usual is not best:
-        shown.append((f"profile {targets.profile}", search.usual))
-    options = tuple(_option(name, one, targets) for name, one in shown)
-    state: Literal["complete", "time is over", "interrupted"] = "complete"
-    if was_interrupted or search.is_cut_short:
-        state = "interrupted" if was_interrupted else "time is over"
+def advice_of(search: SettingsSearch) -> Advice:
+    """Return the best result so far. The current settings must have been evaluated."""
+    targets, shown = search.targets, search.shown
+    options = tuple(_option(one, search, is_best=one is shown[0]) for one in shown)
+    best = shown[0].timings
+    changes = best.changes_from(targets.timings_of(best.profile))
+    keep = shown[0] is search.current
+    printed = changes
+    if targets.baseline != "current":
+        common = best.common_settings
+        printed = {**{name: common[name] for name in targets.tunable if name in common}, **changes}
     notes = (
-        *_reason(best, search),
-        *_about_unmet(options[0], search),
-        *_about_model(options[0], search),
-        *_about_certainty(options[0]),
+        *_conclusion(shown[0], options[0], search),
+        *targets.assumptions,
+        *_about_product(targets),
+        *_about_observation(targets, options[0].figures),
+        *_about_size(shown[0], search),
+        *_about_figures(shown, options, targets),
     )
-    return Advice(targets.profile, targets, options, notes, search.runs, state, search.on)
+    return Advice(
+        profile=best.profile,
+        targets=targets,
+        options=options,
+        notes=notes,
+        runs=search.runs,
+        state=search.state,
+        backend=search.backend,
+        keep=keep,
+        changes=changes,
+        configuration=(
+            targets.definition.render(printed, best.profile) if printed or not keep else ""
+        ),
+    )
 
 
-BETTER = 0.9
-"""An alternative is shown if it reduces a metric below this fraction of the recommended value."""
-GAINS: tuple[tuple[str, Callable[[Figures], float]], ...] = (
-    ("quicker", lambda figures: figures.detection),
-    ("fewer false positives", lambda figures: figures.false_positives_max),
-    ("less traffic", lambda figures: figures.bandwidth),
-)
-"""The label of each alternative, and the metric that it improves."""
+def _option(assessment: Assessment, search: SettingsSearch, *, is_best: bool) -> Option:
+    targets = search.targets
+    name = f"profile {assessment.timings.profile}"
+    if is_best or assessment is search.current:
+        name = "recommended" if is_best else targets.baseline
+    unmet = assessment.unmet
+    is_unconfirmed = not targets.is_observed_enough or _is_scaled_down(assessment, search)
+    if targets.false_verdicts and is_unconfirmed and "false-verdicts" not in unmet:
+        unmet = (*unmet, "false-verdicts")
+    return Option(
+        name,
+        assessment.timings,
+        assessment.figures(),
+        unmet,
+        is_rough=not assessment.is_complete,
+        storm_members=search.trials_of(assessment).storm_members,
+    )
 
 
-def _others(
-    best: Choice, ranked: Sequence[Choice], targets: Targets
-) -> Iterator[tuple[str, Choice]]:
-    """Yield the best alternative for each metric, excluding any that miss additional targets."""
-    unmet = set(missed_targets(targets, best.figures))
-    fitting = [one for one in ranked if set(missed_targets(targets, one.figures)) <= unmet]
-    shown = [best]
-    for name, figure in GAINS:
-        found = min(fitting, key=lambda one: figure(one.figures), default=best)
-        if found not in shown and figure(found.figures) < BETTER * figure(best.figures):
-            shown.append(found)
-            yield name, found
+def _is_scaled_down(assessment: Assessment, search: SettingsSearch) -> bool:
+    """Return whether the bound rests on cluster-wide disturbances of a smaller cluster."""
+    is_smaller = search.trials_of(assessment).storm_members < search.targets.members
+    return is_smaller and any(one.is_of_all and done for one, done in assessment.results.items())
 
 
-def _option(name: str, choice: Choice, targets: Targets) -> Option:
-    unmet = missed_targets(targets, choice.figures)
-    return Option(name, choice.timings, choice.figures, unmet, choice.is_rough)
+def _conclusion(best: Assessment, option: Option, search: SettingsSearch) -> Iterator[str]:
+    targets, is_current = search.targets, best is search.current
+    current = "current settings" if targets.baseline == "current" else "default settings"
+    if search.state == "interrupted":
+        yield "Interrupted; this is the best result so far."
+    elif search.state == "time is over":
+        yield "Time limit reached; this is the best result so far. Raise --time to continue."
+    if not targets.has_target:
+        flags = "--detect-within, --false-positives or --bandwidth"
+        if targets.tunable:
+            yield f"These are the figures of the {current}. To search for better ones, add {flags}."
+        return
+    met = "all targets" if not option.unmet else "the targets as far as they can be checked"
+    if not best.unmet and is_current:
+        yield f"The {current} meet {met}: keep them."
+    elif not best.unmet:
+        yield f"The recommended settings meet {met}."
+    else:
+        missed = listed([display_name(name) for name in best.unmet])
+        if len(search.tried) == 1:
+            others = " No other settings promise better." if targets.tunable else ""
+            is_over = search.state == "complete"
+            yield f"The {current} miss {missed}.{others if is_over else ''}"
+        else:
+            which = f"{current} come closest" if is_current else "recommended ones come closest"
+            count = len(search.tried)
+            yield f"None of the {count} sets of settings tried meets all targets. The {which}."
+        if "false-verdicts" in best.unmet and not option.figures.failed_trials:
+            yield "The false positive target may be met, but the trials cannot confirm it."
+        if len(best.ratios()) > 1 and targets.tunable and search.state == "complete":
+            yield "The targets compete: relax one, and the others become easier to meet."
 
 
-def _reason(best: Choice, search: SettingsSearch) -> Iterator[str]:
-    """Explain why these settings were chosen and how they differ from the profile."""
-    targets, compared = search.targets, sum(one.is_compared for one in search.choices)
-    ranking = search.ranking
-    candidates = f"{compared} candidate{'' if compared == 1 else 's'}"
-    if missed_targets(targets, best.figures):
-        yield f"Closest of {candidates}. None reliably meets all targets."
-    elif ranking.score(best.figures) <= SPARE:
+def _about_product(targets: Targets) -> Iterator[str]:
+    product = targets.definition
+    title = product.title[0].upper() + product.title[1:]
+    if targets.baseline.startswith("profile") and product.name.startswith("consul"):
+        yield "These are Consul's settings. Other products have fewer; name yours with --product."
+    if not targets.tunable and len(product.profiles) > 1:
+        yield f"{title} has no settings for failure detection, only a choice of profile."
+    elif not targets.tunable:
+        yield f"{title} has no gossip settings; the table shows what its fixed timings do."
+    elif "probe_interval" not in targets.tunable:
+        yield f"{title} has fixed probe and suspicion timings, which set the detection time."
+
+
+def _about_observation(targets: Targets, figures: Figures) -> Iterator[str]:
+    """Explain what the measurement of the network cannot exclude."""
+    observed = targets.network.observed
+    if observed is None:
+        return
+    if not targets.unseen_rate:
         yield (
-            f"Best of {candidates}. All targets are met with a margin; among such candidates,"
-            " this one has the longest suspicion timeout."
+            "The measurement of the network cannot show stalls, so the false positive rate"
+            " excludes them. Measure with ping to include them."
         )
     else:
-        parts = ranking.parts(best.figures)
-        most = max(parts, key=lambda name: parts[name])
-        name = display_name(most)
-        yield f"Best of {candidates}. All targets are met; {name} has the smallest margin."
-    if best is not search.usual:
-        lasts, usually = (
-            one.timings.suspicion_least(targets.members) for one in (best, search.usual)
-        )
+        count = float(f"{targets.unseen_rate * MONTH:.3g}")
+        start = f"The network was observed for {show_seconds(observed.seconds)}"
+        allows = f"allows about {count:,.10g} stalls a month that are longer than any seen"
+        if targets.is_observed_enough:
+            yield f"{start}, which {allows}; the bound includes them."
+            return
+        yield f"{start}, which cannot support a monthly figure: it {allows}."
+        if targets.false_verdicts:
+            days = 3 / (UNSEEN_FRACTION_MAX * targets.false_verdicts) / PERIODS["day"]
+            needed = plural(math.ceil(days), "day")
+            yield f"Confirming the false positive target takes a measurement of at least {needed}."
+        described = (figures.false_positives_max - targets.unseen_rate) * MONTH
+        yield f"What was observed causes at most {rounded(max(described, 0.01))} a month."
+    if figures.longest_stall is not None:
         yield (
-            f"The minimum suspicion timeout is {lasts:.1f} s (profile: {usually:.1f} s)."
-            " This is the time a live node has to refute a suspicion."
+            "Compare the longest stall that the settings survive"
+            f" ({figures.longest_stall:g} s) with the worst that you expect."
         )
 
 
-def _about_unmet(best: Option, search: SettingsSearch) -> Iterator[str]:
-    """Explain each missed target and the best value achievable given the other targets."""
-    if best.is_rough:
-        return
-    looked_at = [one for one in search.choices if one.is_compared and not one.is_hopeless]
-    for target in best.unmet:
-        name = display_name(target)
-        rest = [
-            one.likely_figures
-            for one in looked_at
-            if not set(missed_targets(search.targets, one.likely_figures)) - {target}
-        ]
-        if rest:
-            possible = min(_value(target, figures) for figures in rest)
-            if possible > _wanted(target, search.targets):
-                text = _possible(target, possible)
-                if search.is_cut_short:
-                    yield f"{name} is not met yet: given the other targets, {text}."
-                else:
-                    yield f"{name} cannot be met: given the other targets, {text}."
-            else:
-                yield f"{name} may be achievable; increase --time to find out."
-        else:
-            yield f"{name} cannot be met. Even without it, the other targets cannot all be met."
-
-
-def _value(target: str, figures: Figures) -> float:
-    match target:
-        case "detect-within":
-            return figures.detection
-        case "false-verdicts":
-            return figures.false_positives_max
-        case _:
-            return figures.bandwidth
-
-
-def _wanted(target: str, targets: Targets) -> float:
-    return float(getattr(targets, target.replace("-", "_")))
-
-
-def _possible(target: str, value: float) -> str:
-    match target:
-        case "detect-within":
-            return f"the fastest detection time is {rounded(value)} s"
-        case "false-verdicts":
-            return f"expect about {rounded(value * MONTH)} false positives per month"
-        case _:
-            return f"the lowest traffic is {rounded(value)} B/s per member"
-
-
-def _about_model(best: Option, search: SettingsSearch) -> Iterator[str]:
-    """Yield notes on which results come from the large-cluster model."""
-    if search.on != "model":
-        return
-    members = search.targets.members
-    what = "Traffic was" if best.is_rough else "Crashes, traffic and single-member stalls were"
-    yield f"{what} simulated with the large-cluster model, using all {members:,} members."
-    if members > FULL_MEMBERS_MAX and not best.is_rough:
+def _about_size(best: Assessment, search: SettingsSearch) -> Iterator[str]:
+    """Say which figures come from the model or from a smaller cluster."""
+    members, smaller = search.targets.members, search.trials_of(best).storm_members
+    if search.backend == "model":
         yield (
-            f"Packet loss and cluster-wide stalls were simulated exactly with {FULL_MEMBERS_MAX}"
-            " members; the full cluster may have more false positives."
+            "Crashes, traffic, pauses and single-member stalls were simulated with the"
+            f" large-cluster model, using all {members:,} members."
+        )
+    if smaller < members:
+        what = "Cluster-wide stalls and " + (
+            "packet loss" if search.backend == "model" else "bursts"
+        )
+        remedy = " Use --on sim to simulate them all." if search.backend == "sim" else ""
+        yield (
+            f"{what} were simulated with {smaller} members; all {members:,} may have more false"
+            f" positives and survive only shorter stalls.{remedy}"
         )
 
 
-def _about_certainty(best: Option) -> Sequence[str]:
-    """Return caveats about effects that are not modelled and values that are extrapolated."""
-    figures = best.figures
-    if best.is_rough:
-        return ("These are rough estimates from a few short runs of a small cluster.",)
-    notes = ["CPU starvation is not modelled; starved nodes are marked failed more often."]
-    if not figures.is_counted:
-        notes.append(
-            f"No live node was marked failed in {figures.trials} trials; the monthly rate is"
-            " extrapolated from the time remaining when suspicions were refuted."
+def _about_figures(
+    shown: Sequence[Assessment], options: Sequence[Option], targets: Targets
+) -> Iterator[str]:
+    """Say what each figure rests on."""
+    names = [row_name(one, targets) for one in options]
+    counts = [one.figures.crashes for one in options]
+    crashes = f"{counts[0]} simulated crashes"
+    if len(set(counts)) > 1:
+        crashes = listed([f"{n} crashes ({name})" for n, name in zip(counts, names, strict=True)])
+    yield f"Detection is the slowest of {crashes}."
+    for name, assessment, option in zip(names, shown, options, strict=True):
+        if text := _about_trials(assessment, option.figures):
+            yield f"{name.capitalize()}: {text}"
+    if options[0].figures.longest_pause is not None:
+        yield (
+            "The longest pause (of one member) and stall (of the network) caused no failure event"
+            f" in {plural(options[0].figures.survival_trials, 'trial')} each."
         )
-    if figures.crashes < 100 and not math.isinf(figures.detection):
-        notes.append(f"Detection time is the slowest of {figures.crashes} simulated crashes.")
-    return notes
+    yield "CPU starvation is not modelled; starved nodes are marked failed more often."
+
+
+def _about_trials(assessment: Assessment, figures: Figures) -> str:
+    """Describe the trials behind the bound on false positives, if it needs explaining."""
+    done: Counter[str] = Counter()
+    failed: Counter[str] = Counter()
+    for cause, results in assessment.results.items():
+        done[TRIAL_NAMES[cause.kind]] += len(results)
+        failed[TRIAL_NAMES[cause.kind]] += sum(one.failure_events > 0 for one in results)
+    if figures.failure_events_max is not None:
+        counts = [f"{n} of {plural(done[name], name)}" for name, n in failed.items() if n]
+        is_weighted = any(one.quantiles != (0, 1) for one in assessment.results)
+        return (
+            f"live members were marked failed in {listed(counts)}"
+            f"{' (long ones are oversampled)' if is_weighted else ''}. Counting every observer,"
+            f" the bound is about {rounded(figures.failure_events_max * MONTH)} failure events a"
+            " month."
+        )
+    if figures.is_counted:
+        return ""
+    counts = [plural(count, name) for name, count in done.items() if count]
+    return (
+        f"no live member was marked failed in {listed(counts)}. The 95% bound is extrapolated from"
+        " the time that refuted suspicions had left."
+    )
+
+
+def row_name(option: Option, targets: Targets) -> str:
+    """Return the name of an option for people, in which unchanged settings keep their name."""
+    if option.timings == targets.current:
+        return targets.baseline
+    return option.name

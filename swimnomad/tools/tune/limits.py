@@ -4,33 +4,30 @@ from __future__ import annotations
 
 from swimnomad.errors import UsageError
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
-from swimnomad.tools.tune.causes import samples_of
+from swimnomad.tools.tune.candidates import PROBE_INTERVALS, SUSPICION_MULTS
+from swimnomad.tools.tune.distributions import fraction_above
 from swimnomad.tools.tune.targets import MONTH, Targets
-from swimnomad.tools.tune.timings import CHOICES, Timings
 
 CERTAIN = 0.99
 """Fraction of crashes that must be detected within the `detect_within` target."""
 
 
-def detection_least(members: int, timings: Timings) -> float:
-    """Return a lower bound on the crash detection time, in seconds.
-
-    A probe fails at the end of its interval, and then the minimum suspicion timeout must elapse.
-    """
-    return timings.probe_interval + timings.suspicion_least(members)
-
-
 def check_possible(targets: Targets) -> None:
     """Reject targets that no settings can meet.
+
+    A product whose probes cannot be tuned is never rejected: the answer shows what it does.
 
     Raises:
         UsageError: If a target is impossible; the message names it and gives the reason.
     """
     wanted = targets.detect_within
-    if wanted is None:
+    if wanted is None or "probe_interval" not in targets.tunable:
         return
-    interval, mult = CHOICES["probe_interval"][0], CHOICES["suspicion_mult"][0]
-    least = interval + suspicion_timeout_min(targets.members, interval, int(mult))
+    current = targets.current
+    interval, mult = min(PROBE_INTERVALS[0], current.probe_interval), current.suspicion_mult
+    if "suspicion_mult" in targets.tunable:
+        mult = min(SUSPICION_MULTS[0], mult)
+    least = interval + suspicion_timeout_min(targets.members, interval, mult)
     if wanted < least:
         raise UsageError(
             f"detect-within: {wanted:g} s is not achievable; with {targets.members} members, even"
@@ -56,9 +53,7 @@ def stalls_like_crashes(targets: Targets, detect_within: float) -> float:
     total = 0.0
     for spec in targets.network.stalls:
         if spec.of == "one":
-            lengths = samples_of(spec.lasting)
-            longer = sum(one > detect_within for one in lengths) / len(lengths)
-            total += CERTAIN * longer / spec.every
+            total += CERTAIN * fraction_above(spec.lasting, detect_within) / spec.every
     return total
 
 

@@ -25,9 +25,10 @@ from collections.abc import Sequence
 from swimnomad.base.names import Value
 from swimnomad.tools.batch.statistics import gamma_quantile, upper_bound
 
-TAIL_SHARE = 5
-"""The tail is fitted to the 1 / TAIL_SHARE of the trials with the smallest reserves."""
-TAIL_MIN = 3
+TAIL_MIN, TAIL_MAX = 3, 40
+"""The tail is fitted to the half of the trials with the smallest reserves, within these limits."""
+RESOLUTION = 0.01
+"""Smallest mean excess in seconds, for reserves that are all equal."""
 TRUST = 1000.0
 """Maximum factor by which extrapolation may lower the counted bound (a safety limit)."""
 
@@ -59,26 +60,33 @@ class Probability(Value, frozen=True):
     is_counted: bool
 
 
-def estimate_probability(episodes: Sequence[Episode], confidence: float = 0.95) -> Probability:
-    """Estimate the probability of the event per trial; with no trials, return 1."""
+def estimate_probability(
+    episodes: Sequence[Episode], confidence: float = 0.95, unseen: float = 0.0
+) -> Probability:
+    """Estimate the probability of the event per trial; with no trials, return 1.
+
+    Args:
+        episodes: The outcomes of the trials.
+        confidence: The confidence level of the bound.
+        unseen: Probability of the event by a mechanism that the reserves do not show. It is added
+            to an extrapolated bound.
+    """
     count, happened = len(episodes), sum(one.happened for one in episodes)
     if not count:
         return Probability(1.0, 1.0, is_counted=True)
-    counted = Probability(
-        happened / count, upper_bound(happened, count, confidence), is_counted=True
-    )
+    most = upper_bound(happened, count, confidence)
     reserves = sorted(one.reserve for one in episodes if one.reserve is not None)
-    tail = max(TAIL_MIN, count // TAIL_SHARE)
-    if happened or len(reserves) <= tail or reserves[0] <= 0:
-        return counted
+    tail = min(max(TAIL_MIN, count // 2), TAIL_MAX)
+    if happened or len(reserves) <= tail:
+        return Probability(happened / count, most, is_counted=True)
+    if reserves[0] <= 0:
+        return Probability(0.5 / count, most, is_counted=True)
     threshold = reserves[tail]
-    excess = sum(threshold - one for one in reserves[:tail])
-    if not excess:
-        return counted
+    excess = max(sum(threshold - one for one in reserves[:tail]), tail * RESOLUTION)
     # Split the allowed error probability evenly between the two factors (Bonferroni).
     each = (1 + confidence) / 2
     slowest = excess / gamma_quantile(tail, 1 - each)
     upper = upper_bound(tail, count, each) * math.exp(-threshold / slowest)
-    upper = max(upper, counted.upper / TRUST)
-    best = tail / count * math.exp(-threshold * tail / excess)
-    return Probability(best, upper, is_counted=False) if upper < counted.upper else counted
+    upper = max(upper, most / TRUST) + unseen
+    best = min(tail / count * math.exp(-threshold * tail / excess) + unseen, 0.5 / count)
+    return Probability(best, min(upper, most), is_counted=upper >= most)

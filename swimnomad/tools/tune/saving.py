@@ -10,10 +10,10 @@ import msgspec
 
 from swimnomad.scenario.expect.failures import DetectedCheck, FalsePositivesCheck
 from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
-from swimnomad.scenario.spec.cluster import ScenarioCluster, StallSpec
+from swimnomad.scenario.spec.cluster import StallSpec
 from swimnomad.scenario.steps.links import StallStep
 from swimnomad.scenario.steps.nodes import KillStep
-from swimnomad.tools.tune.causes import samples_of
+from swimnomad.tools.tune.distributions import quantile
 from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
 
@@ -27,23 +27,20 @@ BEFORE = 5.0
 def demonstration(name: str, targets: Targets, timings: Timings) -> Scenario:
     """Return a scenario that runs these settings on the user's network.
 
-    If the cluster is scaled down, it keeps the suspicion timeout of the full-size cluster.
+    It uses only settings that the product has, so a scaled-down cluster has shorter suspicions.
     """
     members = min(targets.members, MEMBERS_MAX)
-    settings = timings.settings_in(targets.members, members)
     steps: list[TimedStep] = []
     pause = BEFORE
     for spec in targets.network.stalls[:1]:
         steps.append(TimedStep(_stall(spec), after=pause, id="stall"))
-        pause = round(steps[0].args.length + 2 * timings.suspicion_least(targets.members), 3)
+        pause = round(steps[0].args.length + 2 * timings.suspicion_least(members), 3)
     names = [f"crash-{number}" for number in range(1, CRASHES + 1)]
     for crash in names:
         steps.append(TimedStep(KillStep(("random",)), after=pause, id=crash))
         pause = BEFORE
-    cluster = ScenarioCluster(
-        nodes=members, profile=targets.profile, overrides=settings, start="converged"
-    )
-    bound = cluster.bound(targets.members)
+    cluster = targets.cluster(timings, members)
+    bound = cluster.bound(members)
     # Use a generous limit, so that the run reports the detection time even if it misses the target.
     limit = round(2 * bound.probing + bound.suspicion_max + bound.spread, 3)
     detected = (Expectation(DetectedCheck(), within=limit, of=crash) for crash in names)
@@ -59,7 +56,6 @@ def demonstration(name: str, targets: Targets, timings: Timings) -> Scenario:
 
 def _stall(spec: StallSpec) -> StallStep:
     """Return a stall step with the median duration."""
-    lengths = samples_of(spec.lasting)
     target = "*" if spec.of == "all" else "random"
-    length = round(lengths[len(lengths) // 2], 3)
+    length = round(quantile(spec.lasting, 0.5), 3)
     return StallStep(lasting=length, target=(target,), packets=spec.packets)

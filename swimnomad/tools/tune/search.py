@@ -1,106 +1,96 @@
-"""The two-stage search: screen many candidates cheaply, then validate the best ones.
+"""The search: evaluate the current settings, then one candidate at a time until one passes.
 
-All candidates run with the same seeds, so differences between them come from their settings.
-Optuna proposes one generation at a time and receives the results in proposal order. The outcome
-thus depends only on the seed, not on the number of workers, unless the time limit is reached.
-
-Validation uses fresh seeds. Otherwise the reported results would be biased towards the candidate
-that the screening seeds happened to favour.
+Each candidate gets its cheapest runs first, and is dropped as soon as it misses a target. Runs are
+requested in batches whose sizes depend only on earlier results, so the outcome depends on the seed
+and not on the number of workers, unless the time limit is reached.
 """
 
 from __future__ import annotations
 
 import math
-from collections.abc import Callable, Iterable, Iterator, Sequence
-from contextlib import closing
-from dataclasses import dataclass
-from typing import Literal
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+from contextlib import closing, suppress
+from typing import Literal, Self
+
+from msgspec.structs import replace
 
 from swimnomad.base.names import Value
-from swimnomad.scenario.runtime.result import Result
-from swimnomad.tools.batch.many import Job
+from swimnomad.tools.batch.statistics import upper_bound
 from swimnomad.tools.engines import Engine
-from swimnomad.tools.sweep.runs import run_all
 from swimnomad.tools.sweep.store import RunStore
-from swimnomad.tools.tune.causes import FalsePositiveCause
-from swimnomad.tools.tune.choices import (
-    NEGLIGIBLE_RATE,
-    SPARE,
-    Choice,
-    Ranking,
-    front,
-    missed_targets,
-    rough_figures,
-)
-from swimnomad.tools.tune.limits import detection_least
-from swimnomad.tools.tune.proposer import Proposer
-from swimnomad.tools.tune.starts import first_choices
+from swimnomad.tools.tune.assessment import Assessment
+from swimnomad.tools.tune.candidates import Candidates
+from swimnomad.tools.tune.causes import FalsePositiveCause, burst_causes, stall_causes
+from swimnomad.tools.tune.distributions import quantile
+from swimnomad.tools.tune.estimates import ClosedForms
+from swimnomad.tools.tune.simulation import Trial, TrialResult, run_trial
 from swimnomad.tools.tune.targets import Targets
-from swimnomad.tools.tune.timings import Timings, timings_of
-from swimnomad.tools.tune.trials import Evidence, Purpose, Trials, choose_simulator
+from swimnomad.tools.tune.timings import Timings
+from swimnomad.tools.tune.trials import OutageKind, Trials, choose_simulator
 
-GENERATION = 8
-"""Number of candidates per generation."""
-HOPELESS = 1.5
-"""A candidate that exceeds a target by this factor gets no further runs."""
-SEEDS_APART = 1_000_000
-"""Offset that keeps screening seeds and validation seeds disjoint."""
-ROUGH_CRASHES = 16
-ROUGH_TRIALS = 4
-SEARCH_SHARE = 0.4
-"""Fraction of the time limit spent on screening; the rest is for validation."""
-FIRST_SHARE = 0.7
-"""Fraction of the time limit allowed for screening until the first candidate is evaluated."""
+SearchState = Literal["complete", "time is over", "interrupted"]
+
+SEEDS_APART = 10_000_000
+"""Distance between the run seeds of two searches."""
+SERIES_APART = 10_000
+"""Distance between the run seeds of two series of trials within a search."""
+SEARCH_FRACTION = 0.75
+"""Fraction of the time limit for candidates; the rest is for the figures of the best one."""
+CLEAR_ROUNDS = 3
+"""Margin in probe intervals above which half of the crashes confirm a detection target. With each
+interval, it is e times rarer that no member has probed the crashed one."""
+RATE_EXPONENT = 0.25
+"""Exponent that makes ratios of false positive rates comparable with the other ratios."""
+SHORTER: dict[OutageKind, float] = {"pause": 0.88, "stall": 0.6}
+"""Ratio of each outage that is tried to the previous, failed one."""
+OUTAGE_MIN = 0.2
+"""Shortest outage that is tried, in seconds."""
 
 
 class Effort(Value, frozen=True):
     """The budget of a search.
 
     Attributes:
-        choices: Number of candidates to screen.
-        finalists: Number of candidates to validate.
-        rounds: Maximum number of validation rounds.
-        crash_runs: Number of crash runs per round.
-        trials: Number of stall and packet loss trials per round.
+        candidates: Maximum number of candidates to simulate.
+        crashes: Maximum number of crashes behind a detection time.
+        first_trials: Initial number of trials for each cause of false positives.
+        trials: Maximum number of trials for each cause.
+        survival_trials: Number of outages that the settings must survive.
     """
 
-    choices: int = 48
-    finalists: int = 4
-    rounds: int = 8
-    crash_runs: int = 8
-    trials: int = 12
+    candidates: int
+    crashes: int
+    first_trials: int
+    trials: int
+    survival_trials: int
+
+    @classmethod
+    def for_size(cls, members: int) -> Self:
+        """Return the default budget, which has more runs for smaller clusters."""
+        cost = 0.004 * members + 0.0002 * members**2  # CPU-seconds for one stall
+
+        def runs(seconds: float, least: int, most: int) -> int:
+            return min(max(round(seconds / cost), least), most)
+
+        return cls(6, runs(10, 100, 300), runs(2, 6, 24), runs(35, 48, 400), runs(3, 8, 60))
 
 
 class TuneProgress(Value, frozen=True):
-    """The current stage of a search, with the numbers of candidates and completed runs."""
+    """The settings that are being simulated, and the number of completed runs."""
 
-    stage: Literal["search", "check"]
-    choices: int
+    timings: Timings
     runs: int
 
 
-@dataclass
-class _Request:
-    """A requested run and the evidence to update with its result."""
-
-    choice: Choice
-    evidence: Evidence
-    purpose: Purpose | FalsePositiveCause
-    run: Job
+class _OutOfTime(Exception):
+    """The time for the current stage of the search has elapsed."""
 
 
 class SettingsSearch:
-    """A search for the best settings. `choices` is always consistent, even after an interrupt.
+    """A search for settings; see `tuning.find_settings` for the arguments.
 
-    Args:
-        targets: The network and targets.
-        engine: Executes the runs.
-        store: Cache of run results, shared between searches.
-        seed: Random seed.
-        on: `sim`, `model` or `auto`; see `trials.choose_simulator`.
-        effort: The search budget.
-        used: Returns the elapsed fraction of the time limit; the search stops at 1.
-        on_progress: Progress callback, called after each run.
+    `used` returns the elapsed fraction of the time limit.
     """
 
     def __init__(
@@ -116,221 +106,254 @@ class SettingsSearch:
         on_progress: Callable[[TuneProgress], None] = lambda progress: None,
     ) -> None:
         self.targets = targets
-        self.on = choose_simulator(targets, on)
-        self.choices: list[Choice] = []
-        self.usual = Choice(timings_of(targets.profile))
-        """The candidate with the base profile's settings."""
-        self.is_cut_short = False
-        """Whether the time limit was reached before the search finished."""
+        self.backend = choose_simulator(targets, on)
+        self.state: SearchState = "complete"
         self.runs = 0
         self._engine = engine
         self._store = store
-        self._seed = seed
-        self._effort = effort or Effort()
+        self._first_seed = seed * SEEDS_APART
+        self._on = on
+        self._effort = effort or Effort.for_size(targets.members)
         self._used = used
+        self._deadline = SEARCH_FRACTION
         self._on_progress = on_progress
-        self._stage: Literal["search", "check"] = "search"
+        self._estimates = ClosedForms(targets)
+        self.tried: list[Assessment] = []
+        """The assessment of each set of timings, starting with the current ones."""
+        self.current = self._add(targets.current)
 
     def run(self) -> None:
-        """Screen the candidates, then validate the best ones."""
-        self._compare()
-        self._stage = "check"
-        self._check()
-
-    @property
-    def ranking(self) -> Ranking:
-        """A ranking that uses the base profile's results in place of missing targets."""
-        return Ranking(self.targets, self.usual.likely_figures)
-
-    @property
-    def finalists(self) -> list[Choice]:
-        """The validated candidates, or the screened ones if there are none yet, best first."""
-        known = [one for one in self.choices if one.is_compared]
-        sure = [one for one in known if not one.is_rough]
-        ranking = self.ranking
-        return sorted(sure or known, key=lambda one: ranking.rank(one, one.likely_figures))
-
-    def _compare(self) -> None:
-        """Screen candidates, one generation at a time."""
-        generation: list[Choice] = []
-        for timings in first_choices(self.targets):
-            if timings not in [one.timings for one in generation]:
-                is_usual = timings == self.usual.timings
-                generation.append(self.usual if is_usual else Choice(timings))
-        proposer = Proposer(self._seed, self._is_possible)
-        while generation:
-            self.choices += generation
-            self._try_roughly(generation)
-            if self._is_over(SEARCH_SHARE):
-                return
-            for choice in generation:
-                proposer.learn(choice.timings, self._goals(choice))
-            wanted = min(GENERATION, self._effort.choices - len(self.choices))
-            generation = [Choice(one) for one in proposer.propose(wanted)]
-
-    def _is_possible(self, timings: Timings) -> bool:
-        """Return whether the analytical lower bound on detection time meets the target."""
-        least = detection_least(self.targets.members, timings)
-        return least <= (self.targets.detect_within or math.inf)
-
-    def _try_roughly(self, generation: Sequence[Choice]) -> None:
-        def first() -> Iterator[_Request]:
-            for choice in generation:
-                plan = Trials(self.targets, choice.timings, self.on, is_rough=True)
-                crash_runs = math.ceil(ROUGH_CRASHES / plan.crashes_a_run)
-                yield from self._requests(choice, choice.rough, plan, "crashes", crash_runs)
-                yield from self._requests(choice, choice.rough, plan, "quiet", 1)
-
-        def second(is_first: bool) -> Iterator[_Request]:
-            for choice in generation:
-                if choice.is_hopeless:
-                    continue
-                plan = Trials(self.targets, choice.timings, self.on, is_rough=True)
-                for cause in plan.causes:
-                    choice.rough.expect(cause)
-                trials = [cause for cause in plan.causes if cause.needs_trials]
-                for cause in trials:
-                    count = 1 if is_first else ROUGH_TRIALS // len(trials) - 1
-                    # One false positive is enough to reject a candidate.
-                    if is_first or not choice.rough.has_failed(cause):
-                        yield from self._requests(choice, choice.rough, plan, cause, count)
-
-        share = SEARCH_SHARE if any(one.is_compared for one in self.choices) else FIRST_SHARE
-        missing = self._do(first(), share)
-        for choice in generation:
-            figures = rough_figures(choice.rough)
-            too_slow = figures.detection > HOPELESS * (self.targets.detect_within or math.inf)
-            too_much = figures.bandwidth > HOPELESS * (self.targets.bandwidth or math.inf)
-            choice.is_hopeless = choice is not self.usual and (too_slow or too_much)
-        missing |= self._do(second(is_first=True), share)
-        missing |= self._do(second(is_first=False), share)
-        for choice in generation:
-            choice.is_compared = id(choice) not in missing
-
-    def _goals(self, choice: Choice) -> tuple[float, ...]:
-        """Return the objectives that Optuna minimizes; skipped measurements count as bad.
-
-        Beating a target by more than the margin does not improve the score, which favours long
-        suspicion timeouts.
-        """
-        figures = rough_figures(choice.rough)
-        false_positives = 1.0 if choice.is_hopeless else figures.false_positives
-        # Clamp negligible rates, so that the other objectives decide.
-        rare = math.log10(max(false_positives, NEGLIGIBLE_RATE))
-        detection = max(figures.detection, SPARE * (self.targets.detect_within or 0.0))
-        bandwidth = max(figures.bandwidth, SPARE * (self.targets.bandwidth or 0.0))
-        return detection, rare, bandwidth, -choice.timings.suspicion_least(self.targets.members)
-
-    def _check(self) -> None:
-        """Validate the best candidates in rounds, dropping the worst after each round."""
-        finalists = self._best_rough()
-        if self.usual not in finalists:
-            finalists.append(self.usual)
-        for number in range(self._effort.rounds):
-            if self._is_over(1.0):
-                return
-            self._do((one for choice in finalists for one in self._round(choice)), 1.0)
-            ranking = self.ranking
-            ranked = sorted(finalists, key=lambda one: ranking.rank(one, one.likely_figures))
-            # The last candidates have had enough runs to be ruled out.
-            finalists = ranked[: max(len(ranked) - number - 1, 2)]
-            if (better := self._better_where_needed(finalists[0])) is not None:
-                finalists.append(better)
-
-    def _better_where_needed(self, best: Choice) -> Choice | None:
-        """Return an unvalidated candidate that does better on `best`'s missed targets, if any."""
-        unmet = missed_targets(self.targets, best.figures)
-        if not unmet:
-            return None
-        ranking = Ranking(self.targets, rough_figures(self.usual.rough))
-        now = ranking.parts(rough_figures(best.rough))
-        found: list[tuple[float, int, Choice]] = []
-        for one in self.choices:
-            if one.is_compared and one.is_rough and not one.is_hopeless:
-                parts = ranking.parts(rough_figures(one.rough))
-                if all(
-                    part < now[name] if name in unmet else part <= 1 for name, part in parts.items()
-                ):
-                    found.append((max(parts.values()), len(found), one))
-        return min(found)[2] if found else None
-
-    def _best_rough(self) -> list[Choice]:
-        """Select finalists: the top-ranked candidates and the extremes of the Pareto front."""
-        ranking = Ranking(self.targets, rough_figures(self.usual.rough))
-        known = [one for one in self.choices if one.is_compared and not one.is_hopeless]
-        ranked = sorted(known, key=lambda one: ranking.rank(one, rough_figures(one.rough)))
-        wanted = self._effort.finalists
-        found = ranked[: max(wanted - 2, 1)]
-        fitting = [one for one in ranked if not missed_targets(self.targets, one.likely_figures)]
-        ends = front(fitting or ranked)
-        cheapest = min(ends, key=lambda one: one.likely_figures.bandwidth, default=None)
-        for end in (cheapest, *ends[:1]):
-            if end is not None and end not in found:
-                found.append(end)
-        return found[:wanted]
-
-    def _round(self, choice: Choice) -> Iterator[_Request]:
-        """Yield one round of runs, with trials weighted by each cause's false positive bound."""
-        plan, evidence = Trials(self.targets, choice.timings, self.on), choice.full
-        for cause in plan.causes:
-            evidence.expect(cause)
-        yield from self._requests(choice, evidence, plan, "crashes", self._effort.crash_runs)
-        if is_first := not evidence.traffic:
-            yield from self._requests(choice, evidence, plan, "quiet", 2)
-        probabilities = evidence.probabilities()
-        weights = {
-            cause: cause.per_second * probabilities[cause].upper
-            for cause in plan.causes
-            if cause.needs_trials
-        }
-        total = math.fsum(weights.values())
-        for cause, weight in weights.items():
-            share = 1 / len(weights) if is_first else weight / total
-            yield from self._requests(
-                choice, evidence, plan, cause, round(share * self._effort.trials)
-            )
-
-    def _requests(
-        self,
-        choice: Choice,
-        evidence: Evidence,
-        plan: Trials,
-        purpose: Purpose | FalsePositiveCause,
-        count: int,
-    ) -> Iterator[_Request]:
-        """Yield requests for the next `count` runs of one kind."""
-        done = evidence.count(purpose)
-        first = 2 * self._seed * SEEDS_APART + (SEEDS_APART if evidence is choice.full else 0)
-        for number in range(done, done + count):
-            seed = first + number
-            run = Job(
-                plan.scenario(purpose, seed), seed, on=plan.simulator(purpose), has_journal=False
-            )
-            yield _Request(choice, evidence, purpose, run)
-
-    def _do(self, requests: Iterable[_Request], share: float) -> set[int]:
-        """Execute the requests in order until `share` of the time limit has elapsed.
-
-        Record the results in request order; return the `id()` of each candidate with missing runs.
-        """
-        wanted = list(requests)
-        results: dict[int, Result] = {}
-        runs = run_all(self._engine, (one.run for one in wanted), self._store)
+        """Run the search. Its results stay consistent if it is interrupted."""
         try:
-            with closing(runs):
-                for number, result in runs:
-                    results[number] = result
-                    self.runs += 1
-                    self._on_progress(TuneProgress(self._stage, len(self.choices), self.runs))
-                    if self._is_over(share):
-                        break
-        finally:
-            for number in sorted(results):
-                wanted[number].evidence.add(wanted[number].purpose, results[number])
-        return {id(one.choice) for number, one in enumerate(wanted) if number not in results}
+            self._search()
+            self._deadline = 1.0
+            shown = self.shown
+            for assessment in shown:
+                self._evaluate(assessment, is_shown=True)
+            for kind in SHORTER:
+                for assessment in shown:
+                    self._find_survival(assessment, kind)
+        except _OutOfTime:
+            pass
+        except KeyboardInterrupt:
+            self.state = "interrupted"
 
-    def _is_over(self, share: float) -> bool:
-        """Return whether `share` of the time limit has elapsed; if so, set `is_cut_short`."""
-        is_over = self._used() >= share
-        self.is_cut_short = self.is_cut_short or is_over
-        return is_over
+    @property
+    def best(self) -> Assessment:
+        """The settings that miss the fewest targets by the least; the earliest win a tie."""
+
+        def rank(assessment: Assessment) -> tuple[int, float]:
+            ratios = assessment.ratios()
+            if "false-verdicts" in assessment.unmet:
+                # The bound mostly reflects the number of trials, which differs between candidates.
+                rate = assessment.figures().false_positives / self.targets.simulated_rate
+                ratios["false-verdicts"] = (1 + rate) ** RATE_EXPONENT
+            return len(assessment.unmet), max([1.0, *ratios.values()])
+
+        return min((one for one in self.tried if one.is_usable), key=rank, default=self.current)
+
+    @property
+    def shown(self) -> list[Assessment]:
+        """The best settings, any other profiles of a product without settings, and the current."""
+        profiles = [] if self.targets.tunable else self.tried[1:]
+        return [one for one in dict.fromkeys((self.best, *profiles, self.current)) if one.is_usable]
+
+    def trials_of(self, assessment: Assessment) -> Trials:
+        """Return the factory for the trials of these settings."""
+        return Trials(self.targets, assessment.timings, self._on)
+
+    def _add(self, timings: Timings) -> Assessment:
+        missed = self._estimates.missed_refutation(timings)
+        self.tried.append(Assessment(self.targets, timings, missed))
+        return self.tried[-1]
+
+    def _search(self) -> None:
+        with suppress(_OutOfTime):
+            self._evaluate(self.current, is_shown=True)
+            if self.targets.has_target and not self.current.unmet:
+                return
+            if not self.targets.tunable:
+                for profile in self.targets.definition.profiles:
+                    if profile != self.targets.profile:
+                        self._evaluate(self._add(self.targets.timings_of(profile)), is_shown=True)
+                return
+            candidates = Candidates(self.targets)
+            while self.tried[-1].unmet and len(self.tried) <= self._effort.candidates:
+                timings = candidates.propose(self.tried)
+                if timings is None:
+                    return
+                self._evaluate(self._add(timings), is_shown=False)
+
+    def _evaluate(self, assessment: Assessment, *, is_shown: bool) -> None:
+        """Measure traffic, detection and false positives. Stop at a miss, unless `is_shown`."""
+        if assessment.is_complete:
+            return
+
+        def is_dropped(*targets: str) -> bool:
+            return not is_shown and any(name in assessment.unmet for name in targets)
+
+        if assessment.bandwidth is None:
+            self._measure_idle(assessment)
+        self._add_crashes(assessment, self._effort.crashes // 5)
+        if is_dropped("bandwidth", "detect-within"):
+            return
+        self._add_trials(assessment, dict.fromkeys(assessment.results, self._effort.first_trials))
+        if not is_shown and self._is_hopeless(assessment):
+            return
+        self._add_crashes(assessment, self._effort.crashes // 2)
+        margin = (self.targets.detect_within or math.inf) - assessment.detection
+        if 0 <= margin < CLEAR_ROUNDS * assessment.timings.probe_interval:
+            self._add_crashes(assessment, self._effort.crashes)
+        if is_dropped("detect-within"):
+            return
+        while more := self._more_trials(assessment, is_shown=is_shown):
+            self._add_trials(assessment, more)
+        assessment.is_complete = is_shown or not assessment.unmet
+
+    def _measure_idle(self, assessment: Assessment) -> None:
+        """Measure the traffic, and derive the causes of false positives."""
+        trials, network = self.trials_of(assessment), self.targets.network
+        wanted = [trials.quiet(self._seed(0, 0))]
+        if self.backend == "model" and any(one.burst for one in (network, *network.links)):
+            wanted.append(trials.quiet(self._seed(0, 0), is_for_bursts=True))
+        results = self._run(assessment, wanted)
+        scale = self.targets.members / trials.storm_members if len(results) > 1 else 1.0
+        rate = self._estimates.suspicion_rate(assessment.timings)
+        if not results[0].burst_rate:
+            # The measured rate covers what the formula leaves out, such as a saturated link.
+            rate = max(rate, results[0].suspicion_rate)
+        causes = [
+            *stall_causes(self.targets),
+            *burst_causes(self.targets, scale * results[-1].burst_rate),
+            *([FalsePositiveCause("suspicion", rate)] if rate else ()),
+        ]
+        assessment.results = {cause: [] for cause in _merged(causes)}
+        assessment.bandwidth = results[0].bandwidth
+
+    def _add_crashes(self, assessment: Assessment, total: int) -> None:
+        trials = self.trials_of(assessment)
+        size = trials.crashes_per_run
+        numbers = range(len(assessment.crashes) // size, max(math.ceil(total / size), 1))
+        results = self._run(assessment, [trials.crashes(self._seed(1, one)) for one in numbers])
+        times = (time for result in results for time in result.detections)
+        assessment.crashes += [math.inf if time is None else time for time in times]
+
+    def _add_trials(self, assessment: Assessment, totals: dict[FalsePositiveCause, int]) -> None:
+        """Run trials until each of these causes has its total."""
+        trials = self.trials_of(assessment)
+        for series, (cause, results) in enumerate(assessment.results.items(), 4):
+            if cause in totals and cause.needs_trials(self.targets):
+                seeds = (self._seed(series, one) for one in range(len(results), totals[cause]))
+                results += self._run(assessment, [trials.disturbance(cause, one) for one in seeds])
+
+    def _more_trials(
+        self, assessment: Assessment, *, is_shown: bool
+    ) -> dict[FalsePositiveCause, int]:
+        """Return new totals for the causes that keep the bound above the target."""
+        bounds, most = assessment.bounds(), self._effort.trials
+        wanted = self.targets.simulated_rate
+        if math.fsum(bounds.values()) <= wanted:
+            return {}
+        if self.targets.false_verdicts is None or self._is_hopeless(assessment):
+            # More trials decide nothing, but a shown bound should not be far above the truth.
+            if not is_shown:
+                return {}
+            most = min(most, 4 * self._effort.first_trials)
+            wanted = max(wanted, 2 * assessment.figures().false_positives)
+            if math.fsum(bounds.values()) <= wanted:
+                return {}
+        return {
+            cause: min(2 * len(results), most)
+            for cause, results in assessment.results.items()
+            if 0 < len(results) < most and bounds[cause] > wanted / (2 * len(bounds))
+        }
+
+    def _is_hopeless(self, assessment: Assessment) -> bool:
+        """Return whether even the maximum number of trials is unlikely to meet the target."""
+        if self.targets.false_verdicts is None:
+            return False
+        total = 0.0
+        for cause, results in assessment.results.items():
+            found = assessment.probability(cause)
+            if any(one.failure_events for one in results):
+                total += cause.per_second * found.best
+            else:
+                counted = upper_bound(0, self._effort.trials, assessment.confidence)
+                total += cause.per_second * (min(counted, found.best) if results else 1.0)
+        return total > self.targets.simulated_rate
+
+    def _find_survival(self, assessment: Assessment, kind: OutageKind) -> None:
+        """Try shorter and shorter outages, until one causes no failure event in any trial."""
+        timings, trials = assessment.timings, self.trials_of(assessment)
+        count = assessment.survival_trials = self._effort.survival_trials
+        if kind == "pause":
+            # A probe must fail and the suspicion must expire before anything can happen.
+            seconds = timings.probe_interval + timings.suspicion_least(self.targets.members)
+        else:
+            failed = SHORTER[kind] * min(self._failed_stalls(assessment), default=math.inf)
+            seconds = min(assessment.survives["pause"], failed)
+        series = 2 if kind == "pause" else 3
+        while (seconds := _two_digits(seconds)) >= OUTAGE_MIN:
+            done = 0
+            while done < count:
+                numbers = range(done, min(2 * done + 1, count))
+                batch = [trials.survival(kind, seconds, self._seed(series, n)) for n in numbers]
+                if any(one.failure_events for one in self._run(assessment, batch)):
+                    break
+                done = numbers.stop
+            else:
+                assessment.survives[kind] = seconds
+                return
+            seconds *= SHORTER[kind]
+        assessment.survives[kind] = 0.0
+
+    def _failed_stalls(self, assessment: Assessment) -> Iterable[float]:
+        """Yield the durations of the stalls of the whole network that caused a false positive."""
+        for series, (cause, results) in enumerate(assessment.results.items(), 4):
+            if cause.stall is not None and cause.is_of_all:
+                for number, result in enumerate(results):
+                    if result.failure_events:
+                        fraction = cause.sample(self._seed(series, number))
+                        yield quantile(cause.stall.lasting, fraction)
+
+    def _seed(self, series: int, number: int) -> int:
+        return self._first_seed + series * SERIES_APART + number
+
+    def _run(self, assessment: Assessment, trials: Sequence[Trial]) -> list[TrialResult]:
+        """Return the results of the trials in order, from the cache where possible.
+
+        Raises:
+            _OutOfTime: If the time limit is reached first.
+        """
+        store = self._store
+        found = [store.find(one.key, TrialResult) if store else None for one in trials]
+        missing = [number for number, result in enumerate(found) if result is None]
+        self.runs += len(trials) - len(missing)
+        if missing:
+            self._check_time()
+            with closing(self._engine.run(run_trial, [trials[n] for n in missing])) as results:
+                for done, (number, result) in enumerate(results, 1):
+                    found[missing[number]] = result
+                    if store is not None:
+                        store.keep(trials[missing[number]].key, result)
+                    self.runs += 1
+                    self._on_progress(TuneProgress(assessment.timings, self.runs))
+                    if done < len(missing):
+                        self._check_time()
+        return [result for result in found if result is not None]
+
+    def _check_time(self) -> None:
+        if self._used() >= self._deadline:
+            self.state = "time is over"
+            raise _OutOfTime
+
+
+def _merged(causes: Iterable[FalsePositiveCause]) -> list[FalsePositiveCause]:
+    """Return the causes without duplicates, adding up the rates of identical ones."""
+    counts = Counter(causes)
+    return [replace(one, per_second=count * one.per_second) for one, count in counts.items()]
+
+
+def _two_digits(seconds: float) -> float:
+    """Round a duration down to a tenth of a second, or from 10 s to a whole second."""
+    return float(math.floor(seconds)) if seconds >= 10 else math.floor(10 * seconds + 1e-9) / 10

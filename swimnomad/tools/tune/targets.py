@@ -1,4 +1,4 @@
-"""The input to `tune`: a network description and targets for failure detection.
+"""The input to `tune`: a product, its current settings, its network and the targets to meet.
 
 Values come from a YAML file and from command-line options, which take precedence. Both go through
 the scenario file reader, so that error messages are consistent.
@@ -19,14 +19,18 @@ from swimnomad.base.names import Value
 from swimnomad.base.suggestions import choices, did_you_mean
 from swimnomad.base.texts import printable
 from swimnomad.errors import ConfigError, UsageError
+from swimnomad.scenario.files.configuration import ProductConfig, read_configuration
 from swimnomad.scenario.files.network_file import read_network
 from swimnomad.scenario.files.reading import Reader, is_empty
 from swimnomad.scenario.files.yaml_nodes import TEXT_BYTES_MAX, compose
-from swimnomad.scenario.spec.cluster import NetworkSpec, StallSpec
+from swimnomad.scenario.products.catalog import product_named
+from swimnomad.scenario.products.product import Product, Profile
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
 from swimnomad.scenario.spec.quantities import Share
 from swimnomad.scenario.spec.units import parse_bytes, parse_duration
 from swimnomad.scenario.spec.wiring import network_problems
-from swimnomad.tools.tune.timings import Base
+from swimnomad.tools.tune.distributions import quantile
+from swimnomad.tools.tune.timings import TUNED, Timings
 
 MEMBERS_MIN, MEMBERS_MAX = 3, 100_000
 """Cluster size limits: confirmations need over two members, and huge clusters take hours."""
@@ -42,7 +46,10 @@ PERIODS: Final[Mapping[str, float]] = {
 MONTH: Final = PERIODS["month"]
 WAN_LATENCY: Final = 0.05
 """One-way latency in seconds at or above which the WAN profile is the default."""
-SAMPLES = 1000
+MEMBERS_ASSUMED = 10
+"""Cluster size if the user names a product or a configuration, but no size."""
+UNSEEN_FRACTION_MAX = 0.9
+"""Fraction of the false positive target that unobserved stalls may use up."""
 
 _RATE = re.compile(r"(\d+(?:\.\d+)?)\s*/\s*([a-z]+)")
 RATE_ALLOWED = f"a rate such as 1/month (units: {', '.join(PERIODS)})"
@@ -58,7 +65,12 @@ class Targets(Value, frozen=True):
         detect_within: Target p99 time for all members to detect a crash, in seconds.
         false_verdicts: Maximum false positives per second.
         bandwidth: Maximum idle traffic per member, in bytes per second.
-        profile: Base profile for the settings that are not searched.
+        profile: The product's current timing profile.
+        product: The name of the product.
+        settings: The current settings that replace the product's defaults.
+        baseline: The name of the current settings in the answer: `current` if they come from a
+            configuration, otherwise `defaults` or, if no product was named, the profile.
+        assumptions: Sentences about what was assumed or ignored in the input.
     """
 
     members: int
@@ -66,7 +78,72 @@ class Targets(Value, frozen=True):
     detect_within: float | None = None
     false_verdicts: float | None = None
     bandwidth: float | None = None
-    profile: Base = "lan"
+    profile: Profile = "lan"
+    product: str = "consul"
+    settings: dict[str, object] = msgspec.field(default_factory=dict)
+    baseline: str = "defaults"
+    assumptions: tuple[str, ...] = ()
+
+    @property
+    def definition(self) -> Product:
+        """The product's defaults, settings and syntax."""
+        return product_named(self.product)
+
+    @property
+    def values(self) -> dict[str, Any]:
+        """The current value of every gossip setting."""
+        return self.definition.values(self.settings, self.profile)
+
+    @property
+    def current(self) -> Timings:
+        """The current timings."""
+        return self.timings_of(self.profile)
+
+    @property
+    def tunable(self) -> tuple[str, ...]:
+        """The names of the timings that the product lets users change."""
+        return tuple(name for name in TUNED if name in self.definition.settings)
+
+    @property
+    def has_target(self) -> bool:
+        """Whether there is anything to search for."""
+        return bool(self.detect_within or self.false_verdicts or self.bandwidth)
+
+    @property
+    def unseen_rate(self) -> float:
+        """Stalls per second that may be longer than any in the measurement of the network."""
+        observed = self.network.observed
+        return 1 / observed.unseen_every if observed and observed.unseen_every else 0.0
+
+    @property
+    def is_observed_enough(self) -> bool:
+        """Whether the measurement of the network, if any, can support the false positive target."""
+        if self.network.observed is None:
+            return True
+        return 0 < self.unseen_rate <= UNSEEN_FRACTION_MAX * (self.false_verdicts or 1 / MONTH)
+
+    @property
+    def simulated_rate(self) -> float:
+        """The false positives per second that the described disturbances may cause.
+
+        Without a target, one a month determines how rare a disturbance is still simulated.
+        """
+        rate = self.false_verdicts or 1 / MONTH
+        return rate - self.unseen_rate if self.is_observed_enough else rate
+
+    def timings_of(self, profile: Profile) -> Timings:
+        """Return the timings that result from the current settings with this profile."""
+        return Timings.of(self.definition.values(self.settings, profile), profile)
+
+    def cluster(self, timings: Timings, members: int) -> ScenarioCluster:
+        """Return a converged cluster of the product with these timings."""
+        return ScenarioCluster(
+            nodes=members,
+            product=self.product,
+            profile=timings.profile,
+            overrides={**self.settings, **timings.changes_from(self.timings_of(timings.profile))},
+            start="converged",
+        )
 
 
 def parse_rate(text: str) -> float:
@@ -127,6 +204,10 @@ class _Source:
             return self.text(node, key, lambda name: read_network(self._directory / name))
         return self.reader.read(node, NetworkSpec, key)
 
+    def path(self, node: yaml.Node, key: str) -> object:
+        """Read a file name, which is relative to the file that contains it."""
+        return self.text(node, key, self._directory.joinpath)
+
     def stalls(self, node: yaml.Node, key: str) -> object:
         """Read stalls, given as `5s/10m` or in the syntax of a network description."""
         if isinstance(node, yaml.ScalarNode) and not is_empty(node):
@@ -142,6 +223,8 @@ class _Source:
 
 
 _KEYS: Mapping[str, Callable[[_Source, yaml.Node, str], object]] = {
+    "product": lambda source, node, key: source.text(node, key, product_named),
+    "current": _Source.path,
     "members": _Source.members,
     "latency": lambda source, node, key: source.reader.read(node, Latency, key),
     "loss": lambda source, node, key: source.reader.read(node, Share, key),
@@ -150,7 +233,7 @@ _KEYS: Mapping[str, Callable[[_Source, yaml.Node, str], object]] = {
     "detect-within": lambda source, node, key: source.target(node, key, parse_duration),
     "false-verdicts": lambda source, node, key: source.target(node, key, parse_rate),
     "bandwidth": lambda source, node, key: source.target(node, key, parse_bytes),
-    "profile": lambda source, node, key: source.reader.read(node, Base, key),
+    "profile": lambda source, node, key: source.reader.read(node, Profile, key),
 }
 """The reader function for each key."""
 KEYS = tuple(_KEYS)
@@ -159,6 +242,7 @@ OF_NETWORK = ("latency", "loss", "stalls")
 TARGETS = ("detect-within", "false-verdicts", "bandwidth")
 
 _RELEASED_KEY, _STANDARD_KEY = "false-verdicts", "false-positives"
+_OWN_KEYS = {*KEYS, _STANDARD_KEY}
 
 
 def display_name(key: str) -> str:
@@ -166,62 +250,125 @@ def display_name(key: str) -> str:
     return _STANDARD_KEY if key == _RELEASED_KEY else key
 
 
-def read_targets(path: Path | None, options: Mapping[str, str]) -> Targets:
-    """Read and validate the network description and targets.
+def read_targets(
+    path: Path | None, options: Mapping[str, str], default_product: str = "consul"
+) -> Targets:
+    """Read and validate the product, the network description and the targets.
 
     Args:
-        path: A YAML file, or None.
+        path: A YAML file with the keys in `KEYS`, a product's configuration, or None.
         options: Command-line values by option name, without the dashes. They override the file.
+        default_product: The product if neither `product` nor `current` is given.
 
     Raises:
         UsageError: If a value is missing or invalid.
     """
-    found = {} if path is None else _from_file(path)
+    found: dict[str, Any] = {}
+    if path is not None and _is_configuration(path):
+        if "current" in options:
+            raise UsageError(f"{path} is not a targets file, so it cannot be used with --current")
+        found["current"] = path
+    elif path is not None:
+        found = _from_file(path)
     if "network" in options:
         found = {key: value for key, value in found.items() if key not in OF_NETWORK}
     elif any(key in options for key in OF_NETWORK):
         found.pop("network", None)
     for key, text in options.items():
-        found[key] = _from_option(key, text)
+        found[key] = Path(text) if key == "current" else _from_option(key, text)
     if both := [key for key in OF_NETWORK if key in found and "network" in found]:
         raise UsageError(f"{both[0]} and network cannot be combined; set {both[0]} under network")
-    if "members" not in found:
-        raise UsageError(f"--members is required ({MEMBERS_MIN} to {MEMBERS_MAX})")
-    if not any(key in found for key in TARGETS):
-        raise UsageError("no target given; use --detect-within, --false-positives or --bandwidth")
     network = found.pop("network", None) or NetworkSpec()
-    assert isinstance(network, NetworkSpec)
     given = {key: found.pop(key) for key in OF_NETWORK if key in found}
     network = msgspec.structs.replace(network, **given)
-    found.setdefault("profile", base_for(network))
-    targets = Targets(network=network, **{key.replace("-", "_"): one for key, one in found.items()})
-    _check_possible(targets)
+    for problem in network_problems(network, None, "sim"):
+        raise UsageError(f"{problem.key}: {problem.text}")
+    product, file, profile = (found.pop(key, None) for key in ("product", "current", "profile"))
+    if file is not None:
+        baseline, current = "current", _configured(file, product, profile)
+    elif product is not None:
+        baseline, current = "defaults", _defaults(product, profile)
+    else:
+        if "members" not in found:
+            raise UsageError(f"--members is required ({MEMBERS_MIN} to {MEMBERS_MAX})")
+        if not any(key in found for key in TARGETS):
+            flags = "--detect-within, --false-positives or --bandwidth"
+            raise UsageError(f"no target given; use {flags}")
+        current = _defaults(product_named(default_product), profile or base_for(network))
+        baseline = f"profile {current.profile}"
+    notes = list(current.notes)
+    if "members" not in found:
+        found["members"] = MEMBERS_ASSUMED
+        notes.append(f"Assumed {MEMBERS_ASSUMED} members; set the size with --members.")
+    targets = Targets(
+        network=network,
+        profile=current.profile,
+        product=current.product.name,
+        settings=current.settings,
+        baseline=baseline,
+        assumptions=tuple(notes),
+        **{key.replace("-", "_"): one for key, one in found.items()},
+    )
+    if not targets.current.probe_interval:
+        raise UsageError(f"{file}: the probe interval is 0, which disables failure detection")
     return targets
 
 
-def base_for(network: NetworkSpec) -> Base:
-    """Choose the base profile from the highest median latency in the network."""
-    import random
+def _defaults(product: Product, profile: Profile | None) -> ProductConfig:
+    """Return a product's default settings. Consul's profile selects its LAN or WAN pool."""
+    product = _pool(product, profile)
+    product.check_profile(profile or product.profile)
+    own = profile if profile in product.profiles else None
+    return ProductConfig(product, own or product.profile, {}, ())
 
-    rng = random.Random("latency")
+
+def _pool(product: Product, profile: Profile | None) -> Product:
+    return product_named("consul-wan") if (product.name, profile) == ("consul", "wan") else product
+
+
+def _configured(path: Path, product: Product | None, profile: Profile | None) -> ProductConfig:
+    """Read the current settings, and check that they agree with a profile given separately."""
+    current = read_configuration(path, product)
+    if (pool := _pool(current.product, profile)) is not current.product:
+        current = read_configuration(path, pool)
+    if profile not in (None, current.profile):
+        raise UsageError(f"profile: {path} uses the {current.profile} profile, got {profile}")
+    return current
+
+
+def base_for(network: NetworkSpec) -> Profile:
+    """Choose the base profile from the highest median latency in the network."""
     latencies = [network.latency, *(link.latency for link in network.links)]
-    usual = [
-        sorted(latency.sample(rng, turn) for turn in range(SAMPLES))[SAMPLES // 2]
-        for latency in latencies
-        if latency
-    ]
-    return "wan" if max(usual, default=0.0) >= WAN_LATENCY else "lan"
+    median = max((quantile(one, 0.5) for one in latencies if one), default=0.0)
+    return "wan" if median >= WAN_LATENCY else "lan"
+
+
+def _read(path: Path) -> bytes:
+    try:
+        with path.open("rb") as file:
+            return file.read(TEXT_BYTES_MAX + 1)
+    except OSError as error:
+        raise UsageError(f"{path}: {error.strerror or error}") from None
+
+
+def _is_configuration(path: Path) -> bool:
+    """Return whether a path holds a product's configuration rather than targets."""
+    if not path.is_file():
+        return path.is_dir()  # A pipe can be read only once, so it must hold targets.
+    data = _read(path)
+    try:
+        keys = {str(key.value) for key, _ in compose(data, str(path)).value}
+    except ConfigError:
+        keys = set(re.findall(r"^([\w-]+):", data.decode(errors="replace"), re.MULTILINE))
+    if keys == {"profile"}:
+        return path.suffix == ".json"  # the Serf agent's configuration
+    return not (keys - {"profile"}) & _OWN_KEYS
 
 
 def _from_file(path: Path) -> dict[str, Any]:
-    try:
-        with path.open("rb") as file:
-            data = file.read(TEXT_BYTES_MAX + 1)
-    except OSError as error:
-        raise UsageError(f"{path}: {error.strerror or error}") from None
     source = _Source(Reader(str(path), path.parent), path.parent)
     found: dict[str, Any] = {}
-    for key, node in source.reader.pairs(compose(data, str(path)), "").items():
+    for key, node in source.reader.pairs(compose(_read(path), str(path)), "").items():
         name = _RELEASED_KEY if key == _STANDARD_KEY else key
         if name not in _KEYS:
             known = [display_name(one) for one in _KEYS]
@@ -245,8 +392,3 @@ def _from_option(key: str, text: str) -> object:
         # Line numbers are meaningless for an option.
         problem = re.sub(rf"^{name}:\d+: ", "", str(error)).removeprefix(f"{key}: ")
         raise UsageError(f"{flag}: {problem}") from None
-
-
-def _check_possible(targets: Targets) -> None:
-    for problem in network_problems(targets.network, None, "sim"):
-        raise UsageError(f"{problem.key}: {problem.text}")

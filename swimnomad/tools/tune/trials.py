@@ -1,131 +1,45 @@
-"""The scenarios that evaluate a candidate, and the evidence collected from them.
+"""Builds the trials that evaluate one set of timings. Each starts from a converged cluster.
 
-There are three kinds of run, each starting from a converged cluster:
-
-- crashes: kill several members in turn and measure the detection time.
-- quiet: measure the idle traffic per member.
-- one kind for each cause of false positives; see `causes.py`.
-
-Large clusters are slow to simulate, especially when all members suspect each other, so some runs
-use a smaller cluster with equivalent suspicion timeouts. The large-cluster model runs at full size,
-but only where suspicions are few: crashes, quiet runs and single-member stalls.
+A disturbance of the whole network makes all members suspect each other, which costs time in the
+square of the cluster size. Above `STORM_MEMBERS_MAX`, such trials use a smaller cluster with the
+timeouts of the full one, unless the user asks for `sim`.
 """
 
 from __future__ import annotations
 
-import math
 import random
-from dataclasses import dataclass, field
 from typing import Literal
 
 import msgspec
 
 from swimnomad.errors import UsageError
+from swimnomad.protocol.swim.pushpull import push_pull_interval
 from swimnomad.scenario.expect.failures import DetectedCheck
 from swimnomad.scenario.files.model_vocabulary import model_network_problems
-from swimnomad.scenario.runtime.kinds import Expectation, Scenario, TimedStep
-from swimnomad.scenario.runtime.result import Result
-from swimnomad.scenario.spec.bounds import ConvergenceBound, convergence_bound
-from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster
+from swimnomad.scenario.runtime.kinds import Expectation, Scenario, StepKind, TimedStep
+from swimnomad.scenario.spec.cluster import NetworkSpec, ScenarioCluster, StallSpec
 from swimnomad.scenario.spec.quantities import LARGE
+from swimnomad.scenario.spec.wiring import nodes_at, places_of
 from swimnomad.scenario.steps.links import StallStep
-from swimnomad.scenario.steps.nodes import KillStep
-from swimnomad.tools.batch.statistics import nearest_rank
-from swimnomad.tools.tune.causes import CALM_ROUNDS, FalsePositiveCause, causes_in, with_loss_raised
-from swimnomad.tools.tune.probability import Episode, Probability, estimate_probability
-from swimnomad.tools.tune.targets import MONTH, Targets
+from swimnomad.scenario.steps.nodes import KillStep, PauseStep
+from swimnomad.tools.tune.causes import FalsePositiveCause
+from swimnomad.tools.tune.distributions import quantile
+from swimnomad.tools.tune.simulation import Trial
+from swimnomad.tools.tune.targets import Targets
 from swimnomad.tools.tune.timings import Timings
 
-QUIET_SECONDS = 30.0
-"""Duration of a quiet run. Push/pull is staggered, so the mean over many members is accurate."""
-CALM_BEFORE = 1.0
-"""Seconds before the first fault, which lets the members' timers start out of phase."""
-CRASHES_MAX = 4
-MEMBERS_A_CRASH = 10
+OutageKind = Literal["pause", "stall"]
+"""A pause of one member's process, or a stall of the whole network."""
+
+STORM_MEMBERS_MAX = 200
+QUIET_MEMBER_SECONDS = 1500.0
+"""Members times seconds in a quiet run. Push/pulls are staggered, so members replace time."""
+QUIET_SECONDS_MIN = 30.0
+CRASHES_MAX = 25
+MEMBERS_PER_CRASH = 10
 """Members per crash in one run. Killing a larger fraction would slow down detection."""
-LONGEST = 6
-"""Ratio of the maximum to the minimum suspicion timeout, in both profiles."""
-NEAR_RESERVE = 0.5
-"""Time margin in seconds assumed, in screening, to make a false positive e times rarer."""
-
-Purpose = Literal["crashes", "quiet"]
-
-
-ROUGH_MEMBERS = range(32, 101)
-"""Screening runs use half of the members, clamped to this range."""
-FULL_MEMBERS_MAX = 200
-"""Maximum cluster size in validation runs on the exact simulator."""
-
-
-@dataclass
-class Evidence:
-    """The measurements collected for one candidate.
-
-    Attributes:
-        crashes: Detection time of each crash in seconds; infinity on timeout.
-        crash_runs: Number of crash runs, each of which may contain several crashes.
-        traffic: Bytes per second per member, for each quiet run.
-        episodes: Trial outcomes for each cause of false positives.
-    """
-
-    crashes: list[float] = field(default_factory=list)
-    crash_runs: int = 0
-    traffic: list[float] = field(default_factory=list)
-    episodes: dict[FalsePositiveCause, list[Episode]] = field(default_factory=dict)
-
-    def add(self, purpose: Purpose | FalsePositiveCause, result: Result) -> None:
-        """Record the result of a run."""
-        if purpose == "crashes":
-            self.crash_runs += 1
-            times = (check.after_s for check in result.checks)
-            self.crashes += [math.inf if one is None else one for one in times]
-        elif purpose == "quiet":
-            assert result.load is not None
-            self.traffic.append(result.load.bytes)
-        else:
-            episode = Episode(result.false_positives > 0, result.reserve_s)
-            self.episodes.setdefault(purpose, []).append(episode)
-
-    def expect(self, cause: FalsePositiveCause) -> None:
-        """Register a cause. Until it has trials, every occurrence counts as a false positive."""
-        self.episodes.setdefault(cause, [])
-
-    def has_failed(self, cause: FalsePositiveCause) -> bool:
-        """Return whether any trial of this cause produced a false positive."""
-        return any(one.happened for one in self.episodes.get(cause, ()))
-
-    def count(self, purpose: Purpose | FalsePositiveCause) -> int:
-        """Return the number of completed runs of one kind."""
-        if isinstance(purpose, FalsePositiveCause):
-            return len(self.episodes.get(purpose, ()))
-        return self.crash_runs if purpose == "crashes" else len(self.traffic)
-
-    @property
-    def detection(self) -> float:
-        """The p99 detection time in seconds, which is the maximum for fewer than 100 crashes."""
-        return nearest_rank(self.crashes, 0.99)
-
-    @property
-    def bandwidth(self) -> float:
-        """Mean idle traffic per member, in bytes per second."""
-        return sum(self.traffic) / max(len(self.traffic), 1)
-
-    def probabilities(self) -> dict[FalsePositiveCause, Probability]:
-        """Return the false positive probability of each cause, with joint 95% confidence."""
-        each = 1 - 0.05 / max(len(self.episodes), 1)
-        return {cause: estimate_probability(found, each) for cause, found in self.episodes.items()}
-
-    def rough_false_positives(self) -> float:
-        """Estimate false positives per second, accurately enough only to rank candidates."""
-        total = 0.0
-        for cause, found in self.episodes.items():
-            probabilities = [
-                1.0 if one.happened else min(math.exp(-(one.reserve or 0.0) / NEAR_RESERVE), 1.0)
-                for one in found
-                if one.happened or one.reserve is not None
-            ]
-            total += cause.per_second * (sum(probabilities) / len(found) if found else 1.0)
-        return total
+WARM_UP_ROUNDS = 12
+"""Maximum probe intervals before a crash or burst, which thus starts anywhere in a short pass."""
 
 
 def choose_simulator(targets: Targets, on: str) -> str:
@@ -138,122 +52,137 @@ def choose_simulator(targets: Targets, on: str) -> str:
         raise UsageError(f"--on sim: expected at most {LARGE} members, got {targets.members}")
     if on != "model" and targets.members <= LARGE:
         return "sim"
-    for problem in model_network_problems(_without_bursts(targets.network), ("global",)):
+    for problem in model_network_problems(_for_model(targets.network), ("global",)):
         raise UsageError(f"{problem.key}: {problem.text}; sim supports up to {LARGE} members")
     return "model"
 
 
-def _without_bursts(network: NetworkSpec) -> NetworkSpec:
-    """Make packet losses independent. Bursts only affect false positive trials, run on `sim`."""
+def _for_model(network: NetworkSpec) -> NetworkSpec:
+    """Return the network without bursts and stalls, which have their own trials."""
     links = tuple(msgspec.structs.replace(link, burst=0.0) for link in network.links)
-    return msgspec.structs.replace(network, burst=0.0, links=links)
+    return msgspec.structs.replace(network, burst=0.0, links=links, stalls=())
 
 
 class Trials:
-    """A factory for the scenarios that evaluate one candidate."""
+    """A factory for the trials of one set of timings.
 
-    def __init__(
-        self, targets: Targets, timings: Timings, on: str = "sim", *, is_rough: bool = False
-    ) -> None:
-        self._on = on
-        self._is_rough = is_rough
+    Args:
+        targets: The product and its network.
+        timings: The settings to evaluate.
+        on: `sim`, `model` or `auto`.
+    """
+
+    def __init__(self, targets: Targets, timings: Timings, on: str = "auto") -> None:
         self._targets = targets
         self._timings = timings
-        self._members = min(targets.members, FULL_MEMBERS_MAX)
-        if is_rough:
-            half = max(targets.members // 2, ROUGH_MEMBERS[0])
-            self._members = min(half, ROUGH_MEMBERS[-1], targets.members)
-        self._bound = self._longest()
-        times = targets.members / self._members if on == "model" else 1.0
-        self.causes = causes_in(
-            targets.network, timings, targets.false_verdicts or 1 / MONTH, times
-        )
+        self._on = choose_simulator(targets, on)
+        self.storm_members = min(targets.members, LARGE if on == "sim" else STORM_MEMBERS_MAX)
+        """Cluster size in trials that disturb the whole network."""
+        self.crashes_per_run = min(max(targets.members // MEMBERS_PER_CRASH, 1), CRASHES_MAX)
+        self._bound = targets.cluster(timings, targets.members).bound(targets.members)
 
-    def simulator(self, purpose: Purpose | FalsePositiveCause) -> str:
-        """Return the simulator to use for this kind of run."""
-        if purpose == "quiet":  # cheap, and a small cluster says little about push/pull
-            return self._on
-        if isinstance(purpose, FalsePositiveCause) and not (
-            purpose.stall and purpose.stall.of == "one"
-        ):
-            return "sim"
-        return "sim" if self._is_rough else self._on
-
-    def scenario(self, purpose: Purpose | FalsePositiveCause, seed: int) -> Scenario:
-        """Return the scenario for one run; the seed determines the stall duration."""
-        small = self._small(purpose, seed)
-        if self.simulator(purpose) == "sim":
-            return small
-        members, settings = self._targets.members, self._timings.settings
-        cluster = msgspec.structs.replace(small.cluster, nodes=members, overrides=settings)
-        network = _without_bursts(small.network)
-        return msgspec.structs.replace(small, cluster=cluster, network=network)
-
-    def _small(self, purpose: Purpose | FalsePositiveCause, seed: int) -> Scenario:
-        if purpose == "crashes":
-            return self._crashes()
-        if purpose == "quiet":
-            return self._scenario(min(self._targets.members, FULL_MEMBERS_MAX), QUIET_SECONDS)
-        assert isinstance(purpose, FalsePositiveCause)
-        if purpose.stall is None:
-            network = with_loss_raised(self._targets.network)
-            seconds = CALM_ROUNDS * self._timings.probe_interval
-            return self._scenario(self._members, seconds, network=network)
-        stall, length = purpose.stall, purpose.length(seed)
-        target = "*" if stall.of == "all" else "random"
-        step = StallStep(lasting=length, target=(target,), packets=stall.packets)
-        # Start at a random phase of the probe interval.
-        begin = CALM_BEFORE + random.Random(f"{seed}/begin").random() * self._timings.probe_interval
-        # Allow for an unconfirmed suspicion, which takes longest to expire.
-        duration = begin + length + self._bound.suspicion_max + self._bound.spread
-        return self._scenario(self._members, duration, (TimedStep(step, after=begin),))
-
-    @property
-    def crashes_a_run(self) -> int:
-        """Number of members killed in each crash run."""
-        return min(max(self._members // MEMBERS_A_CRASH, 1), CRASHES_MAX)
-
-    def _longest(self) -> ConvergenceBound:
-        targets = self._targets
-        return convergence_bound(targets.members, targets.profile, 1.0, self._timings.settings)
-
-    def _crashes(self) -> Scenario:
-        pause = self._timings.probe_interval / 2
-        names = [f"crash-{number}" for number in range(1, self.crashes_a_run + 1)]
+    def crashes(self, seed: int) -> Trial:
+        """Return a run that kills members in quick succession and measures their detection."""
+        names = [f"crash-{number}" for number in range(1, self.crashes_per_run + 1)]
+        first, gap = self._warm_up(seed, WARM_UP_ROUNDS), self._timings.probe_interval / 2
         steps = tuple(
-            TimedStep(KillStep(("random",)), after=pause if number else CALM_BEFORE, id=name)
+            TimedStep(KillStep(("random",)), after=gap if number else first, id=name)
             for number, name in enumerate(names)
         )
-        limit = 2 * self._bound.probing + self._bound.suspicion_max + self._bound.spread
+        limit = self._bound.probing + self._bound.detection
         expect = tuple(Expectation(DetectedCheck(), within=limit, of=name) for name in names)
-        return self._scenario(self._members, 0.0, steps, expect)
+        scenario = self._scenario(self._targets.members, self._on)
+        scenario = msgspec.structs.replace(scenario, steps=steps, expect=expect)
+        return Trial("crashes", scenario, seed, self._on)
+
+    def quiet(self, seed: int, *, is_for_bursts: bool = False) -> Trial:
+        """Return a run without disturbances. The model cannot measure the rate of bursts."""
+        members, on = self._size(is_storm=is_for_bursts)
+        seconds = max(QUIET_MEMBER_SECONDS / members, QUIET_SECONDS_MIN)
+        scenario = self._scenario(members, on, has_stalls=False, counts_bytes=True)
+        return Trial(
+            "quiet", msgspec.structs.replace(scenario, duration=seconds, settle=1.0), seed, on
+        )
+
+    def _needs_sim(self, cause: FalsePositiveCause) -> bool:
+        return cause.is_of_all or (cause.kind == "suspicion" and self._on == "model")
+
+    def disturbance(self, cause: FalsePositiveCause, seed: int) -> Trial:
+        """Return a run with one disturbance; the network's random stalls may overlap it."""
+        members, on = self._size(is_storm=self._needs_sim(cause))
+        scenario = self._scenario(members, on)
+        if cause.stall is not None:
+            length = quantile(cause.stall.lasting, cause.sample(seed))
+            return self._outage(scenario, _stall(cause.stall, length, scenario), seed, on)
+        kind: Literal["burst", "suspicion"] = "burst" if cause.kind == "burst" else "suspicion"
+        settle = self._warm_up(seed, WARM_UP_ROUNDS if kind == "burst" else 1)
+        scenario = msgspec.structs.replace(scenario, settle=settle)
+        return Trial(kind, scenario, seed, burst_quantile=cause.sample(seed))
+
+    def survival(self, kind: OutageKind, seconds: float, seed: int) -> Trial:
+        """Return a run with one outage of this length, which ends at the first failure event."""
+        members, on = self._size(is_storm=kind == "stall")
+        step: StepKind = StallStep(lasting=seconds)
+        if kind == "pause":
+            step = PauseStep(("random",), lasting=seconds)
+        trial = self._outage(self._scenario(members, on, has_stalls=False), step, seed, on)
+        return msgspec.structs.replace(trial, stops_at_flap=True)
+
+    def _outage(self, scenario: Scenario, step: StepKind, seed: int, on: str) -> Trial:
+        # The start of the first pass is the worst time for an outage: the members that are
+        # suspected during it will not be probed again before the next pass.
+        scenario = msgspec.structs.replace(
+            scenario,
+            steps=(TimedStep(step),),
+            settle=self._warm_up(seed, 1),
+            duration=step.length + self._bound.detection,
+        )
+        return Trial("outage", scenario, seed, on)
+
+    def _warm_up(self, seed: int, rounds: int) -> float:
+        """Return a random delay, in which every member starts probing."""
+        fraction = random.Random(f"{seed}/begin").random()
+        return (1 + fraction * min(rounds, self._targets.members)) * self._timings.probe_interval
+
+    def _size(self, *, is_storm: bool) -> tuple[int, str]:
+        return (self.storm_members, "sim") if is_storm else (self._targets.members, self._on)
 
     def _scenario(
-        self,
-        members: int,
-        duration: float,
-        steps: tuple[TimedStep, ...] = (),
-        expect: tuple[Expectation, ...] = (),
-        network: NetworkSpec | None = None,
+        self, members: int, on: str, *, has_stalls: bool = True, counts_bytes: bool = False
     ) -> Scenario:
-        wanted = self._targets.members
-        settings = self._timings.settings_in(wanted, members)
-        if members < wanted and not expect:
-            # A suspect refutes when its accuser probes it again, one probe round later. Rounds are
-            # shorter in a small cluster, so scale down the maximum suspicion timeout to match.
-            settings["suspicion_max_timeout_mult"] = max(LONGEST * members // wanted, 1)
+        network = self._targets.network
+        if on == "model":
+            network = _for_model(network)
+        elif not has_stalls:
+            network = msgspec.structs.replace(network, stalls=())
+        cluster = self._targets.cluster(self._timings, members)
+        if members < self._targets.members:
+            cluster = self._with_full_size_timeouts(cluster, members)
+        links = (network, *network.links)
+        if not counts_bytes and not any(one.bandwidth or one.mtu or one.corrupt for one in links):
+            # Packets are filled before they are compressed, so this saves time and changes nothing.
+            overrides = {**cluster.overrides, "compression": False}
+            cluster = msgspec.structs.replace(cluster, overrides=overrides)
         return Scenario(
-            name="tune",
-            description="",
-            cluster=ScenarioCluster(
-                nodes=members,
-                profile=self._targets.profile,
-                overrides=settings,
-                start="converged",
-            ),
-            network=network or msgspec.structs.replace(self._targets.network, stalls=()),
-            steps=steps,
-            expect=expect,
-            duration=duration,
-            settle=CALM_BEFORE if not steps else 0.0,
+            name="tune", description="", cluster=cluster, network=network, steps=(), expect=()
         )
+
+    def _with_full_size_timeouts(self, cluster: ScenarioCluster, members: int) -> ScenarioCluster:
+        full, timings = self._targets.members, self._timings
+        period = push_pull_interval(timings.push_pull_interval, full)
+        overrides = {
+            **cluster.overrides,
+            "suspicion_min_fixed": timings.suspicion_least(full),
+            "push_pull_interval": period / push_pull_interval(1.0, members),
+        }
+        return msgspec.structs.replace(cluster, overrides=overrides)
+
+
+def _stall(spec: StallSpec, seconds: float, scenario: Scenario) -> StallStep:
+    """Return the step for one stall of this description."""
+    step = StallStep(lasting=seconds, packets=spec.packets)
+    if spec.between:
+        places = places_of(scenario.network, scenario.cluster.node_places)
+        first, second = (nodes_at((end,), places) for end in spec.between)
+        return msgspec.structs.replace(step, target=first, peers=second)
+    return step if spec.of == "all" else msgspec.structs.replace(step, target=("random",))

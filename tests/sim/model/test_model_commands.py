@@ -7,14 +7,13 @@ from pathlib import Path
 import pytest
 
 from swimnomad.errors import UsageError
-from swimnomad.tools.batch.many import Job, run_job
 from swimnomad.tools.sweep.grid import parse_setting
 from swimnomad.tools.sweep.simulator import choose_grid
-from swimnomad.tools.tune.advice import advice_of
-from swimnomad.tools.tune.search import Effort, SettingsSearch
+from swimnomad.tools.tune.causes import FalsePositiveCause, stall_causes
+from swimnomad.tools.tune.simulation import run_trial
 from swimnomad.tools.tune.targets import read_targets
-from swimnomad.tools.tune.timings import timings_of
-from swimnomad.tools.tune.trials import Evidence, Trials, choose_simulator
+from swimnomad.tools.tune.trials import Trials, choose_simulator
+from swimnomad.tools.tune.tuning import find_settings
 from tests.cli.cli_support import CommandLine
 from tests.tools.tune.formula_engine import FormulaEngine
 
@@ -84,30 +83,24 @@ def targets_for(members, **more):
     return read_targets(None, {"members": str(members), "detect-within": "60s", **more})
 
 
+@pytest.mark.needs("time")
 def test_tune_runs_all_members_of_a_large_cluster() -> None:
-    targets = targets_for(2000, loss="1%", stalls="{for: 6s, every: 1h, of: one}")
-    plan, evidence = Trials(targets, timings_of("lan"), "model"), Evidence()
-    stall, loss = plan.causes
-    for purpose in ("crashes", "quiet", stall):
-        result = run_job(
-            Job(plan.scenario(purpose, 1), 1, on=plan.simulator(purpose), has_journal=False)
-        ).result
-        assert (result.backend, result.nodes) == ("model", 2000)
-        evidence.add(purpose, result)
-    assert 14.2 < evidence.detection < 22
-    assert 500 < evidence.bandwidth < 2000
-    assert 5 < evidence.episodes[stall][0].reserve < 13.2
-    assert plan.simulator(loss) == "sim"
-    unscaled = Trials(targets, timings_of("lan")).causes[1]
-    assert loss.per_second == pytest.approx(10 * unscaled.per_second)
+    targets = targets_for(1100, loss="1%", stalls="{for: 6s, every: 1h, of: one}")
+    trials, (stall,) = Trials(targets, targets.current), stall_causes(targets)
+    wanted = [trials.crashes(1), trials.quiet(1), trials.disturbance(stall, 1)]
+    wanted += [trials.survival("pause", seconds, 1) for seconds in (6.0, 20.0)]
+    assert {(one.on, one.scenario.cluster.nodes) for one in wanted} == {("model", 1100)}
+    crashes, quiet, stalled, short, long = map(run_trial, wanted)
+    assert 13.2 < max(crashes.detections) < 25
+    assert 300 < quiet.bandwidth < 2000
+    assert 5 < stalled.reserve < 12.2
+    assert short.failure_events == 0 < long.failure_events
+    assert trials.disturbance(FalsePositiveCause("suspicion", 1.0), 1).on == "sim"
 
 
 @pytest.mark.parametrize(("members", "backend"), [(1000, "sim"), (1001, "model")])
 def test_tune_says_when_it_used_the_model(members, backend) -> None:
-    effort = Effort(choices=1, finalists=1, rounds=1)
-    search = SettingsSearch(targets_for(members), FormulaEngine(), effort=effort)
-    search.run()
-    advice = advice_of(search)
+    advice = find_settings(targets_for(members), FormulaEngine())
     assert advice.backend == backend
     assert ("large-cluster model" in " ".join(advice.notes)) == (backend == "model")
 

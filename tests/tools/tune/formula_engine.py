@@ -8,55 +8,41 @@ from itertools import islice
 from typing import Any
 
 from swimnomad.protocol.swim.suspicion import suspicion_timeout_min
-from swimnomad.scenario.runtime.result import CheckResult, Load, Result, detection_of
-from swimnomad.scenario.steps.links import StallStep
-from swimnomad.tools.batch.many import Job
+from swimnomad.tools.tune.simulation import Trial, TrialResult
 
-REFUTED_AFTER = 0.5
-"""Seconds after a stall, on average."""
+REFUTED_AFTER = 0.3
+"""Mean seconds from the end of an outage to the refutation."""
 
 
 class FormulaEngine:
-    """Answers `workers` jobs at a time, the last one first."""
+    """Answers `workers` trials at a time, the last one first."""
 
     def __init__(self, workers: int = 1) -> None:
         self.workers = workers
-        self.runs = 0
+        self.trials: list[Trial] = []
 
-    def run(self, work: Callable[[Any], Any], jobs: Iterable[Any]) -> Generator[tuple[int, Any]]:
+    def run(self, work: Callable[[Any], Any], jobs: Iterable[Trial]) -> Generator[tuple[int, Any]]:
         numbered = enumerate(jobs)
         while batch := list(islice(numbered, self.workers)):
-            for number, job in reversed(batch):
-                self.runs += 1
-                yield number, job if isinstance(job, Result) else outcome(job)
+            for number, trial in reversed(batch):
+                self.trials.append(trial)
+                yield number, outcome(trial)
 
 
-def outcome(request: Job) -> Result:
-    """Detection takes three probe intervals and a suspicion; a stall must be shorter than that."""
-    scenario, rng = request.scenario, random.Random(request.seed)
-    settings: dict[str, Any] = scenario.cluster.overrides
-    members = sum(scenario.cluster.sizes.values())
+def outcome(trial: Trial) -> TrialResult:
+    """Detection takes a few probes and a suspicion; an outage must be shorter than a suspicion."""
+    scenario, rng = trial.scenario, random.Random(trial.seed)
+    cluster = scenario.cluster
+    settings: Any = cluster.definition.values(cluster.overrides, cluster.profile)
     interval = settings["probe_interval"]
-    shortest = settings.get("suspicion_min_fixed") or suspicion_timeout_min(
-        members, interval, settings["suspicion_mult"]
+    shortest = settings["suspicion_min_fixed"] or suspicion_timeout_min(
+        cluster.nodes, interval, settings["suspicion_mult"]
     )
-    after = shortest + interval * (1 + 2 * rng.random())
-    stalled = sum(step.args.length for step in scenario.steps if isinstance(step.args, StallStep))
-    reserve = shortest - stalled - rng.expovariate(1 / REFUTED_AFTER)
-    return Result(
-        scenario="tune",
-        backend="sim",
-        seed=request.seed,
-        passed=True,
-        checks=tuple(CheckResult("detected", True, "", "", after) for _ in scenario.expect),
-        wall_seconds=0.0,
-        cluster_seconds=30.0,
-        nodes=members,
-        journal_sha256=None,
-        detection=detection_of([]),
-        false_positives=int(reserve < 0),
-        messages=None,
-        bytes=None,
-        load=Load(members, 1.0, 50 + 200 / interval),
-        reserve_s=reserve,
-    )
+    if trial.kind == "crashes":
+        times = (shortest + interval * (1 + 2 * rng.random()) for _ in scenario.expect)
+        return TrialResult(detections=tuple(times))
+    if trial.kind == "quiet":
+        return TrialResult(bandwidth=130 + 96 / interval)
+    outage = sum(step.args.length for step in scenario.steps)
+    reserve = shortest - outage - rng.expovariate(1 / REFUTED_AFTER)
+    return TrialResult(failure_events=3 * (reserve < 0), reserve=reserve)

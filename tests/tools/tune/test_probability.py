@@ -46,6 +46,13 @@ def test_extrapolated_bounds_hold(least: float) -> None:
     assert held >= 190
 
 
+def test_a_mechanism_that_the_reserves_do_not_show_limits_the_extrapolation() -> None:
+    rng = random.Random("unseen")
+    episodes = [Episode(False, 8 - rng.expovariate(5.0)) for _ in range(40)]
+    assert 0.01 < estimate_probability(episodes, unseen=0.01).upper < 0.011
+    assert estimate_probability(episodes, unseen=0.5).is_counted
+
+
 def test_more_trials_with_much_reserve_say_more_than_their_number() -> None:
     rng = random.Random("reserve")
     episodes = [Episode(False, 8 - rng.expovariate(5.0)) for _ in range(40)]

@@ -1,83 +1,148 @@
-"""The search and its answer, on an engine that knows formulas in place of simulations."""
+"""The search and its answer, on an engine that uses formulas in place of simulations."""
 
 from __future__ import annotations
 
-import msgspec
 import pytest
 
+from swimnomad.errors import OperationError
+from swimnomad.scenario.files.loader import check_scenario
+from swimnomad.scenario.products.catalog import PRODUCTS
+from swimnomad.tools.sweep.store import RunStore
 from swimnomad.tools.tune.advice import Advice, advice_of
-from swimnomad.tools.tune.search import Effort, SettingsSearch
+from swimnomad.tools.tune.saving import demonstration
+from swimnomad.tools.tune.search import SettingsSearch
 from swimnomad.tools.tune.showing import rows
-from swimnomad.tools.tune.targets import read_targets
+from swimnomad.tools.tune.targets import MONTH, Targets, read_targets
+from swimnomad.tools.tune.tuning import find_settings
 from tests.tools.tune.formula_engine import FormulaEngine
 
-STALLS = {"members": "50", "latency": "2ms", "stalls": "5s/10m", "false-verdicts": "1/month"}
-EFFORT = Effort(choices=24, finalists=3, rounds=2, crash_runs=20, trials=90)
+STALLS = {"members": "50", "latency": "2ms", "stalls": "7s/10m", "false-verdicts": "1/month"}
 
 
-def advised(engine: FormulaEngine, **targets: str) -> Advice:
-    given = {name.replace("_", "-"): text for name, text in targets.items()}
-    search = SettingsSearch(read_targets(None, {**STALLS, **given}), engine, effort=EFFORT)
-    search.run()
-    advice = advice_of(search)
-    assert advice is not None
-    return advice
+def targets_with(**options: str) -> Targets:
+    return read_targets(None, {**STALLS, **{k.replace("_", "-"): v for k, v in options.items()}})
+
+
+def advised(engine: FormulaEngine | None = None, **options: str) -> Advice:
+    return find_settings(targets_with(**options), engine or FormulaEngine())
 
 
 def test_settings_that_outlast_stalls_are_found() -> None:
-    advice = advised(FormulaEngine(), detect_within="15s", bandwidth="1kB")
-    best = advice.recommended
-    assert best.unmet == ()
-    assert not best.is_rough
-    assert best.figures.detection < 15
-    usual = advice.options[-1]
-    assert usual.name == "profile lan"
-    assert "false-verdicts" in usual.unmet
-    assert advice.state == "complete"
-    assert "All targets are met" in advice.notes[0]
-    assert next(iter(rows(advice)))[:4] == ("target", "15 s", "1", "1,000 B/s")
+    advice = advised(detect_within="20s", bandwidth="1kB")
+    best, usual = advice.options
+    assert (best.unmet, best.is_rough, advice.state) == ((), False, "complete")
+    assert best.figures.detection < 20
+    assert 7 < best.figures.longest_stall <= best.figures.longest_pause < 20
+    assert (usual.name, usual.unmet) == ("profile lan", ("false-verdicts",))
+    assert usual.figures.longest_stall < 7
+    assert advice.notes[0] == "The recommended settings meet all targets."
+    assert next(iter(rows(advice)))[:4] == ("target", "20 s", "1", "1,000 B/s")
 
 
-def test_the_answer_does_not_depend_on_how_many_runs_go_on_at_one_time() -> None:
-    one, five = (advised(FormulaEngine(workers), detect_within="15s") for workers in (1, 5))
+def test_every_row_rests_on_the_stated_number_of_crashes() -> None:
+    advice = advised(detect_within="20s")
+    assert [one.figures.crashes for one in advice.options] == [50, 50]
+    assert "Detection is the slowest of 50 simulated crashes." in advice.notes
+
+
+def test_a_detection_time_close_to_its_target_gets_more_crashes() -> None:
+    advice = advised(stalls="1s/10m", detect_within="10s")
+    assert (advice.keep, advice.recommended.figures.crashes) == (True, 100)
+
+
+def test_the_answer_does_not_depend_on_the_number_of_workers() -> None:
+    one, five = (advised(FormulaEngine(workers), detect_within="20s") for workers in (1, 5))
     assert one.to_json() == five.to_json()
 
 
-def test_the_wish_that_stands_in_the_way_is_named() -> None:
-    advice = advised(FormulaEngine(), detect_within="5s", bandwidth="1kB")
-    assert advice.recommended.unmet
-    assert any("cannot be met: given" in note for note in advice.notes), advice.notes
+def test_a_second_search_is_answered_from_the_cache(tmp_path) -> None:
+    targets, second = targets_with(detect_within="20s"), FormulaEngine()
+    with RunStore(tmp_path) as store:
+        answers = [find_settings(targets, one, store) for one in (FormulaEngine(), second)]
+    assert answers[0] == answers[1]
+    assert second.trials == []
 
 
-@pytest.mark.parametrize("runs", [3, 150])
-def test_a_search_that_is_interrupted_tells_what_it_knows(runs: int) -> None:
+def test_a_finished_search_does_not_ask_for_more_time() -> None:
+    advice = advised(detect_within="6s", bandwidth="1kB")
+    assert advice.recommended.unmet == ("false-verdicts",)
+    assert advice.state == "complete"
+    assert "--time" not in " ".join(advice.notes)
+    assert any("relax one" in note for note in advice.notes)
+
+
+@pytest.mark.parametrize("product", PRODUCTS, ids=lambda product: product.name)
+def test_only_the_settings_of_the_product_are_simulated_and_printed(product) -> None:
     engine = FormulaEngine()
-    targets = read_targets(None, {**STALLS, "detect-within": "15s"})
+    advice = advised(engine, product=product.name, members="12", stalls="25s/1h", bandwidth="1kB")
+    changed = {name for trial in engine.trials for name in trial.scenario.cluster.overrides}
+    assert changed <= {*product.settings, "compression"}
+    assert {trial.scenario.cluster.compat for trial in engine.trials} == {product.compat}
+    assert set(advice.changes) <= set(product.settings)
+    assert advice.recommended.figures.longest_pause > 0
+    check_scenario(demonstration("saved", advice.targets, advice.recommended.timings), "sim")
 
-    def stop(_: object) -> None:
-        if engine.runs >= runs:
+
+def test_a_product_with_profiles_is_shown_with_each() -> None:
+    advice = advised(product="serf")
+    assert [one.timings.profile for one in advice.options] == ["wan", "local", "lan"]
+    assert advice.configuration == '{\n  "profile": "wan"\n}\n'
+
+
+@pytest.mark.parametrize(("on", "size"), [("auto", 200), ("sim", 600)])
+def test_figures_of_a_smaller_cluster_are_labelled(on: str, size: int) -> None:
+    engine = FormulaEngine()
+    advice = find_settings(targets_with(members="600", stalls="2s/10m"), engine, on=on)
+    sizes = {(trial.kind, trial.scenario.cluster.nodes) for trial in engine.trials}
+    assert sizes == {("quiet", 600), ("crashes", 600), ("outage", 600), ("outage", size)}
+    is_smaller = size < 600
+    assert ("(200 members)" in list(rows(advice))[1][2]) == is_smaller
+    assert ("simulated with 200 members" in " ".join(advice.notes)) == is_smaller
+    assert bool(advice.recommended.unmet) == is_smaller
+
+
+@pytest.mark.parametrize(("days", "unmet"), [(30, ("false-verdicts",)), (300, ())])
+def test_the_bound_includes_the_stalls_that_a_measurement_cannot_exclude(days, unmet) -> None:
+    observed = f"{{for: {24 * days}h, unseen-stalls-every: {8 * days}h}}"
+    options = {"members": "5", "network": f"{{observed: {observed}}}", "false-verdicts": "1/month"}
+    best = find_settings(read_targets(None, options), FormulaEngine()).recommended
+    assert best.figures.false_positives_max * MONTH == pytest.approx(3 * 30.44 / days, rel=0.01)
+    assert best.unmet == unmet
+
+
+def test_a_measurement_that_cannot_show_stalls_confirms_no_target() -> None:
+    options = {"members": "5", "network": "{observed: {for: 0s}}", "false-verdicts": "1/month"}
+    advice = find_settings(read_targets(None, options), FormulaEngine())
+    assert advice.recommended.unmet == ("false-verdicts",)
+    assert "cannot show stalls" in " ".join(advice.notes)
+
+
+def interrupted_after(runs: int) -> Advice:
+    def stop(progress) -> None:
+        if progress.runs >= runs:
             raise KeyboardInterrupt
 
-    search = SettingsSearch(targets, engine, effort=EFFORT, on_progress=stop)
-    with pytest.raises(KeyboardInterrupt):
-        search.run()
-    advice = advice_of(search, was_interrupted=True)
-    if runs == 3:
-        assert advice is None
-        return
-    assert advice is not None
-    assert advice.state == "interrupted"
-    assert advice.recommended.is_rough
+    return find_settings(targets_with(detect_within="20s"), FormulaEngine(), on_progress=stop)
 
 
-def test_time_that_is_over_ends_the_search() -> None:
+def test_an_interrupted_search_reports_what_it_knows() -> None:
+    with pytest.raises(OperationError, match="before any result"):
+        interrupted_after(2)
+    for runs in range(6, 60, 9):
+        advice = interrupted_after(runs)
+        assert advice.state == "interrupted"
+        assert advice.recommended.figures.longest_stall is None
+        assert list(rows(advice))[1][-1] == "not measured"
+    # Without trials, every stall counts as a false positive.
+    assert interrupted_after(6).recommended.figures.false_positives_max >= 1 / 600
+
+
+def test_the_time_limit_ends_the_search() -> None:
     engine = FormulaEngine()
-    targets = read_targets(None, {**STALLS, "detect-within": "15s"})
-    search = SettingsSearch(targets, engine, effort=EFFORT, used=lambda: engine.runs / 400)
+    targets = targets_with(detect_within="20s")
+    search = SettingsSearch(targets, engine, used=lambda: len(engine.trials) / 50)
     search.run()
     advice = advice_of(search)
-    assert advice is not None
     assert advice.state == "time is over"
-    assert engine.runs <= 401
-    decoded = msgspec.json.decode(advice.to_json())
-    assert decoded["options"][0]["timings"]["probe_interval"] > 0
+    assert len(engine.trials) == 50
+    assert "Raise --time" in advice.notes[0]

@@ -81,6 +81,27 @@ def test_false_positives_key_has_its_released_alias(tmp_path: Path) -> None:
         read_targets(path, {})
 
 
+def test_a_targets_file_names_the_configuration_next_to_it(tmp_path: Path) -> None:
+    (tmp_path / "agent.hcl").write_text('gossip_wan {\n  probe_interval = "7s"\n}\n')
+    path = tmp_path / "targets.yaml"
+    path.write_text("product: consul\ncurrent: agent.hcl\nprofile: wan\nmembers: 5\n")
+    targets = read_targets(path, {})
+    assert (targets.product, targets.baseline) == ("consul-wan", "current")
+    assert (targets.current.probe_interval, targets.current.suspicion_mult) == (7, 6)
+
+
+def test_a_named_product_keeps_its_profile_on_a_slow_network() -> None:
+    targets = read_targets(None, {**TARGET, "product": "consul", "latency": "80ms"})
+    assert (targets.product, targets.profile) == ("consul", "lan")
+
+
+def test_a_malformed_targets_file_is_not_read_as_a_configuration(tmp_path: Path) -> None:
+    path = tmp_path / "consul.yaml"
+    path.write_text("members: 5\nloss: [1%\n")
+    with pytest.raises(SwimnomadError, match=r"consul\.yaml:[23]: "):
+        read_targets(path, {})
+
+
 def test_files_are_refused_with_their_line(tmp_path: Path) -> None:
     path = tmp_path / "targets.yaml"
     path.write_bytes(b"\xef\xbb\xbfmembers: 5\r\nlatncy: 5ms\r\n")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -9,15 +10,13 @@ from pathlib import Path
 import pytest
 
 from swimnomad.scenario.files.loader import load_scenario
-from swimnomad.scenario.run import run_scenario
 from swimnomad.tools.tune.saving import MEMBERS_MAX, demonstration
 from swimnomad.tools.tune.targets import read_targets
-from swimnomad.tools.tune.timings import timings_of
-from swimnomad.tools.tune.trials import Evidence, Trials
 from tests.cli.cli_support import CommandLine
 from tests.tools.tune.formula_engine import FormulaEngine
 
-ASKED = ("--members", "50", "--stalls", "5s/10m", "--false-verdicts", "1/month")
+CONSUL = Path(__file__).parents[2] / "scenario" / "products" / "inputs" / "consul.hcl"
+ASKED = ("--members", "50", "--stalls", "7s/10m", "--false-verdicts", "1/month")
 
 
 @pytest.fixture
@@ -63,22 +62,66 @@ def test_usage_errors_come_before_any_run(tune: CommandLine) -> None:
     tune("tune", *ASKED, "--fromat", "all").assert_usage_error("did you mean '--format'?")
 
 
-def test_simulated_runs_give_all_figures() -> None:
-    """The scenarios themselves, on the real simulator."""
-    targets = read_targets(
-        None, {"members": "6", "stalls": "2s/10m", "loss": "1%", "detect-within": "15s"}
-    )
-    plan, evidence = Trials(targets, timings_of("lan"), is_rough=True), Evidence()
-    assert len(plan.causes) == 2
-    for purpose in ("crashes", "quiet", *plan.causes):
-        evidence.add(purpose, run_scenario(plan.scenario(purpose, 1), 1, has_journal=False))
-    assert 4 < evidence.detection < 30
-    assert 100 < evidence.bandwidth < 1000
-    assert [len(found) for found in evidence.episodes.values()] == [1, 1]
+def test_current_settings_that_meet_the_targets_are_kept(tune: CommandLine) -> None:
+    outcome = tune("tune", *ASKED, "--current", str(CONSUL))
+    assert outcome.status == 0, outcome
+    assert "The current settings meet all targets: keep them." in outcome.out
+    assert "recommended" not in outcome.out
+    assert "gossip_lan" not in outcome.out
 
 
-def test_demonstrations_run_on_every_backend() -> None:
+def test_only_changes_to_the_current_settings_are_printed(tune: CommandLine, tmp_path) -> None:
+    words = ("tune", str(CONSUL), "--members", "50", "--detect-within", "22s")
+    outcome = tune(*words, "--save", str(tmp_path))
+    assert outcome.status == 0, outcome
+    assert re.search(r"^current +2\d\.\d s \(!\)", outcome.out, re.MULTILINE)
+    assert re.search(r"^suspicion_mult +6 +\d *$", outcome.out, re.MULTILINE)
+    assert re.search(r"\ngossip_lan {\n  suspicion_mult = \d\n}\n$", outcome.out)
+    saved = load_scenario(tmp_path / "recommended.yaml", "sim").cluster
+    assert (saved.product, saved.overrides["gossip_interval"]) == ("consul", 0.4)
+    assert (tmp_path / "current.yaml").exists()
+    answer = tune(*words, "--json", "-").json()
+    assert (answer["keep"], list(answer["changes"])) == (False, ["suspicion_mult"])
+
+
+def test_nomad_has_nothing_to_change(tune: CommandLine) -> None:
+    outcome = tune("tune", "--product", "nomad", "--members", "5", "--detect-within", "500ms")
+    assert outcome.status == 1
+    assert "Nomad has no gossip settings; the table shows what its fixed timings do" in outcome.out
+    assert re.search(r"^defaults +4\d\.\d s \(!\)", outcome.out, re.MULTILINE)
+    assert "{" not in outcome.out
+
+
+def test_a_configuration_without_gossip_settings_means_the_defaults(tune, tmp_path) -> None:
+    path = tmp_path / "loki.yaml"
+    path.write_text("auth_enabled: false\n")
+    outcome = tune("tune", str(path))
+    assert outcome.status == 0, outcome
+    assert "has no gossip settings, so the defaults of" in outcome.out
+    assert "Assumed 10 members" in outcome.out
+
+
+def test_bad_products_and_configurations_are_rejected(tune: CommandLine, tmp_path) -> None:
+    path = tmp_path / "loki.yaml"
+    path.write_text("memberlist:\n  probe_interval: 1s\n")
+    tune("tune", "--product", "cosul").assert_usage_error("--product", "did you mean 'consul'?")
+    tune("tune", str(path)).assert_usage_error("loki.yaml:2", "has no setting 'probe_interval'")
+    tune("tune", str(CONSUL), "--product", "nomad").assert_usage_error("Nomad has no setting")
+    tune("tune", str(CONSUL), "--format", "serf").assert_usage_error("does not match the product")
+    tune("tune", str(CONSUL), "--current", str(path)).assert_usage_error("not a targets file")
+    tune("tune", "--current", str(tmp_path / "none.hcl")).assert_usage_error("none.hcl")
+    tune("tune", "--product", "nomad", "--profile", "lan").assert_usage_error("no profile 'lan'")
+
+
+def test_the_configuration_is_never_overwritten(tune: CommandLine, tmp_path) -> None:
+    path = tmp_path / "consul.json"
+    path.write_text('{"gossip_lan": {"suspicion_mult": 6}}')
+    outcome = tune("tune", "--current", str(path), "--json", str(path))
+    outcome.assert_usage_error("would overwrite the input file")
+
+
+def test_a_small_cluster_is_saved_at_full_size() -> None:
     targets = read_targets(None, {"members": "6", "network": "three-regions", "bandwidth": "1kB"})
-    scenario = demonstration("shown", targets, timings_of("wan"))
+    scenario = demonstration("shown", targets, targets.current)
     assert scenario.cluster.nodes == 6
     assert "suspicion_min_fixed" not in scenario.cluster.overrides

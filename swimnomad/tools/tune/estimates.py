@@ -1,0 +1,128 @@
+"""Closed forms for detection time, traffic and the rate of suspicions.
+
+`detection`, `traffic` and `flap_risk` are rough. They only decide which candidates are simulated,
+and are never shown. `suspicion_rate` and `missed_refutation` are factors of the reported bound, so
+they err on the high side.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+
+from swimnomad.protocol.swim.broadcasts import retransmit_limit
+from swimnomad.protocol.swim.suspicion import remaining_suspicion
+from swimnomad.scenario.spec.cluster import LinkFields
+from swimnomad.tools.tune.distributions import late_probability, quantile, slowest_latency
+from swimnomad.tools.tune.targets import Targets
+from swimnomad.tools.tune.timings import Timings
+
+FIRST_PROBE_ROUNDS = 4.6
+"""Probe intervals within which some member probes a crashed one, at p99: ln(100)."""
+PROBE_BYTES = 96
+"""Size of a ping and its ack. This and the next two sizes were measured in the simulator."""
+STATE_BYTES = 400
+STATE_BYTES_PER_MEMBER = 70
+SEGMENTS = 6
+"""Number of segments in a TCP fallback probe, which is assumed to fail if any is lost."""
+CONFIRMATION_ODDS = 0.2
+"""Ratio of the suspicions with c + 1 confirmations to those with c, after a simulated stall."""
+
+
+class ClosedForms:
+    """The closed forms for one cluster and network."""
+
+    def __init__(self, targets: Targets) -> None:
+        self._members = targets.members
+        self._fixed = targets.values
+        self._latency = slowest_latency(targets.network)
+        self._hop = quantile(self._latency, 0.9)
+        self._udp_loss = max(_losses(targets, "udp"))
+        self._tcp_loss = max(_losses(targets, "tcp"))
+        self._transits = 1
+        """One-way delays that it takes to deliver a packet."""
+        if targets.definition.packets == "tcp":
+            # A packet is dropped only if the handshake fails twice.
+            self._udp_loss, self._transits = min((3 * self._tcp_loss) ** 2, 1.0), 3
+
+    def round_trip(self) -> float:
+        """Return the p99 round-trip time of the slowest link, in seconds."""
+        return 2 * self._transits * quantile(self._latency, 0.99)
+
+    def spread(self, timings: Timings) -> float:
+        """Return the seconds that gossip needs to reach all members."""
+        rounds = math.log(self._members, 1 + max(timings.gossip_nodes, 1)) + 1
+        return rounds * (timings.gossip_interval / 2 + self._transits * self._hop)
+
+    def detection(self, timings: Timings) -> float:
+        """Return the p99 time for all members to detect a crash, in seconds."""
+        rounds = min(FIRST_PROBE_ROUNDS, self._members) + 1
+        suspicion = timings.suspicion_least(self._members)
+        return rounds * timings.probe_interval + suspicion + self.spread(timings)
+
+    def traffic(self, timings: Timings) -> float:
+        """Return the idle traffic per member, in bytes per second."""
+        state = STATE_BYTES + STATE_BYTES_PER_MEMBER * self._members
+        period = timings.push_pull_period(self._members)
+        return PROBE_BYTES / timings.probe_interval + 2 * state / period
+
+    def suspicion_rate(self, timings: Timings) -> float:
+        """Return how many probes per second fail because of lost and late packets."""
+        left = timings.probe_interval - timings.probe_timeout
+        failure = self._exchange_failure(2, timings.probe_interval)
+        if left > 0:
+            helpers = min(self._fixed["indirect_checks"], self._members - 2)
+            failure *= self._exchange_failure(4, left) ** helpers
+            if self._fixed["stream_pings"]:
+                late = late_probability(self._latency, 4, left)
+                failure *= 1 - (1 - self._tcp_loss) ** SEGMENTS * (1 - late)
+        return failure * self._members / timings.probe_interval
+
+    def _exchange_failure(self, packets: int, limit: float) -> float:
+        late = late_probability(self._latency, packets * self._transits, limit)
+        return 1 - (1 - self._udp_loss) ** packets * (1 - late)
+
+    def missed_refutation(self, timings: Timings) -> float:
+        """Return the probability that gossip fails to bring a refutation to a given member."""
+        peers = self._members - 1
+        fanout = min(max(timings.gossip_nodes, 1), peers)
+        rounds = retransmit_limit(timings.retransmit_mult, self._members) / fanout
+        return float((1 - (1 - self._udp_loss) * fanout / peers) ** (rounds * peers))
+
+    def flap_risk(self, timings: Timings, outage: float, *, is_of_all: bool) -> float:
+        """Return the approximate probability that an outage of this many seconds causes a flap.
+
+        An accuser's gossip is lost during the outage, so its suspect refutes only after the
+        accuser's next probe of it, or after a push/pull. That races with the suspicion timeout.
+        """
+        members, interval = self._members, timings.probe_interval
+        shortest, spread = timings.suspicion_least(members), self.spread(timings)
+        if not is_of_all and outage + spread > interval + shortest:
+            return 1.0
+        period = timings.push_pull_period(members)
+        wait = 1 / (1 / ((members + 8) * interval) + 2 / period)
+        needed = timings.suspicion_mult - 2 if timings.suspicion_mult <= members else 0
+        longest = shortest * self._fixed["suspicion_max_timeout_mult"]
+        suspicions = (members if is_of_all else 1) * outage / (interval + outage / 3)
+        missed = members * self.missed_refutation(timings)
+        risk = 0.0
+        for count in range(min(max(needed, 0), 12) + 1):
+            left = max(remaining_suspicion(count, needed, outage + spread, shortest, longest), 0)
+            unrefuted = math.exp(-((left / wait) ** 2))
+            risk += CONFIRMATION_ODDS**count * (unrefuted + missed * no_push_pull(left, period))
+        return min(suspicions * risk, 1.0)
+
+
+def no_push_pull(seconds: float, period: float) -> float:
+    """Return the probability that a member neither starts nor receives a push/pull in this time."""
+    return max(1 - seconds / period, 0.0) * math.exp(-seconds / period)
+
+
+def _losses(targets: Targets, transport: str) -> Iterator[float]:
+    """Yield the loss rate of each link, and the highest that a measurement cannot exclude."""
+    network = targets.network
+    links: list[LinkFields] = [one for one in network.links if one.transport in (transport, "both")]
+    for fields in (network, *links):
+        yield min(fields.loss + (fields.corrupt if transport == "udp" else 0.0), 1.0)
+    if network.observed is not None:
+        yield network.observed.loss_max or 0.0

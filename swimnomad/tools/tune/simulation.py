@@ -1,0 +1,229 @@
+"""Runs one trial in a worker, and stops it as soon as its outcome is known."""
+
+from __future__ import annotations
+
+import hashlib
+import math
+import random
+from collections.abc import Callable
+from functools import cache
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from swimnomad.base.faults import Line
+from swimnomad.base.names import Value
+from swimnomad.protocol.swim.effects import Event
+from swimnomad.protocol.swim.events import NodeSuspected
+from swimnomad.protocol.swim.pushpull import push_pull_interval
+from swimnomad.protocol.swim.remarks import SuspicionEnded
+from swimnomad.protocol.swim.suspicion import Suspicion
+from swimnomad.protocol.wire.codec import encode
+from swimnomad.protocol.wire.messages import Suspect
+from swimnomad.scenario.backends.sim.backend import SimBackend
+from swimnomad.scenario.run import excuse_grace, run_scenario
+from swimnomad.scenario.runner import Runner
+from swimnomad.scenario.runtime.backend import run_to_end
+from swimnomad.scenario.runtime.facts import Facts
+from swimnomad.scenario.runtime.kinds import Scenario
+from swimnomad.sim.collector import collected_rarely
+from swimnomad.sim.cores import gossip_node
+from swimnomad.tools.sweep.store import run_digest
+from swimnomad.tools.tune.estimates import no_push_pull
+
+
+class Trial(Value, frozen=True):
+    """One run.
+
+    Attributes:
+        kind: `crashes` and `quiet` run the scenario to its end. The others start a disturbance
+            after `scenario.settle` seconds: an `outage` is the scenario's only step, a `burst` is
+            a run of lost packets, and a `suspicion` is a single failed probe.
+        on: `sim` or `model`.
+        burst_quantile: The quantile of a burst's length.
+        stops_at_flap: Whether to stop at the first failure event, instead of counting them all.
+    """
+
+    kind: Literal["crashes", "quiet", "outage", "burst", "suspicion"]
+    scenario: Scenario
+    seed: int
+    on: str = "sim"
+    burst_quantile: float = 0.0
+    stops_at_flap: bool = False
+
+    @property
+    def key(self) -> bytes:
+        """The trial's key in the cache."""
+        rest = msgspec.json.encode((self.kind, self.burst_quantile, self.stops_at_flap))
+        whole = run_digest(self.scenario, self.seed, self.on) + _source_digest() + rest
+        return hashlib.sha256(whole).digest()
+
+
+@cache
+def _source_digest() -> bytes:
+    files = (Path(__file__), Path(__file__).with_name("estimates.py"))
+    return hashlib.sha256(b"".join(file.read_bytes() for file in files)).digest()
+
+
+class TrialResult(Value, frozen=True):
+    """The measurements of one trial.
+
+    Attributes:
+        detections: Seconds until all members had detected each crash; None on timeout.
+        bandwidth: Traffic per member in a quiet run, in bytes per second.
+        burst_rate: Expected number of loss bursts per second in a quiet run.
+        suspicion_rate: Number of members that became suspect per second in a quiet run.
+        failure_events: Number of times that a member marked a live member failed.
+        is_suspected: Whether the disturbance itself caused a suspicion.
+        reserve: The least time in seconds that a refuted suspicion would have had left with one
+            more confirmation.
+        exposure: Sum over the refuted suspicions of the probability that no push/pull would have
+            ended the suspicion in time, had gossip failed to deliver the refutation.
+    """
+
+    detections: tuple[float | None, ...] = ()
+    bandwidth: float = 0.0
+    burst_rate: float = 0.0
+    suspicion_rate: float = 0.0
+    failure_events: int = 0
+    is_suspected: bool = True
+    reserve: float | None = None
+    exposure: float = 0.0
+
+
+def run_trial(trial: Trial) -> TrialResult:
+    """Run a trial in this process."""
+    if trial.on == "model" or trial.kind == "crashes":
+        result = run_scenario(trial.scenario, trial.seed, on=trial.on, has_journal=False)
+        return TrialResult(
+            detections=tuple(check.after_s for check in result.checks),
+            bandwidth=result.load.bytes if result.load else 0.0,
+            failure_events=result.false_positives + result.excused_reports,
+            reserve=result.reserve_s,
+        )
+    with collected_rarely():
+        cluster = _WatchedCluster(trial)
+        return cluster.idle() if trial.kind == "quiet" else cluster.disturb()
+
+
+class _ReportingFacts(Facts):
+    """Facts that pass ended suspicions to a callback, instead of collecting close calls."""
+
+    on_ended: Callable[[SuspicionEnded], None]
+
+    def suspicion_ended(self, now: float, observer: str, ended: SuspicionEnded) -> None:
+        self.on_ended(ended)
+
+
+class _WatchedCluster:
+    """A simulated cluster whose open suspicions are counted."""
+
+    def __init__(self, trial: Trial) -> None:
+        self._trial = trial
+        self._rng = random.Random(f"{trial.seed}/trial")
+        self._grace = excuse_grace(trial.scenario)
+        self._facts = _ReportingFacts(self._grace)
+        self._facts.on_ended = self._on_ended
+        self._backend = SimBackend(self._facts, trial.seed, has_journal=False)
+        self._world = self._backend.world
+        self._runner = Runner(trial.scenario, self._backend, self._facts, trial.seed)
+        self._open = 0
+        self._suspected: set[tuple[str, int]] = set()
+        self._least_left: dict[int, float] = {}
+        """The least time left at a refutation, by number of confirmations."""
+        self._exposure = 0.0
+        self._period = math.inf
+        self._world.observers.append(self._on_event)
+        run_to_end(self._runner.open())
+        self._nodes = [gossip_node(host.core) for host in self._world.hosts.values()]
+        self._config = self._nodes[0].config
+        period = push_pull_interval(self._config.push_pull_interval, len(self._nodes))
+        self._period = period or math.inf
+
+    def _on_event(self, _now: float, _node: str, event: Event) -> None:
+        if type(event) is NodeSuspected:
+            self._open += 1
+            self._suspected.add((event.name, event.incarnation))
+
+    def _on_ended(self, ended: SuspicionEnded) -> None:
+        self._open -= 1
+        if ended.outcome == "refuted":
+            count = ended.confirmations
+            self._least_left[count] = min(ended.left, self._least_left.get(count, math.inf))
+            self._exposure += no_push_pull(ended.left, self._period)
+
+    @property
+    def _failure_events(self) -> int:
+        return len(self._facts.false_positives) + self._facts.excused_reports
+
+    def idle(self) -> TrialResult:
+        """Measure the traffic of the undisturbed cluster."""
+        world = self._world
+        world.run_for(self._trial.scenario.duration)
+        usage = run_to_end(self._backend.total_usage())
+        assert usage is not None
+        bursts = sum(line.packets * burst.enter for line, burst in world.network.bursty_lines())
+        return TrialResult(
+            bandwidth=usage.bytes / len(self._nodes) / world.now,
+            burst_rate=bursts / world.now,
+            suspicion_rate=len(self._suspected) / world.now,
+        )
+
+    def disturb(self) -> TrialResult:
+        """Start the disturbance, and run until no suspicion is open."""
+        trial, world = self._trial, self._world
+        if trial.kind == "outage":
+            (step,) = trial.scenario.steps
+            run_to_end(self._runner.act(step, "1"))
+            self._run_while(lambda: True, step.args.length)
+        elif trial.kind == "burst":
+            line = self._start_burst()
+            self._run_while(lambda: line.forced_losses > 0, 2 * self._grace)
+            line.forced_losses = 0
+        if trial.kind != "suspicion":
+            # Probes that started during the disturbance can still fail.
+            rounds = 1 + max(node.health_score for node in self._nodes)
+            self._run_while(lambda: True, rounds * self._config.probe_interval)
+        is_suspected = bool(self._suspected) or trial.kind == "suspicion"
+        if not self._suspected or trial.kind == "suspicion":
+            self._fail_one_probe()  # Without a suspicion there would be no margin to measure.
+            world.run_for(self._config.probe_timeout)
+        self._run_while(lambda: self._open > 0, self._grace)
+        timeout = Suspicion(self._config, len(self._nodes), None, 0.0).deadline_with
+        reserves = (left - timeout(c) + timeout(c + 1) for c, left in self._least_left.items())
+        return TrialResult(
+            failure_events=self._failure_events,
+            is_suspected=is_suspected,
+            reserve=min(reserves, default=None),
+            exposure=self._exposure,
+        )
+
+    def _run_while(self, condition: Callable[[], bool], seconds: float) -> None:
+        end = self._world.now + seconds
+        is_last = False
+        while not is_last and condition():
+            if self._trial.stops_at_flap and self._failure_events:
+                return
+            time = self._world.now + self._config.probe_interval
+            is_last = time >= end
+            run_to_end(self._runner.wait_until(min(time, end)))
+
+    def _start_burst(self) -> Line:
+        """Start a burst on a link that is picked in proportion to its rate of bursts."""
+        lines = self._world.network.bursty_lines()
+        weights = [(line.packets + 0.01) * burst.enter for line, burst in lines]
+        ((line, burst),) = self._rng.choices(lines, weights)
+        # The length of a burst has a geometric distribution.
+        length = 1.0
+        if burst.leave < 1:
+            length = math.log1p(-self._trial.burst_quantile) / math.log1p(-burst.leave)
+        line.forced_losses = max(math.ceil(length), 1)
+        return line
+
+    def _fail_one_probe(self) -> None:
+        """Make one member suspect another, as it would after a failed probe."""
+        host, other = self._rng.sample(list(self._world.hosts.values()), 2)
+        accuser, suspect = gossip_node(host.core).own, gossip_node(other.core).own
+        claim = Suspect(suspect.name, suspect.incarnation, accuser.name)
+        host.receive_datagram(encode(claim), host.address)

@@ -1,0 +1,82 @@
+"""Complete searches on the real simulator, for inputs that once got a wrong or no answer."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+import pytest
+
+from reproduce.calibration import calibrate, random_targets
+from swimnomad.scenario.files.loader import load_scenario
+from swimnomad.scenario.run import run_scenario
+from swimnomad.tools.engines.local import SerialEngine
+from swimnomad.tools.tune.advice import Advice, advice_of
+from swimnomad.tools.tune.search import Effort, SettingsSearch
+from swimnomad.tools.tune.targets import MONTH, PERIODS, read_targets
+
+INPUTS = Path(__file__).parent / "inputs"
+CONFIGURATIONS = Path(__file__).parents[2] / "scenario" / "products" / "inputs"
+MONTHLY = {"detect-within": "15s", "false-verdicts": "1/month"}
+SMALL = Effort(candidates=1, crashes=10, first_trials=6, trials=24, survival_trials=4)
+
+
+def advised(file: Path | None, options: dict[str, str], effort: Effort = SMALL) -> Advice:
+    search = SettingsSearch(read_targets(file, options), SerialEngine(), effort=effort)
+    search.run()
+    return advice_of(search)
+
+
+def test_the_bound_for_loss_bursts_covers_what_the_simulator_counts() -> None:
+    options = {"members": "3", "network": str(INPUTS / "bursty.yaml"), **MONTHLY}
+    advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=0))
+    figures = advice.recommended.figures
+    assert advice.recommended.unmet == ("false-verdicts",)
+    # 24 simulated hours with the LAN defaults have 42 failure events, from about 17 bursts.
+    assert figures.failure_events_max * PERIODS["day"] >= 42
+    assert 5 < figures.false_positives_max * PERIODS["day"] < 20
+
+
+def test_one_clean_hour_cannot_support_a_monthly_figure() -> None:
+    network = Path(__file__).parents[1] / "measure" / "inputs" / "older-hour.yaml"
+    advice = advised(None, {"members": "5", "network": str(network), **MONTHLY})
+    best, notes = advice.recommended, " ".join(advice.notes)
+    assert best.unmet == ("false-verdicts",)
+    assert best.figures.false_positives_max * MONTH == pytest.approx(2190, rel=0.01)
+    assert "cannot support a monthly figure: it allows about 2,190 stalls a month" in notes
+    assert 3 <= best.figures.longest_stall <= 5
+    assert f"longest stall that the settings survive ({best.figures.longest_stall:g} s)" in notes
+
+
+@pytest.mark.parametrize(
+    ("name", "product", "detection"),
+    [("consul.hcl", "consul", (14, 25)), ("tempo.yaml", "tempo", (28, 50))],
+)
+def test_a_configuration_alone_gets_a_row(name, product, detection) -> None:
+    advice = advised(CONFIGURATIONS / name, {})
+    assert (advice.targets.product, advice.keep, advice.configuration) == (product, True, "")
+    assert detection[0] < advice.recommended.figures.detection < detection[1]
+
+
+@pytest.mark.needs("time")
+def test_alertmanager_gets_flags_that_work_without_a_suspicion_multiplier() -> None:
+    part = load_scenario(INPUTS / "alertmanager-part.yaml", "sim")
+    options = {"members": "12", "latency": "1ms", "loss": "0.1%", "stalls": "5s/10m"}
+    options |= {"detect-within": "30s", "false-verdicts": "1/month", "product": "alertmanager"}
+    advice = advised(None, options, msgspec.structs.replace(SMALL, candidates=2))
+    assert all(line.startswith("--cluster.") for line in advice.configuration.splitlines())
+    assert "suspicion" not in advice.configuration
+
+    def failed(scenario) -> int:
+        return sum(not run_scenario(scenario, n, has_journal=False).passed for n in range(1, 81))
+
+    cluster = advice.targets.cluster(advice.recommended.timings, 12)
+    assert failed(part) >= 3
+    assert failed(msgspec.structs.replace(part, cluster=cluster, duration=100.0)) == 0
+
+
+@pytest.mark.needs("time")
+def test_the_bounds_hold_on_a_network_of_the_calibration() -> None:
+    found = list(calibrate(SerialEngine(), random_targets(0, seed=1), probes=20_000))
+    assert found[0].count > 0
+    assert all(one.passes for one in found)

@@ -1,0 +1,117 @@
+"""Trials on the real simulator, and the closed forms compared with it."""
+
+from __future__ import annotations
+
+import random
+
+import msgspec
+import pytest
+
+from swimnomad.base.faults import Latency
+from swimnomad.scenario.run import run_scenario
+from swimnomad.tools.tune.causes import FalsePositiveCause, burst_causes, stall_causes
+from swimnomad.tools.tune.distributions import fraction_above, quantile
+from swimnomad.tools.tune.estimates import ClosedForms
+from swimnomad.tools.tune.simulation import run_trial
+from swimnomad.tools.tune.targets import MONTH, read_targets
+from swimnomad.tools.tune.trials import Trials
+
+
+def trials_for(members: int, network: str = "{latency: 1ms}"):
+    options = {"product": "consul", "members": str(members), "network": network}
+    targets = read_targets(None, options)
+    return targets, Trials(targets, targets.current)
+
+
+def test_a_trial_that_stops_early_has_the_outcome_of_a_full_run() -> None:
+    _, trials = trials_for(12)
+    outcomes = []
+    for seed in range(8):
+        trial = msgspec.structs.replace(trials.survival("stall", 5.0, seed), stops_at_flap=False)
+        full = run_scenario(trial.scenario, seed, has_journal=False)
+        outcomes.append(full.false_positives > 0)
+        assert (run_trial(trial).failure_events > 0) == outcomes[-1]
+    assert set(outcomes) == {False, True}
+
+
+def test_compression_does_not_change_the_outcome_of_a_trial() -> None:
+    trial = trials_for(12)[1].survival("stall", 2.0, 1)
+    plain = run_trial(trial)
+    assert trial.scenario.cluster.overrides.pop("compression") is False
+    assert run_trial(trial) == plain
+
+
+def test_a_pause_causes_failure_events_only_if_it_outlasts_a_suspicion() -> None:
+    _, trials = trials_for(5)
+    assert run_trial(trials.survival("pause", 3.0, 1)).failure_events == 0
+    assert run_trial(trials.survival("pause", 15.0, 1)).failure_events > 0
+
+
+def test_the_rate_of_bursts_follows_from_the_packet_rate() -> None:
+    _, trials = trials_for(3, "{latency: 1ms, loss: 0.3%, burst: 100}")
+    # Three pings and acks a second, and a few segments for push/pulls.
+    assert 6 < run_trial(trials.quiet(2)).burst_rate / (0.003 / 100) < 7.5
+
+
+def test_long_bursts_cause_false_positives_and_short_ones_do_not() -> None:
+    _, trials = trials_for(3, "{latency: 1ms, loss: 0.3%, burst: 100}")
+    short, long = (
+        run_trial(trials.disturbance(FalsePositiveCause("burst", 1.0, quantiles=within), 1))
+        for within in ((0.0, 0.01), (0.99, 1.0))
+    )
+    assert (short.failure_events, short.is_suspected) == (0, False)
+    assert short.reserve > 3  # from the injected suspicion
+    assert long.failure_events > 0
+
+
+def test_a_stall_between_two_sites_affects_only_them() -> None:
+    stalls = "{every: 1h, for: 5s, between: [a, b]}"
+    targets, trials = trials_for(6, f"{{sites: {{a: 1, b: 1, c: 1}}, stalls: {stalls}}}")
+    (cause,) = stall_causes(targets)
+    trial = trials.disturbance(cause, 1)
+    (step,) = trial.scenario.steps
+    assert (step.args.target, step.args.peers) == (("node-1", "node-4"), ("node-2", "node-5"))
+    assert run_trial(trial).failure_events == 0
+
+
+def test_the_ranges_of_a_cause_add_up_and_end_in_a_negligible_tail() -> None:
+    targets, _ = trials_for(5, "{stalls: {every: 10m, for: {lognormal: [5s, 0.4]}}}")
+    for causes in (list(stall_causes(targets)), list(burst_causes(targets, 1 / 600))):
+        assert sum(one.per_second for one in causes) == pytest.approx(1 / 600)
+        assert [one.needs_trials(targets) for one in causes] == [True] * 5 + [False]
+        assert causes[-1].per_second * MONTH < 0.05
+
+
+@pytest.mark.parametrize("members", [3, 8])
+def test_the_rate_of_suspicions_is_not_underestimated(members: int) -> None:
+    targets, trials = trials_for(members, "{latency: 1ms, loss: 15%}")
+    measured = run_trial(trials.quiet(1)).suspicion_rate
+    assert 0 < measured < ClosedForms(targets).suspicion_rate(targets.current) < 10 * measured
+
+
+def test_the_estimates_of_traffic_and_detection_are_close() -> None:
+    targets, trials = trials_for(20)
+    estimates = ClosedForms(targets)
+    bandwidth = run_trial(trials.quiet(1)).bandwidth
+    assert estimates.traffic(targets.current) == pytest.approx(bandwidth, rel=0.2)
+    slowest = max(max(run_trial(trials.crashes(seed)).detections) for seed in range(10))
+    assert slowest == pytest.approx(estimates.detection(targets.current), rel=0.25)
+
+
+@pytest.mark.parametrize(
+    "latency",
+    [
+        Latency("uniform", 1.0, 3.0),
+        Latency("normal", 2.0, 0.5),
+        Latency("lognormal", 2.0, 0.4),
+        Latency("pareto", 1.0, 2.0),
+        Latency("trace", values=tuple(map(float, range(100, 0, -1))), shuffled=True),
+        Latency("quantiles", values=(1.0, 2.0, 9.0), shares=(0.0, 0.5, 1.0)),
+    ],
+    ids=lambda latency: latency.kind,
+)
+def test_quantiles_match_the_samples_of_the_simulator(latency: Latency) -> None:
+    rng, limit = random.Random(1), quantile(latency, 0.9)
+    above = sum(latency.sample(rng) > limit for _ in range(4000)) / 4000
+    assert above == pytest.approx(0.1, abs=0.02)
+    assert fraction_above(latency, limit) == pytest.approx(0.1, abs=0.011)
